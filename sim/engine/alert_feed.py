@@ -35,12 +35,12 @@ if TYPE_CHECKING:
 
 _P50_PPM = 500_000
 _P99_PPM = 990_000
-_HEARD_AFTER = 3
+_MIN_SENT_FOR_SILENCE = 3
 """A region counts as silent only if at least this many messages were sent to it in a second."""
 _NOTHING = (0, 0)
 _VIEWS_KEPT = 4_096
-"""So many views that timed out are remembered, so that each of them counts once."""
-_AGENTS_OWN = (
+"""The number of timed-out views that are remembered, so that each counts once."""
+_AGENT_SIDE_DROPS = (
     "not_registered",
     "unknown_target",
     "sender_offline",
@@ -62,7 +62,7 @@ _RETRIED = 3
 _DROPPED = 4
 
 
-def _rules_of(scenario: Scenario) -> tuple[AlertRule, ...]:
+def _applicable_rules(scenario: Scenario) -> tuple[AlertRule, ...]:
     """Return the rules to evaluate. Without empty blocks, few commits only mean a light load."""
     rules = scenario.alert_rules()
     if may_idle(scenario.protocol):
@@ -77,7 +77,7 @@ class AlertFeed:
         self._chain_rows = chain_rows
         self._sums: dict[str, dict[str, int]] = {}
         self._gauges: dict[str, dict[str, int]] = {}
-        self.rules = AlertEvaluator(_rules_of(scenario), partial(rows.append_row, "alerts"))
+        self.rules = AlertEvaluator(_applicable_rules(scenario), partial(rows.append_row, "alerts"))
         self.on_sample: Callable[[int, Sample], None] = lambda now_ns, sample: None
         """Called with every sample that the rules were evaluated on. It may keep the sample."""
         self._epoch: Mapping[str, Any] = {"epoch": -1, "total_weight": 1}
@@ -97,19 +97,19 @@ class AlertFeed:
         self._interval_ns = block_interval_ns(scenario.consensus, scenario.protocol)
         self._latest: dict[str, tuple[int, int]] = {}
         """By latency metric: when it was last measured, and its value."""
-        self._heard: dict[tuple[str, str], list[int]] = {}
-        self._heard_before: dict[tuple[str, str], list[int]] = {}
+        self._pair_traffic: dict[tuple[str, str], list[int]] = {}
+        self._previous_pair_traffic: dict[tuple[str, str], list[int]] = {}
         """By pair of regions: messages sent and arrived, in this second and the one before."""
         self._signed = _NOTHING
         """The number of signatures that key services have granted, and their total duration."""
         self._seen_ns = 0
         self._servers = Servers(scenario)
-        self._behind = scenario.consensus.epoch_blocks * chain_rows.blocks_per_round
+        self._max_lag = scenario.consensus.epoch_blocks * chain_rows.blocks_per_round
         self._has_ledger = scenario.protocol.kind == "creto"
         self._timed_out = Recent(_VIEWS_KEPT)
         self._transactions = 0
         """The committed transactions that have been counted."""
-        chain_rows.first_commits.append(self._committed)
+        chain_rows.first_commits.append(self._count_commit)
         for name in ("blocks_committed", "transactions_committed", "view_timeouts"):
             self.count(name, 0)
         self._subscribe(rows)
@@ -117,13 +117,13 @@ class AlertFeed:
     def _subscribe(self, rows: RowStream) -> None:
         """Listen to the tables from which the metrics of alerts come."""
         for table, on_row in {
-            "certificates": self._certificate,
-            "forks": self._fork,
-            "evidence": self._evidence,
-            "slashes": self._slash,
-            "epochs": self._epoch_began,
-            "validators": self._validator,
-            "operations": self._operation,
+            "certificates": self._count_certificate,
+            "forks": self._count_fork,
+            "evidence": self._count_offence,
+            "slashes": self._count_slash,
+            "epochs": self._on_epoch_row,
+            "validators": self._track_validator_weight,
+            "operations": self._on_operation_row,
             "replication": lambda row: self.gauge(
                 "replication_age", row["age_ns"], row["source_region"]
             ),
@@ -135,20 +135,20 @@ class AlertFeed:
         }.items():
             rows.on_row[table].append(on_row)
         for table, on_columns in {
-            "traffic": self._agent_traffic,
-            "blame": self._blame,
-            "latency": self._agent_latency,
-            "stations": self._agent_stations,
-            "lookups": self._lookups,
-            "registry": self._registry,
-            "audit": self._audit,
+            "traffic": self._count_agent_traffic,
+            "blame": self._count_wrong_refusals,
+            "latency": self._update_request_latency_gauges,
+            "stations": self._update_gateway_utilisation,
+            "lookups": self._count_lookups,
+            "registry": self._count_registry_events,
+            "audit": self._count_audit_records,
         }.items():
             rows.on_columns[table].append(on_columns)
         if not self._has_ledger:
-            rows.on_rows["rounds"].append(self._rounds)
-        rows.on_rows["rejections"].append(self._rejections)
-        rows.on_rows["traffic"].append(self._consensus_traffic)
-        rows.on_rows["stations"].append(self._validator_stations)
+            rows.on_rows["rounds"].append(self._count_view_timeouts)
+        rows.on_rows["rejections"].append(self._count_rejections)
+        rows.on_rows["traffic"].append(self._count_consensus_traffic)
+        rows.on_rows["stations"].append(self._update_validator_utilisation)
 
     # -- sums and gauges ---------------------------------------------------------------------
 
@@ -169,7 +169,7 @@ class AlertFeed:
             else:
                 self.gauge(metric, value, series)
 
-    def _most(self, metric: str, value: int, series: str = "") -> None:
+    def _set_gauge_to_max(self, metric: str, value: int, series: str = "") -> None:
         before = self._gauges.setdefault(metric, {}).get(series, value)
         self._gauges[metric][series] = max(before, value)
 
@@ -190,13 +190,13 @@ class AlertFeed:
             return
         self._seen_ns = now_ns
         self.gauge("commit_age", self._chain_rows.waited_ns(now_ns))
-        self._latency("block_latency_p99", self._block_ns, now_ns)
-        self._latency("certificate_latency_p99", self._certified_ns, now_ns)
-        self._weigh()
-        self._validators(nodes, chains)
-        self._struck(nodes)
+        self._update_p99("block_latency_p99", self._block_ns, now_ns)
+        self._update_p99("certificate_latency_p99", self._certified_ns, now_ns)
+        self._update_weight_gauges()
+        self._update_validator_gauges(nodes, chains)
+        self._update_impairment_gauges(nodes)
         self.state((*key, count) for key, count in self._chain_rows.suspects.items())
-        self.gauge("silent_region_pairs", self._silent_pairs())
+        self.gauge("silent_region_pairs", self._count_silent_pairs())
         for monitor in monitors.active:
             broken = monitor.violation
             if broken is not None:
@@ -214,7 +214,7 @@ class AlertFeed:
         """Return the names of the rules that fire now."""
         return [rule for rule, _ in self.rules.firing()]
 
-    def _latency(self, metric: str, took_ns: list[int], now_ns: int) -> None:
+    def _update_p99(self, metric: str, took_ns: list[int], now_ns: int) -> None:
         """Set the p99 latency of the last second's blocks, and hold it for two block intervals.
 
         With a long block interval, some seconds have no block. Each would otherwise restart a
@@ -231,26 +231,26 @@ class AlertFeed:
             if now_ns - measured_ns <= held_ns:
                 self.gauge(metric, value)
 
-    def _silent_pairs(self) -> int:
+    def _count_silent_pairs(self) -> int:
         """Count the region pairs with enough traffic a second ago, but no arrivals since."""
-        now = self._heard
-        before = self._heard_before
-        self._heard = {}
-        self._heard_before = now
+        now = self._pair_traffic
+        before = self._previous_pair_traffic
+        self._pair_traffic = {}
+        self._previous_pair_traffic = now
         return sum(
-            sent >= _HEARD_AFTER and not got and not now.get(pair, _NOTHING)[1]
+            sent >= _MIN_SENT_FOR_SILENCE and not got and not now.get(pair, _NOTHING)[1]
             for pair, (sent, got) in before.items()
         )
 
-    def _proven_ppm(self) -> int:
+    def _accused_weight_ppm(self) -> int:
         guilty = sum(self._weights.get(who, 0) for who in self._accused)
         return int(guilty * PPM // self._epoch["total_weight"])
 
-    def _weigh(self) -> None:
+    def _update_weight_gauges(self) -> None:
         epoch = self._epoch
         weights = self._weights
         if self._has_ledger:
-            self.gauge("proven_weight", max(self._proven_ppm(), self._proven_peak_ppm))
+            self.gauge("proven_weight", max(self._accused_weight_ppm(), self._proven_peak_ppm))
             self._proven_peak_ppm = 0
             self.gauge("missed_weight", self._missed_ppm)
             self.gauge("quorum_level", epoch["level"])
@@ -261,46 +261,46 @@ class AlertFeed:
         for weight in sorted(weights.values(), reverse=True):
             if left < epoch["quorum"]:
                 break
-            left = left - weight
-            silent = silent + 1
+            left -= weight
+            silent += 1
         self.gauge("halting_coalition", silent)
 
-    def _validators(self, nodes: Sequence[Node], chains: Sequence[Chain]) -> None:
+    def _update_validator_gauges(self, nodes: Sequence[Node], chains: Sequence[Chain]) -> None:
         # Candidates without voting weight are free to be offline.
         members = [node for node in nodes if self._weights.get(node.id, 0)]
         down = [node.id for node in members if not node.is_running]
         weight = sum(self._weights[node] for node in down)
         self.gauge("validators_down", len(down))
         self.gauge("weight_down", weight * PPM // self._epoch["total_weight"])
-        there = [node.id for node in members if node.is_running]
+        running = [node.id for node in members if node.is_running]
         if chains:
-            heights = [chains[node].tree.final.height for node in there]
+            heights = [chains[node].tree.final.height for node in running]
         else:
-            heights = [self._chain_rows.heights[node] for node in there]
+            heights = [self._chain_rows.heights[node] for node in running]
         front = max(heights, default=0)
-        self.gauge("validators_behind", sum(h + self._behind < front for h in heights))
+        self.gauge("validators_behind", sum(h + self._max_lag < front for h in heights))
 
-    def _struck(self, nodes: Sequence[Node]) -> None:
+    def _update_impairment_gauges(self, nodes: Sequence[Node]) -> None:
         """Set the metrics of impaired disks, unreachable key services and signing delays."""
-        struck = [node.validator for node in nodes if isinstance(node.validator, ImpairedValidator)]
-        self.gauge("disks_struck", sum(not core.disk.sound for core in struck))
-        self.gauge("keys_out_of_reach", sum(core.unsigned > 0 for core in struck))
+        impaired = [n.validator for n in nodes if isinstance(n.validator, ImpairedValidator)]
+        self.gauge("disks_struck", sum(not each.disk.sound for each in impaired))
+        self.gauge("keys_out_of_reach", sum(each.unsigned > 0 for each in impaired))
         before = self._signed
-        took_ns = sum(core.signing_ns for core in struck)
-        self._signed = (sum(core.signed for core in struck), took_ns)
+        took_ns = sum(each.signing_ns for each in impaired)
+        self._signed = (sum(each.signed for each in impaired), took_ns)
         fresh = self._signed[0] - before[0]
         self.gauge("signature_wait", (took_ns - before[1]) // max(1, fresh))
 
     # -- validators' rows --------------------------------------------------------------------
 
-    def _committed(self, block: Block, now_ns: int) -> None:
+    def _count_commit(self, block: Block, now_ns: int) -> None:
         self._block_ns.append(now_ns - self._chain_rows.proposed_ns(block.id))
         self.count("blocks_committed")
         before = self._transactions
         self._transactions = self._chain_rows.transactions_committed
         self.count("transactions_committed", self._transactions - before)
 
-    def _certificate(self, row: Mapping[str, Any]) -> None:
+    def _count_certificate(self, row: Mapping[str, Any]) -> None:
         if row["kind"] == "timeout":
             self.count("view_timeouts")
             return
@@ -309,34 +309,34 @@ class AlertFeed:
         if proposed_ns >= 0:
             self._certified_ns.append(row["time_ns"] - proposed_ns)
 
-    def _rounds(self, rows: Sequence[Sequence[Any]]) -> None:
+    def _count_view_timeouts(self, rows: Sequence[Sequence[Any]]) -> None:
         """Count the views that timed out, for protocols that report no timeout certificates."""
         for epoch, view, reason, *_ in rows:
             if reason == "timeout" and self._timed_out.add((epoch, view)):
                 self.count("view_timeouts")
 
-    def _fork(self, row: Mapping[str, Any]) -> None:
+    def _count_fork(self, row: Mapping[str, Any]) -> None:
         if row["event"] == "forked":
             self.count("forks", series=row["kind"])
         else:
             self.count("reconciliations")
 
-    def _evidence(self, row: Mapping[str, Any]) -> None:
+    def _count_offence(self, row: Mapping[str, Any]) -> None:
         if row["event"] == "accused":
             self._accused[row["offender"]] = None
-            self._proven_peak_ppm = max(self._proven_peak_ppm, self._proven_ppm())
+            self._proven_peak_ppm = max(self._proven_peak_ppm, self._accused_weight_ppm())
             self.count("offences_proved", series=row["kind"])
         else:
             self.count("offences_punished", series=row["kind"])
             if row["offender"] in self._accused:
                 self.count("stake_slashed", row["slashed"])
 
-    def _slash(self, row: Mapping[str, Any]) -> None:
+    def _count_slash(self, row: Mapping[str, Any]) -> None:
         """Count stake that is burned without an accusation, as for downtime."""
         if row["validator"] not in self._accused:
             self.count("stake_slashed", row["burned"])
 
-    def _epoch_began(self, row: Mapping[str, Any]) -> None:
+    def _on_epoch_row(self, row: Mapping[str, Any]) -> None:
         self._missed_ppm = self._chain_rows.missed_ppm(bytes.fromhex(row["root"]))
         self._most_members = max(self._most_members, row["members"])
         self._weights_before = self._weights
@@ -347,7 +347,7 @@ class AlertFeed:
             pinned = next(e for e in self._chain_rows.epochs() if e.epoch == row["epoch"])
             self._weights = dict(enumerate(pinned.weights.weights))
 
-    def _validator(self, row: Mapping[str, Any]) -> None:
+    def _track_validator_weight(self, row: Mapping[str, Any]) -> None:
         if row["epoch"] != self._epoch["epoch"]:
             return
         who = row["validator"]
@@ -358,13 +358,13 @@ class AlertFeed:
             self._most_members = max(self._most_members - 1, self._epoch["members"])
         self._unbonded.discard(who)
 
-    def _operation(self, row: Mapping[str, Any]) -> None:
+    def _on_operation_row(self, row: Mapping[str, Any]) -> None:
         if row["event"] == "refused":
             self.count("operations_refused")
         elif row["event"] == "applied" and row["kind"] == "unbond":
             self._unbonded.add(row["validator"])
 
-    def _rejections(self, rows: Sequence[Sequence[Any]]) -> None:
+    def _count_rejections(self, rows: Sequence[Sequence[Any]]) -> None:
         for _, _, event, what, reason, count in rows:
             if event == "no_vote":
                 self.count("votes_withheld", count, reason)
@@ -377,9 +377,9 @@ class AlertFeed:
             elif event == "rejected" and what == "proposal" and reason not in _NOT_THE_LEADERS:
                 self.count("proposals_refused", count, reason)
 
-    def _consensus_traffic(self, rows: Sequence[Sequence[Any]]) -> None:
+    def _count_consensus_traffic(self, rows: Sequence[Sequence[Any]]) -> None:
         sent = sent_bytes = lost = 0
-        heard = self._heard
+        heard = self._pair_traffic
         for _, lane, _, source, target, outcome, reason, messages, size in rows:
             if lane != "consensus":
                 continue
@@ -400,7 +400,7 @@ class AlertFeed:
         if lost:
             self.count("consensus_lost", lost)
 
-    def _validator_stations(self, rows: Sequence[Sequence[Any]]) -> None:
+    def _update_validator_utilisation(self, rows: Sequence[Sequence[Any]]) -> None:
         busiest: dict[tuple[str, str], int] = {}
         longest_ns = 0
         for _, kind, lane, node, served, busy_ns, waited_ns, _, _ in rows:
@@ -411,14 +411,14 @@ class AlertFeed:
                 longest_ns = max(longest_ns, waited_ns // served)
         for (kind, lane), share in busiest.items():
             if lane == "consensus":
-                self._most(f"{kind}_utilisation", share)
+                self._set_gauge_to_max(f"{kind}_utilisation", share)
             else:
-                self._most("batch_utilisation", share, kind)
-        self._most("verification_wait", longest_ns)
+                self._set_gauge_to_max("batch_utilisation", share, kind)
+        self._set_gauge_to_max("verification_wait", longest_ns)
 
     # -- agents' rows ------------------------------------------------------------------------
 
-    def _agent_traffic(self, columns: Mapping[str, Any]) -> None:
+    def _count_agent_traffic(self, columns: Mapping[str, Any]) -> None:
         if columns["lane"] != "agents":
             return
         outcome = columns["outcome"]
@@ -431,21 +431,21 @@ class AlertFeed:
         self.count("agent_retries", int(messages[outcome == _RETRIED].sum()))
         dropped = outcome == _DROPPED
         lost = dropped | (outcome == _RETRIED)
-        tries = _sums(columns["reason"][lost] - 1, messages[lost], REASONS)
+        tries = _sum_by_code(columns["reason"][lost] - 1, messages[lost], REASONS)
         for reason, count in tries.items():
             self.count("agent_tries_lost", count, reason)
-        by_reason = _sums(columns["reason"][dropped] - 1, messages[dropped], REASONS)
+        by_reason = _sum_by_code(columns["reason"][dropped] - 1, messages[dropped], REASONS)
         for reason, count in by_reason.items():
             self.count("agent_drops", count, reason)
-            if reason not in _AGENTS_OWN:
+            if reason not in _AGENT_SIDE_DROPS:
                 self.count("agent_dropped", count)
 
-    def _blame(self, columns: Mapping[str, Any]) -> None:
+    def _count_wrong_refusals(self, columns: Mapping[str, Any]) -> None:
         """Count the drops that the network caused, although their reason points to an agent."""
         if refused := int(columns["wrongly_refused"].sum()):
             self.count("agent_dropped", refused)
 
-    def _agent_latency(self, columns: Mapping[str, Any]) -> None:
+    def _update_request_latency_gauges(self, columns: Mapping[str, Any]) -> None:
         kinds = columns["kind"]
         buckets = columns["bucket"]
         counts = columns["count"]
@@ -459,7 +459,7 @@ class AlertFeed:
                 latency_ns = int(latencies.quantile_ns(ppm) or 0)
                 self.gauge(f"request_latency_{name}", latency_ns, KINDS[int(code)])
 
-    def _agent_stations(self, columns: Mapping[str, Any]) -> None:
+    def _update_gateway_utilisation(self, columns: Mapping[str, Any]) -> None:
         classes = columns["class"]
         for code in np.unique(classes):
             name = STATION_CLASSES[int(code)]
@@ -471,37 +471,37 @@ class AlertFeed:
             # A service is booked to the second in which it begins, and may outlast it.
             share = min(PPM, max(shares))
             if columns["lane"] == "batches" or name == "cpu":
-                self._most("batch_utilisation", share, name)
+                self._set_gauge_to_max("batch_utilisation", share, name)
             else:
-                self._most("station_utilisation", share, name)
-                self._most("station_queue", int(columns["queue_max"][mine].max()), name)
+                self._set_gauge_to_max("station_utilisation", share, name)
+                self._set_gauge_to_max("station_queue", int(columns["queue_max"][mine].max()), name)
 
-    def _lookups(self, columns: Mapping[str, Any]) -> None:
+    def _count_lookups(self, columns: Mapping[str, Any]) -> None:
         from sim.world.agents.tables import LOOKUP_OUTCOMES
 
         self.count("lookups", int(columns["lookups"].sum()))
         self.count("lookup_rpcs", int(columns["rpcs"].sum()))
         self.count("lookup_timeouts", int(columns["timeouts"].sum()))
-        found = _sums(columns["outcome"], columns["lookups"], LOOKUP_OUTCOMES)
+        found = _sum_by_code(columns["outcome"], columns["lookups"], LOOKUP_OUTCOMES)
         for outcome, count in found.items():
             if outcome != "found":
                 self.count("lookups_failed", count, outcome)
 
-    def _registry(self, columns: Mapping[str, Any]) -> None:
+    def _count_registry_events(self, columns: Mapping[str, Any]) -> None:
         from sim.world.agents.tables import REGISTRY_EVENTS
 
-        found = _sums(columns["event"], columns["count"], REGISTRY_EVENTS)
+        found = _sum_by_code(columns["event"], columns["count"], REGISTRY_EVENTS)
         for event, count in found.items():
-            metric = _OF_REGISTRY.get(event)
+            metric = _REGISTRY_METRICS.get(event)
             if metric is not None:
                 self.count(metric, count)
 
-    def _audit(self, columns: Mapping[str, Any]) -> None:
+    def _count_audit_records(self, columns: Mapping[str, Any]) -> None:
         for outcome in columns["outcome"]:
             self.count("audit_records", series=outcome)
 
 
-_OF_REGISTRY = {
+_REGISTRY_METRICS = {
     "read": "registry_reads",
     "stale": "registry_stale",
     "no_quorum": "registry_no_quorum",
@@ -512,9 +512,9 @@ _OF_REGISTRY = {
 }
 
 
-def _sums(codes: Any, counts: Any, words: Sequence[str]) -> dict[str, int]:
-    """Sum `counts` by their `codes`, and return the nonzero sums under the names in `words`."""
-    totals = np.zeros(len(words), dtype=np.int64)
+def _sum_by_code(codes: Any, counts: Any, names: Sequence[str]) -> dict[str, int]:
+    """Sum `counts` by their `codes`, and return the nonzero sums under the names in `names`."""
+    totals = np.zeros(len(names), dtype=np.int64)
     np.add.at(totals, codes, counts)
     found = [int(code) for code in np.flatnonzero(totals)]
-    return {words[code]: int(totals[code]) for code in found}
+    return {names[code]: int(totals[code]) for code in found}

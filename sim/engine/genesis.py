@@ -50,12 +50,12 @@ def validator_regions(scenario: Scenario) -> list[str]:
     return with_newcomers(scenario.validators, scenario.adversaries).regions()
 
 
-def stakes(validators: Validators, chance: Chance) -> list[int]:
+def stakes(validators: Validators, streams: Chance) -> list[int]:
     """Return the genesis stake of each validator, in stake units."""
     amounts = genesis_stakes(validators)
     if not isinstance(validators.stake, DEALT_STAKES):
         return amounts
-    order = chance.stream("validators/stake").permutation(validators.count)
+    order = streams.stream("validators/stake").permutation(validators.count)
     return [amounts[int(i)] for i in order]
 
 
@@ -70,18 +70,18 @@ class Census:
         regions: Sequence[str],
         stakes: Sequence[int],
         weights: Sequence[int],
-        chance: Chance,
+        streams: Chance,
         labels: LabelColumns | None = None,
     ) -> None:
         self.regions = regions
         self.stakes = stakes
         self.weights = weights
         self.labels = labels or {}
-        self._chance = chance
+        self._streams = streams
 
     def key(self, purpose: str) -> int:
         """Return the key that seeds the random draw named by `purpose`."""
-        return self._chance.key(purpose)
+        return self._streams.key(purpose)
 
     def select(self, selection: Selection, purpose: str) -> tuple[int, ...]:
         """Return the identities that `selection` names, ascending.
@@ -92,15 +92,15 @@ class Census:
         if isinstance(selection, Ids):
             return tuple(sorted(selection.ids))
         if isinstance(selection, Random | ByCount | DrawnShare):
-            order = self._chance.stream(f"select/{purpose}").permutation(count).tolist()
+            order = self._streams.stream(f"select/{purpose}").permutation(count).tolist()
             if isinstance(selection, DrawnShare):
                 return fill_share(*measured_by(selection, self.stakes, self.weights[:count]), order)
             number = selection.random if isinstance(selection, Random) else selection.count
             return tuple(sorted(order[:number]))
         if isinstance(selection, ByStake):
-            return _largest(self.stakes, selection.by_stake)
+            return _top_indices(self.stakes, selection.by_stake)
         if isinstance(selection, ByWeight):
-            return _largest(self.weights[:count], selection.by_weight)
+            return _top_indices(self.weights[:count], selection.by_weight)
         if isinstance(selection, Heaviest):
             return up_to_share(self.weights[:count], selection.heaviest_ppm, heaviest=True)
         if isinstance(selection, Lightest):
@@ -112,15 +112,15 @@ class Census:
 
     def stream(self, purpose: str) -> Generator:
         """Return the random number generator for the purpose that `purpose` names."""
-        return self._chance.stream(purpose)
+        return self._streams.stream(purpose)
 
 
-def census_of(scenario: Scenario, chance: Chance) -> Census:
+def census_of(scenario: Scenario, streams: Chance) -> Census:
     """Return a replicate's validators with the weights that its protocol gives them at genesis."""
     validators = scenario.validators
-    dealt = stakes(validators, chance)
+    dealt = stakes(validators, streams)
     weights = voting_weights(scenario, dealt)
-    return Census(validators.regions(), dealt, weights, chance, validators.labels)
+    return Census(validators.regions(), dealt, weights, streams, validators.labels)
 
 
 def held_by_cap(scenario: Scenario, stakes: Sequence[int]) -> dict[int, int]:
@@ -132,7 +132,7 @@ def held_by_cap(scenario: Scenario, stakes: Sequence[int]) -> dict[int, int]:
 
 
 def record_roster(scenario: Scenario, recorder: Sink) -> None:
-    """Write the table `roster`, which leads from identities back to the rows of their file."""
+    """Write the `roster` table, which maps each validator to its row in the roster file."""
     validators = scenario.validators
     if validators.roster is None:
         return
@@ -151,18 +151,22 @@ def record_roster(scenario: Scenario, recorder: Sink) -> None:
     recorder.append_rows("roster", table_of("roster").names, rows)
 
 
-def _largest(values: Sequence[int], how_many: int) -> tuple[int, ...]:
+def _top_indices(values: Sequence[int], how_many: int) -> tuple[int, ...]:
     order = sorted(range(len(values)), key=lambda i: (-values[i], i))
     return tuple(sorted(order[:how_many]))
 
 
-def leader_seed(chance: Chance) -> int:
+def leader_seed(streams: Chance) -> int:
     """Return the seed of a replicate's first leader schedule, in any protocol."""
-    return chance.key("validators/leaders")
+    return streams.key("validators/leaders")
 
 
 def ledger_of(
-    scenario: Scenario, genesis: list[int], identities: int, past: EarlierRun | None, chance: Chance
+    scenario: Scenario,
+    genesis: list[int],
+    identities: int,
+    past: EarlierRun | None,
+    streams: Chance,
 ) -> Ledger:
     """Return the genesis ledger, with the drawn stakes and enough free funds for all operations.
 
@@ -191,4 +195,4 @@ def ledger_of(
             )
             for account, kept in zip(accounts, past.accounts, strict=True)
         ]
-    return Ledger(ledger_parameters(scenario), accounts, leader_seed(chance))
+    return Ledger(ledger_parameters(scenario), accounts, leader_seed(streams))

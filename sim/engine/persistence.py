@@ -32,7 +32,7 @@ def keep_accounts(store: RocksStore, row: Mapping[str, Any]) -> None:
 
 
 @contextmanager
-def kept_store(scenario: Scenario, folder: Path) -> Iterator[RocksStore | None]:
+def open_store(scenario: Scenario, folder: Path) -> Iterator[RocksStore | None]:
     """Create a replicate's store beside its tables, and close it at the end.
 
     Yields None unless the scenario has `storage: rocksdb`.
@@ -47,7 +47,7 @@ def kept_store(scenario: Scenario, folder: Path) -> Iterator[RocksStore | None]:
         store.close()
 
 
-def past_of(scenario: Scenario, replicate: int) -> EarlierRun | None:
+def read_earlier_run(scenario: Scenario, replicate: int) -> EarlierRun | None:
     """Read the run that the scenario starts from, or return None if it has no `start_from`.
 
     This reads the same replicate of that run, or else its first. Raises StoreError if there is no
@@ -67,12 +67,12 @@ def past_of(scenario: Scenario, replicate: int) -> EarlierRun | None:
                 f"{scenario.start_from}: has accounts of {len(accounts)} validators, the scenario "
                 f"has {scenario.validators.count + more}"
             )
-        return EarlierRun(accounts, *checked_log(store, scenario.start_from))
+        return EarlierRun(accounts, *verify_log(store, scenario.start_from))
     finally:
         store.close()
 
 
-def checked_log(store: RocksStore, name: str) -> tuple[int, bytes]:
+def verify_log(store: RocksStore, name: str) -> tuple[int, bytes]:
     """Check a stored audit log against its tree heads, and return its size and root."""
     tree = MerkleTree()
     for _, leaf in store.records():

@@ -12,7 +12,7 @@ from functools import cached_property
 
 from sim.engine.build import Replicate, build
 from sim.engine.lifecycle.garbage import rare_collections
-from sim.engine.run import TICK_NS, is_large, judged, recording_of
+from sim.engine.run import TICK_NS, is_large, judge_replicate, recording_of
 from sim.engine.variation import UNVARIED, Variation
 from sim.monitor.base import Violation
 from sim.monitor.verdict import Verdict
@@ -135,15 +135,15 @@ class Probe:
         return run_digest([(0, self._replicate_number, own)])
 
     @cached_property
-    def _judged(self) -> tuple[Mapping[str, int | None], Verdict]:
-        return judged(self.world, self.violations, self.tables)
+    def _metrics_and_verdict(self) -> tuple[Mapping[str, int | None], Verdict]:
+        return judge_replicate(self.world, self.violations, self.tables)
 
     @property
     def metrics(self) -> Mapping[str, int | None]:
         """Every metric by name; None where there was nothing to measure."""
-        return self._judged[0]
+        return self._metrics_and_verdict[0]
 
     @property
     def verdict(self) -> Verdict:
         """The verdict on the scenario's expectations; after an early stop at best inconclusive."""
-        return self._judged[1]
+        return self._metrics_and_verdict[1]

@@ -19,7 +19,7 @@ from sim.engine.faults.resolve import fault_injections
 from sim.engine.faults.rollouts import RolloutState, rollout_states
 from sim.engine.genesis import Census, leader_seed, ledger_of, stakes, validator_regions
 from sim.engine.links.access import links_of
-from sim.engine.persistence import EarlierRun, past_of
+from sim.engine.persistence import EarlierRun, read_earlier_run
 from sim.engine.programs.core import ProgramHost
 from sim.engine.transport.node import Core, Node
 from sim.engine.validators.lockstep import LockstepCore
@@ -43,7 +43,7 @@ from sim.world.network.stations import Cpu
 from sim.world.network.tables import NetworkTables
 
 _MOST_SCHEDULES = 200_000
-"""So many schedules are drawn to find one with the wanted first leader."""
+"""The most leader schedules that are sampled to find one with the wanted first leader."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,45 +98,45 @@ class ResolvedScenario:
 
 
 def resolve(
-    scenario: Scenario, chance: Chance, variation: Variation = UNVARIED
+    scenario: Scenario, streams: Chance, variation: Variation = UNVARIED
 ) -> ResolvedScenario:
     """Return the components of one replicate of a scenario, before they are connected."""
     forget_used_files()
-    unvaried = with_numbered_attackers(scenario, chance)
+    unvaried = with_numbered_attackers(scenario, streams)
     scenario = variation.applied(unvaried)
-    luck = variation.chance(chance)
+    varied = variation.chance(streams)
     regions = validator_regions(scenario)
     tables = network_tables(scenario)
-    genesis = stakes(scenario.validators, chance)
-    past = past_of(scenario, chance.replicate)
+    genesis = stakes(scenario.validators, streams)
+    past = read_earlier_run(scenario, streams.replicate)
     if past is not None:
         genesis = [account.stake for account in past.accounts][: len(genesis)]
     ledger = None
     chained = True
     program = None
     later = list[EpochParameters]()
-    core: Callable[[int], Core]
+    factory: Callable[[int], Core]
     if isinstance(scenario.protocol, protocols.Creto):
-        ledger = ledger_of(scenario, genesis, len(regions), past, luck)
+        ledger = ledger_of(scenario, genesis, len(regions), past, varied)
         first = ledger.next_epoch(ledger.genesis_block).parameters
-        core = partial(Validator, parameters=consensus_parameters(scenario), ledger=ledger)
+        factory = partial(Validator, parameters=consensus_parameters(scenario), ledger=ledger)
     elif isinstance(scenario.protocol, protocols.ProgramSettings):
         model = scenario.protocol.fault_model()
-        electorate = Electorate(genesis, leader_seed(luck), "weighted", model)
+        electorate = Electorate(genesis, leader_seed(varied), "weighted", model)
         program = ProgramHost(scenario.protocol, electorate)
-        core = program.core
+        factory = program.new_validator
         first = electorate.pinned
     else:
-        by_stake = Census(regions, genesis, genesis, chance, scenario.validators.labels)
-        core = replica = _replicas(scenario, by_stake, luck)
+        by_stake = Census(regions, genesis, genesis, streams, scenario.validators.labels)
+        factory = replica = _replica_factory(scenario, by_stake, varied)
         sample = replica(0)
         first = sample.electorate.pinned
         chained = sample.chained
         for number, each in enumerate(sample.electorate.later, 1):
             later.append(replace(each.pinned, epoch=number, root_height=each.height - 1))
-    census = Census(regions, genesis, first.weights.weights, chance, scenario.validators.labels)
+    census = Census(regions, genesis, first.weights.weights, streams, scenario.validators.labels)
     env = Loop()
-    nodes = _nodes(scenario, env, core, [tables.index(region) for region in regions])
+    nodes = _build_nodes(scenario, env, factory, [tables.index(region) for region in regions])
     for node in nodes:
         if tables.flow_bits_per_s is not None:
             rates = tables.flow_bits_per_s[node.region, [peer.region for peer in nodes]].tolist()
@@ -147,7 +147,7 @@ def resolve(
     begun = (e for e in rollouts if variation.begins("faults", e.index, e.settings.at_ns))
     return ResolvedScenario(
         scenario=scenario,
-        chance=luck,
+        chance=varied,
         env=env,
         regions=regions,
         tables=tables,
@@ -157,53 +157,55 @@ def resolve(
         first=first,
         later=tuple(later),
         census=census,
-        core=core,
+        core=factory,
         nodes=nodes,
         releases=tuple(begun),
-        validator_attacks=validator_attacks(scenario, unvaried, census, chance, rollouts),
-        agent_attacks=agent_attacks(scenario, tables, census, chance),
+        validator_attacks=validator_attacks(scenario, unvaried, census, streams, rollouts),
+        agent_attacks=agent_attacks(scenario, tables, census, streams),
         past=past,
         program=program,
         variation=variation,
     )
 
 
-def baseline_schedule(scenario: Scenario, chance: Chance) -> Callable[[int, int], int] | None:
+def baseline_schedule(scenario: Scenario, streams: Chance) -> Callable[[int, int], int] | None:
     """Return the scheduled leader by height and view; None without a built-in chained baseline."""
     without = protocols.Creto | protocols.OwnProtocol | protocols.ProgramSettings
     if isinstance(scenario.protocol, without):
         return None
-    scenario = with_numbered_attackers(scenario, chance)
-    genesis = stakes(scenario.validators, chance)
+    scenario = with_numbered_attackers(scenario, streams)
+    genesis = stakes(scenario.validators, streams)
     regions = validator_regions(scenario)
-    census = Census(regions, genesis, genesis, chance, scenario.validators.labels)
-    sample = _replicas(scenario, census, chance)(0)
+    census = Census(regions, genesis, genesis, streams, scenario.validators.labels)
+    sample = _replica_factory(scenario, census, streams)(0)
     if not sample.chained:
         return None
     return lambda height, view: sample.electorate.leader(sample.rules.turn(view, height))
 
 
-def _replicas(scenario: Scenario, census: Census, chance: Chance) -> Callable[[int], Replica]:
+def _replica_factory(
+    scenario: Scenario, census: Census, streams: Chance
+) -> Callable[[int], Replica]:
     """Return a factory for the validators of a `Rules` protocol, with this replicate's leaders."""
     genesis = census.stakes
     rules, settings = protocols.rules_of(scenario.protocol)
     loaded = scenario.agents is not None or scenario.clients is not None
     loaded |= scenario.lockstep is not None and bool(scenario.lockstep.batches)
-    beacon = leader_seed(chance)
+    beacon = leader_seed(streams)
     parameters = consensus_parameters(scenario)
     model = FaultModel.declared(rules, settings, scenario.consensus.timer_base_ns)
     later = scenario.validators.later_sets(genesis)
 
-    def drawn(beacon: int) -> Electorate:
+    def electorate_for(beacon: int) -> Electorate:
         return Electorate(genesis, beacon, parameters.leader, model, loaded=loaded, changes=later)
 
-    electorate = drawn(beacon)
+    electorate = electorate_for(beacon)
     if (wanted := scenario.consensus.first_leader) is not None:
-        sample = Replica(0, parameters, drawn(beacon), rules, settings)
+        sample = Replica(0, parameters, electorate_for(beacon), rules, settings)
         sample.handle(Started(), 0)
         turn = sample.rules.turn(sample.view, sample.epoch)
         chosen = census.select(wanted, "first-leader")
-        schedules = (drawn(mix(beacon, draw)) for draw in range(_MOST_SCHEDULES))
+        schedules = (electorate_for(mix(beacon, draw)) for draw in range(_MOST_SCHEDULES))
         found = next((each for each in schedules if each.leader(turn) in chosen), None)
         if found is None:
             raise ValueError(f"consensus.first_leader: {list(chosen)} have too little stake")
@@ -214,15 +216,15 @@ def _replicas(scenario: Scenario, census: Census, chance: Chance) -> Callable[[i
     return lambda me: Replica(me, parameters, electorate, rules, settings)
 
 
-def _nodes(
-    scenario: Scenario, env: Loop, core: Callable[[int], Core], regions: list[int]
+def _build_nodes(
+    scenario: Scenario, env: Loop, factory: Callable[[int], Core], regions: list[int]
 ) -> list[Node]:
     network = scenario.network
     return [
         Node(
             index,
             regions[index],
-            core(index),
+            factory(index),
             Cpu(own.consensus_workers),
             links_of(env.queue, own.bandwidth_bits_per_s, network),
         )

@@ -1,4 +1,4 @@
-"""A replicate without some of its faults and attacks, or with other luck.
+"""Repeat a replicate without some of its faults and attacks, or with other randomness.
 
 Deleting an entry from a scenario would renumber the others, which changes their random targets and
 times. It would also change which validators count as honest. An entry that is left out therefore
@@ -43,9 +43,9 @@ class Variation:
         """Return whether an entry begins, given the time at which it is due."""
         return self.keeps(section, index) or at_ns < self.from_ns
 
-    def chance(self, chance: Chance) -> Chance:
-        """Return the source of the leaders, delays and requests."""
-        return Chance(chance.seed, chance.replicate + self.luck * _REPLICATES_APART)
+    def chance(self, streams: Chance) -> Chance:
+        """Return the random streams for this variation's leaders, delays and requests."""
+        return Chance(streams.seed, streams.replicate + self.luck * _REPLICATES_APART)
 
     def applied(self, scenario: Scenario) -> Scenario:
         """Return a scenario without the effects of the attacks, rules and operations left out.
@@ -54,8 +54,8 @@ class Variation:
         """
         if not self.left_out:
             return scenario
-        attacks = self._ended("adversaries", scenario.adversaries)
-        rules = self._ended("network.rules", scenario.network.rules)
+        attacks = self._cut_short("adversaries", scenario.adversaries)
+        rules = self._cut_short("network.rules", scenario.network.rules)
         operations = (
             each
             for index, each in enumerate(scenario.operations)
@@ -76,7 +76,7 @@ class Variation:
             elif each.at_ns < self.from_ns:
                 yield replace(each, until_ns=self._end_ns(each.until_ns))
 
-    def _ended(self, section: str, entries: tuple[Any, ...]) -> tuple[Any, ...]:
+    def _cut_short(self, section: str, entries: tuple[Any, ...]) -> tuple[Any, ...]:
         """Return the entries of a section. Those that are left out end early, or never begin."""
         found = []
         for index, each in enumerate(entries):

@@ -1,8 +1,7 @@
 """Insert attacks between Byzantine validators and the driver that connects them to the network.
 
-A core is a validator's protocol state machine, its effects are the actions that it asks for, and an
-alarm is an attack's timer. While an attack is active, it sees the core's events, edits the core's
-effects, and handles its own alarms. This module does not depend on what any attack does.
+An active attack sees the events of a validator's state machine, edits the effects that it returns,
+and handles its own timers (alarms). This module does not depend on what any attack does.
 """
 
 from __future__ import annotations
@@ -16,7 +15,7 @@ from sim.attacks.base import Alarm, Delayed, Edited, Postponed, ValidatorAttack,
 from sim.attacks.sybils import Newcomers
 from sim.attacks.triggers import Trigger
 from sim.engine.attacks.impact import AttackImpact
-from sim.engine.attacks.strikes import Strikes
+from sim.engine.attacks.strikes import AttackActivity
 from sim.engine.transport.node import Core
 from sim.faults.rollout import RolloutProgress
 from sim.protocol.chain import Chain
@@ -39,7 +38,7 @@ class TimedAttack:
     trigger: Trigger | None = None
     version: RolloutProgress | None = None
     """The rollout of the software version that contains this attack."""
-    strikes: Strikes = field(default_factory=Strikes)
+    strikes: AttackActivity = field(default_factory=AttackActivity)
     impact: AttackImpact = field(default_factory=AttackImpact)
 
     @property
@@ -62,18 +61,18 @@ class AttackToken(NamedTuple):
 
 
 class AttackedCore:
-    """A validator's state machine (core) whose events and effects pass through attacks in order.
+    """A validator's state machine whose events and effects pass through attacks in order.
 
-    It takes the core's place, so `handle` returns the effects that leave the validator. A trigger
+    It wraps the validator, so `handle` returns the effects that really leave the node. A trigger
     holds back everything that an attack does: the attack begins when the trigger first holds, and
     an alarm that is due while it does not hold waits until it holds again.
     """
 
-    def __init__(self, core: Validator, attacks: tuple[TimedAttack, ...]) -> None:
-        self.core = core
-        self.host: Core = core
-        """The object that handles events: the core, or the faulty machine around it."""
-        self._me = core.me
+    def __init__(self, validator: Validator, attacks: tuple[TimedAttack, ...]) -> None:
+        self.core = validator
+        self.host: Core = validator
+        """The object that handles events: the state machine, or the faulty machine around it."""
+        self._me = validator.me
         self._attacks = attacks
         self._is_newcomer = any(
             isinstance(getattr(each.attack, "nodes", None), Newcomers) for each in attacks
@@ -82,7 +81,7 @@ class AttackedCore:
         self._waiting: list[list[Edited]] = [[] for _ in attacks]
         """By attack, the alarms that wait for its trigger."""
         self._acting: list[int] = []
-        """The attacks that were active, with their triggers holding, at the last `_follow`."""
+        """The attacks that were active, with their triggers holding, at the last update."""
 
     @property
     def chain(self) -> Chain:
@@ -93,15 +92,15 @@ class AttackedCore:
         return any(timed.is_on(self._me, now_ns) for timed in self._attacks)
 
     def miscodes(self, now_ns: int) -> bool:
-        """Return whether the validator sends chunks that are not the code of one block."""
-        miscoding = [timed for timed in self._timed_at(now_ns) if timed.attack.miscodes]
+        """Return whether the validator sends invalid erasure-coded chunks, and note that effect."""
+        miscoding = [timed for timed in self._active_attacks(now_ns) if timed.attack.miscodes]
         for timed in miscoding:
             timed.impact.has_effect = True
         return bool(miscoding)
 
     def relays_to(self, peers: list[int], now_ns: int) -> list[int]:
-        """Return those of some peers to which the validator passes on what others have sent."""
-        for timed in self._timed_at(now_ns):
+        """Return the `peers` to which the active attacks let the validator relay messages."""
+        for timed in self._active_attacks(now_ns):
             served = list(timed.attack.relays_to(self._me, list(peers)))
             timed.impact.has_effect |= served != peers
             peers = served
@@ -109,9 +108,9 @@ class AttackedCore:
 
     def acting_at(self, now_ns: int) -> list[ValidatorAttack]:
         """Return the attacks that are active, and whose triggers held at the last event."""
-        return [timed.attack for timed in self._timed_at(now_ns)]
+        return [timed.attack for timed in self._active_attacks(now_ns)]
 
-    def _timed_at(self, now_ns: int) -> list[TimedAttack]:
+    def _active_attacks(self, now_ns: int) -> list[TimedAttack]:
         acting = [self._attacks[rank] for rank in self._acting]
         return [timed for timed in acting if timed.is_on(self._me, now_ns)]
 
@@ -120,12 +119,12 @@ class AttackedCore:
         if isinstance(event, Restarted):
             self._begun = [False] * len(self._begun)
             self._waiting = [[] for _ in self._attacks]
-        out = self._follow(now_ns)
-        out += self._handled(event, now_ns)
-        out += self._follow(now_ns)
+        out = self._update_attacks(now_ns)
+        out += self._intercept_or_handle(event, now_ns)
+        out += self._update_attacks(now_ns)
         return out
 
-    def _handled(self, event: Event, now_ns: int) -> list[Edited]:
+    def _intercept_or_handle(self, event: Event, now_ns: int) -> list[Edited]:
         if self._is_newcomer and isinstance(event, OperationSubmitted):
             # No attack suppresses the registration without which it would have no weight.
             return list(self.host.handle(event, now_ns))
@@ -135,94 +134,95 @@ class AttackedCore:
             if taken is not None:
                 taken = list(taken)
                 timed.impact.note_interception(event, taken)
-                return _addressed(taken, rank)
+                return _tag_alarms(taken, rank)
         return self.edit(list(self.host.handle(event, now_ns)), now_ns)
 
     def edit(self, effects: list[Edited], now_ns: int) -> list[Edited]:
         """Pass `effects` through all active attacks. Later attacks also edit delayed effects."""
         for rank, timed in enumerate(self._attacks):
             if effects and timed.is_on(self._me, now_ns):
-                effects = self._edited(effects, rank, now_ns)
+                effects = self._apply_attack(effects, rank, now_ns)
         return effects
 
-    def _edited(self, effects: list[Edited], rank: int, now_ns: int) -> list[Edited]:
+    def _apply_attack(self, effects: list[Edited], rank: int, now_ns: int) -> list[Edited]:
         timed = self._attacks[rank]
-        core = self.core
+        validator = self.core
         trigger = timed.trigger
 
-        def kind(effect: Edited) -> tuple[bool, int | None]:
+        def trigger_and_delay(effect: Edited) -> tuple[bool, int | None]:
             effect, delay_ns = effect if isinstance(effect, Delayed) else (effect, None)
-            return trigger is None or trigger(core, *view_of(effect, core)), delay_ns
+            return trigger is None or trigger(validator, *view_of(effect, validator)), delay_ns
 
         out: list[Edited] = []
-        for (acts, delay_ns), run in groupby(effects, kind):
+        for (acts, delay_ns), run in groupby(effects, trigger_and_delay):
             part: list[Edited] = list(run)
             if delay_ns is not None:
                 part = [cast("Delayed", each).effect for each in part]
             if acts:
-                # The trigger may hold for the effect's view, though not for the core's view.
-                out += self._engage(rank, now_ns)
+                # The trigger may hold for the effect's view, though not for the validator's view.
+                out += self._activate(rank, now_ns)
                 edited = list(timed.attack.edit(self._me, list(part), now_ns))
                 timed.impact.note_edit(part, edited)
-                part = _addressed(edited, rank)
-            out += part if delay_ns is None else _delayed(part, delay_ns)
+                part = _tag_alarms(edited, rank)
+            out += part if delay_ns is None else _with_delay(part, delay_ns)
         return out
 
     def on_alarm(self, alarm: AttackToken | None, now_ns: int) -> list[Edited]:
         """Return the effects of an attack's timer, or of an attack's start if `alarm` is None."""
-        out = self._follow(now_ns)
+        out = self._update_attacks(now_ns)
         if alarm is None:
             return out
         if isinstance(alarm.token, Postponed):
             out += self.edit(list(self.host.handle(alarm.token.event, now_ns)), now_ns)
-            return out + self._follow(now_ns)
+            return out + self._update_attacks(now_ns)
         timed = self._attacks[alarm.rank]
         if alarm.rank in self._acting:
-            out += self._added(timed.attack.on_alarm(self._me, alarm.token, now_ns), alarm.rank)
-            return out + self._follow(now_ns)
+            out += self._inject(timed.attack.on_alarm(self._me, alarm.token, now_ns), alarm.rank)
+            return out + self._update_attacks(now_ns)
         if timed.is_on(self._me, now_ns):
             self._waiting[alarm.rank].append(Alarm(alarm, 0))
         return out
 
-    def _follow(self, now_ns: int) -> list[Edited]:
-        """Begin, resume or pause each attack, as its times and its trigger say now."""
+    def _update_attacks(self, now_ns: int) -> list[Edited]:
+        """Start, resume or pause each attack by its schedule and trigger; return its effects."""
         out: list[Edited] = []
-        core = self.core
+        validator = self.core
         me = self._me
         acting = []
         for rank, timed in enumerate(self._attacks):
             acts = timed.is_on(me, now_ns)
             if acts:
                 timed.attack.note_begun()
-                acts = timed.trigger is None or timed.trigger(core, core.epoch, core.view)
+                trigger = timed.trigger
+                acts = trigger is None or trigger(validator, validator.epoch, validator.view)
             if not acts:
-                timed.strikes.note(me, False, now_ns)
+                timed.strikes.set_active(me, False, now_ns)
                 continue
             acting.append(rank)
-            out += self._engage(rank, now_ns)
+            out += self._activate(rank, now_ns)
             if waiting := self._waiting[rank]:
                 out += waiting
                 waiting.clear()
         self._acting = acting
         return out
 
-    def _engage(self, rank: int, now_ns: int) -> list[Edited]:
+    def _activate(self, rank: int, now_ns: int) -> list[Edited]:
         """Record that an attack acts now, and return its initial effects the first time."""
         timed = self._attacks[rank]
-        timed.strikes.note(self._me, not timed.attack.is_dormant(self._me), now_ns)
+        timed.strikes.set_active(self._me, not timed.attack.is_dormant(self._me), now_ns)
         if self._begun[rank]:
             return []
         self._begun[rank] = True
-        return self._added(timed.attack.begin(self._me, now_ns), rank)
+        return self._inject(timed.attack.begin(self._me, now_ns), rank)
 
-    def _added(self, effects: Iterable[Edited], rank: int) -> list[Edited]:
-        """Return the effects that an attack makes of its own accord, ready to be carried out."""
+    def _inject(self, effects: Iterable[Edited], rank: int) -> list[Edited]:
+        """Record an attack's own effects in its impact, and return them with tagged alarms."""
         added = list(effects)
         self._attacks[rank].impact.note_edit([], added)
-        return _addressed(added, rank)
+        return _tag_alarms(added, rank)
 
 
-def _delayed(effects: list[Edited], delay_ns: int) -> list[Edited]:
+def _with_delay(effects: list[Edited], delay_ns: int) -> list[Edited]:
     """Delay effects by `delay_ns`, in addition to any delay that they already have."""
     return [
         Delayed(effect.effect, effect.delay_ns + delay_ns)
@@ -232,7 +232,7 @@ def _delayed(effects: list[Edited], delay_ns: int) -> list[Edited]:
     ]
 
 
-def _addressed(effects: list[Edited], rank: int) -> list[Edited]:
+def _tag_alarms(effects: list[Edited], rank: int) -> list[Edited]:
     """Return the effects, with each timer (`Alarm`) tagged by the index of its attack."""
     return [
         Alarm(AttackToken(rank, effect.token), effect.delay_ns)

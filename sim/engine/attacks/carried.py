@@ -1,4 +1,4 @@
-"""Pass the traffic that the engine carries for attackers through the attack `message_rules`.
+"""Apply the `message_rules` attack to traffic that the engine sends on behalf of attackers.
 
 That traffic is batches with their pulls, acknowledgements and certificates, and the messages that
 attackers relay. The agent model and `sim.engine.availability` compute their traffic in bulk, so
@@ -42,13 +42,13 @@ def attacks_on_batches(scenario: Scenario) -> list[MessageRules]:
 
 
 def turning_points(scenario: Scenario) -> list[int]:
-    """Return the times between two time steps at which such attacks may change links."""
+    """Return the start and end times of the attacks that have a rule for batches."""
     attacks = attacks_on_batches(scenario)
     return [at for each in attacks for at in (each.start_ns, each.end_ns) if at is not None]
 
 
 def tamper(scenario: Scenario, driver: Driver, agent_model: AgentModelFaults | None) -> None:
-    """Subject the carried traffic of attackers to their attacks, if any attack concerns it."""
+    """Apply attackers' rules to the batches and relayed messages that the engine sends for them."""
     has_rules = any(isinstance(each, MessageRules) for each in scenario.adversaries)
     has_relays = scenario.consensus.dissemination.kind != "star"
     has_cut = any(isinstance(each, Twins) and each.cut for each in scenario.adversaries)
@@ -57,12 +57,12 @@ def tamper(scenario: Scenario, driver: Driver, agent_model: AgentModelFaults | N
     traffic = driver.transport.paths.tampering = CarriedTraffic(driver.transport)
     if agent_model is not None and attacks_on_batches(scenario):
         for at_ns in turning_points(scenario):
-            driver.env.at(at_ns, traffic.change_links, agent_model)
-        driver.env.at(GRID_NS, traffic.follow_steps, agent_model)
+            driver.env.at(at_ns, traffic.update_links, agent_model)
+        driver.env.at(GRID_NS, traffic.update_each_step, agent_model)
 
 
 def surround(attacks: Iterable[list[TimedAttack]], driver: Driver) -> None:
-    """Set the `surroundings` of each attack that consists of rules."""
+    """Give each rule-based attack access to its validators' peers and transaction source."""
     for of_validator in attacks:
         for timed in of_validator:
             if isinstance(timed.attack, RuleAttack):
@@ -70,7 +70,7 @@ def surround(attacks: Iterable[list[TimedAttack]], driver: Driver) -> None:
 
 
 class _DriverSurroundings:
-    """The peers of validators and their source of transactions, as a driver has them."""
+    """Gives attacks the driver's peer graph and transaction source."""
 
     def __init__(self, driver: Driver) -> None:
         self._driver = driver
@@ -84,53 +84,53 @@ class _DriverSurroundings:
 
 
 class CarriedTraffic:
-    """The verdicts of all attackers' rules on the traffic that the engine carries."""
+    """Decides which batches and relayed messages the attackers' rules drop or delay."""
 
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
         self._queue = transport.queue
         self._relays = 0
 
-    def _attacks(self, node: int) -> Sequence[ValidatorAttack]:
+    def _active_attacks(self, node: int) -> Sequence[ValidatorAttack]:
         attacked = self._transport.nodes[node].attacked
         return attacked.acting_at(self._queue.now_ns) if isinstance(attacked, AttackedCore) else ()
 
-    def _acting(self, node: int) -> list[MessageRules]:
-        return [attack for attack in self._attacks(node) if isinstance(attack, MessageRules)]
+    def _rule_attacks(self, node: int) -> list[MessageRules]:
+        return [attack for attack in self._active_attacks(node) if isinstance(attack, MessageRules)]
 
-    def _cutting(self, node: int) -> list[Twins]:
-        return [each for each in self._attacks(node) if isinstance(each, Twins) and each.cut]
+    def _twins_with_cut(self, node: int) -> list[Twins]:
+        return [each for each in self._active_attacks(node) if isinstance(each, Twins) and each.cut]
 
     def is_acting(self) -> bool:
         """Return whether any attacker applies its rules now, or keeps two sides apart."""
         nodes = self._transport.nodes
-        return any(self._acting(node.id) or self._cutting(node.id) for node in nodes)
+        return any(self._rule_attacks(node.id) or self._twins_with_cut(node.id) for node in nodes)
 
     def verdict(
         self, kind: str, source: int, target: int, bits: int, verdict: LinkVerdict | None
     ) -> LinkVerdict | None:
-        """Return the `verdict` of a link on some traffic, with what attackers at its ends add."""
+        """Return a link's `verdict` plus the drops and delays by attackers at either end."""
         now = self._queue.now_ns
         for me, peer in ((source, target), (target, source)):
-            for attack in self._acting(me):
+            for attack in self._rule_attacks(me):
                 rule = attack.rule_for_carried(kind, me, peer, now, bits, is_sent=me == source)
                 if rule is not None:
-                    verdict = _joined(verdict or LinkVerdict(), rule)
+                    verdict = _with_rule(verdict or LinkVerdict(), rule)
         return verdict
 
     def relayed_now(self, node: Node, sent: Transmission, targets: list[int]) -> list[int]:
-        """Return the targets to which a validator relays a message at once, and see to the rest."""
+        """Return the targets that get a relayed message now; delay or drop it for the others."""
         if node.attacked is None:
             return targets
         targets = self._on_same_side(node, sent, targets)
-        if not self._acting(node.id):
+        if not self._rule_attacks(node.id):
             return targets
         now = self._queue.now_ns
         self._relays += 1
         at_once = []
         for to in targets:
             bits = mix(self._relays, to)
-            verdict = self._of_hop(node, Hop(sent.message, _part_of(sent), to, True, bits))
+            verdict = self._hop_verdict(node, Hop(sent.message, _coded_kind(sent), to, True, bits))
             if verdict.extra_ns:
                 self._transport.outbound.fan_out_later(node, sent, to, now + verdict.extra_ns)
             elif not verdict.dropped:
@@ -140,7 +140,7 @@ class CarriedTraffic:
     def _on_same_side(self, node: Node, sent: Transmission, targets: list[int]) -> list[int]:
         """Leave out the targets that a twin's partition separates from the origin of a message."""
         origin = sent.sender if sent.part is None else sent.part.block.whole.sender
-        for twins in self._cutting(node.id):
+        for twins in self._twins_with_cut(node.id):
             first, second = twins.sides_at(self._queue.now_ns)
             for own, other in ((first, second), (second, first)):
                 if origin in own:
@@ -149,21 +149,21 @@ class CarriedTraffic:
 
     def received(self, node: Node, sent: Transmission, peer: int) -> LinkVerdict:
         """Return the verdict of a validator's attack rules on a relayed message from `peer`."""
-        return self._of_hop(node, Hop(sent.message, _part_of(sent), peer, False))
+        return self._hop_verdict(node, Hop(sent.message, _coded_kind(sent), peer, False))
 
-    def _of_hop(self, node: Node, hop: Hop) -> LinkVerdict:
+    def _hop_verdict(self, node: Node, hop: Hop) -> LinkVerdict:
         verdict = LinkVerdict()
-        for attack in self._acting(node.id):
+        for attack in self._rule_attacks(node.id):
             if rule := attack.rule_for_hop(node.id, hop, self._queue.now_ns):
-                verdict = _joined(verdict, rule)
+                verdict = _with_rule(verdict, rule)
         return verdict
 
-    def follow_steps(self, agent_model: AgentModelFaults) -> None:
+    def update_each_step(self, agent_model: AgentModelFaults) -> None:
         """Bring the agents' links up to date after each time step, as roles and phases change."""
-        self.change_links(agent_model)
-        self._queue.at(self._queue.now_ns + GRID_NS, self.follow_steps, agent_model)
+        self.update_links(agent_model)
+        self._queue.at(self._queue.now_ns + GRID_NS, self.update_each_step, agent_model)
 
-    def change_links(self, agent_model: AgentModelFaults) -> None:
+    def update_links(self, agent_model: AgentModelFaults) -> None:
         """Give the attackers' links in the agent model the effect of their rules for batches."""
         rules = self.link_rules(BATCH)
         if rules != agent_model.attackers_rules:
@@ -175,7 +175,7 @@ class CarriedTraffic:
         now = self._queue.now_ns
         rules = []
         for node in self._transport.nodes:
-            for rank, attack in enumerate(self._acting(node.id)):
+            for rank, attack in enumerate(self._rule_attacks(node.id)):
                 for is_sent in (True, False):
                     cause = f"attacker {node.id} {rank} {is_sent}"
                     for rule, peers in attack.rules_by_peer(kind, node.id, now, is_sent=is_sent):
@@ -185,14 +185,14 @@ class CarriedTraffic:
         return rules
 
 
-def _part_of(sent: Transmission) -> str | None:
+def _coded_kind(sent: Transmission) -> str | None:
     """Return the kind of a message that belongs to a coded block, or None for any other."""
     if sent.part is None:
         return None
     return REPAIR_REQUEST if sent.part.is_request else CODED_CHUNK
 
 
-def _joined(verdict: LinkVerdict, rule: MessageRule) -> LinkVerdict:
+def _with_rule(verdict: LinkVerdict, rule: MessageRule) -> LinkVerdict:
     """Return a verdict with the drop or the delay of a rule added."""
     if verdict.dropped or rule.action == "drop":
         return DROPPED
@@ -200,7 +200,7 @@ def _joined(verdict: LinkVerdict, rule: MessageRule) -> LinkVerdict:
 
 
 def _link_rule(rule: MessageRule, ends: tuple[NodeGroup, NodeGroup], cause: str) -> LinkRule:
-    """Return a rule of an attack as a link rule that shields from the attack's later rules."""
+    """Convert an attack's rule to a link rule that takes precedence over its later rules."""
     return LinkRule(
         PASS if rule.amount_ns == 0 else rule.action,
         *ends,

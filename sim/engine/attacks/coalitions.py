@@ -1,4 +1,4 @@
-"""Form the coalitions of a replicate, and bind each attack to its own."""
+"""Form the coalitions of a replicate, and bind each attack to its coalition."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from sim.world.agents.model import AgentModel
 
 
-def shared_draws(scenario: Scenario, census: Census, place: int) -> str:
+def stream_name(scenario: Scenario, census: Census, place: int) -> str:
     """Return the name that seeds an attack's random choices and its trigger.
 
     Entries of one kind in a coalition draw alike, so that they choose the same views and peers. An
@@ -36,7 +36,7 @@ def shared_draws(scenario: Scenario, census: Census, place: int) -> str:
 
 @dataclass(frozen=True, slots=True)
 class _ControlledNow:
-    """The validators that are in any of some groups, which may change during the run."""
+    """A live union of validator groups, whose members may change during the run."""
 
     groups: tuple[Container[int], ...]
 
@@ -66,16 +66,16 @@ def join_coalitions(
             continue
         allied = [each for each in nodes_of if are_allied(timed.attack, each.attack)]
         members = sorted({node for each in allied for node in nodes_of[each]})
-        cores: dict[int, Any] = {node: driver.nodes[node].validator for node in members}
+        validators: dict[int, Any] = {node: driver.nodes[node].validator for node in members}
         first = places_of_same_kind(scenario.adversaries, timed.place)[0]
         if first not in of_kind:
             of_kind[first] = same_kind_as(scenario, census, first)
         coalition = Coalition(
-            cores,
+            validators,
             len(driver.nodes),
-            key=census.key(shared_draws(scenario, census, timed.place)),
+            key=census.key(stream_name(scenario, census, timed.place)),
             select=partial(ends, census=census),
-            copy=partial(_second_core, driver, cores),
+            copy=partial(_create_twin, driver, validators),
             sign=driver.signatures.sign,
             sign_operation=driver.signatures.sign_operation,
             actors=sorted(node for each in joint for node in nodes_of[each]),
@@ -101,10 +101,10 @@ def _controlled_now(
     return _ControlledNow((always, *running))
 
 
-def _second_core(driver: Driver, cores: dict[int, Any], me: int) -> Validator:
-    core = cores[me]
-    if callable(getattr(core, "twin", None)):
-        return cast("Validator", core.twin())
-    made = Validator(me, core.parameters, core.ledger)
-    driver.nodes[me].copies.append(made)
-    return made
+def _create_twin(driver: Driver, validators: dict[int, Any], me: int) -> Validator:
+    original = validators[me]
+    if callable(getattr(original, "twin", None)):
+        return cast("Validator", original.twin())
+    twin = Validator(me, original.parameters, original.ledger)
+    driver.nodes[me].copies.append(twin)
+    return twin

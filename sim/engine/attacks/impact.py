@@ -22,27 +22,27 @@ class AttackImpact:
     def note_edit(self, honest: Sequence[Edited], edited: Sequence[Edited]) -> None:
         """Note that the attack has returned `edited` in place of the effects `honest`."""
         if not self.has_effect:
-            self.has_effect = _carried_out(honest) != _carried_out(edited)
+            self.has_effect = _comparable(honest) != _comparable(edited)
 
     def note_interception(self, event: Event, instead: Sequence[Edited]) -> None:
         """Note that the attack has kept an event from a validator, and returned some effects."""
         self.note_edit([Alarm(Postponed(event), 0)], instead)
 
 
-def _carried_out(effects: Sequence[Edited]) -> list[tuple[object, ...]]:
-    """Return the contents of effects, without an attack's bookkeeping and delays of no length."""
+def _comparable(effects: Sequence[Edited]) -> list[tuple[object, ...]]:
+    """Return effects in comparable form, without an attack's bookkeeping and zero delays."""
     found = []
     for effect in effects:
         while isinstance(effect, Delayed) and effect.delay_ns <= 0:
             effect = effect.effect
         is_own_timer = isinstance(effect, Alarm) and not isinstance(effect.token, Postponed)
         if not is_own_timer and not isinstance(effect, Corrupted):
-            found.append(_content(effect))
+            found.append(_comparison_key(effect))
     return found
 
 
-def _content(effect: Edited) -> tuple[object, ...]:
-    """Return an effect with what its own comparison leaves out.
+def _comparison_key(effect: Edited) -> tuple[object, ...]:
+    """Return an effect with its message type and block signature, which `==` would ignore.
 
     Messages are tuples, so those of two classes are equal if their fields are. Blocks are equal
     whatever their signatures.

@@ -10,7 +10,7 @@ from simpy.events import URGENT
 from sim.attacks.on_agents import AgentAttack, AgentContext
 from sim.attacks.triggers import Trigger, trigger_of
 from sim.engine.agents.parameters import registration_bytes
-from sim.engine.faults.injector import attack_row
+from sim.engine.faults.injector import record_attack
 from sim.engine.faults.on_agents import AgentModelFaults
 from sim.engine.faults.resolve import attack_key
 from sim.engine.genesis import Census
@@ -39,7 +39,7 @@ class TimedAgentAttack(NamedTuple):
 
 
 def agent_attacks(
-    scenario: Scenario, tables: NetworkTables, census: Census, chance: Chance
+    scenario: Scenario, tables: NetworkTables, census: Census, streams: Chance
 ) -> tuple[TimedAgentAttack, ...]:
     """Return the attacks on agents in the scenario's order, which the agent model also uses."""
     found: list[TimedAgentAttack] = []
@@ -59,7 +59,7 @@ def agent_attacks(
                 attack.parameters(context),
                 attack.start_ns,
                 FOREVER_NS if attack.end_ns is None else attack.end_ns,
-                trigger_of(attack.when, chance, purpose),
+                trigger_of(attack.when, streams, purpose),
             )
             found.append(timed)
     return tuple(found)
@@ -85,8 +85,8 @@ class AgentAttackSchedule:
         self._attacks = attacks
         self._agent_model = agent_model
         self._nodes = driver.nodes
-        self._cores = [node.validator for node in driver.nodes]
-        """The original cores. Faults and attacks later replace them in the nodes with wrappers."""
+        self._validators = [node.validator for node in driver.nodes]
+        """The original state machines, which faults and attacks later wrap in the nodes."""
         self._recorder = recorder
         self._monitors = monitors
         self._on = [False] * len(attacks)
@@ -94,18 +94,18 @@ class AgentAttackSchedule:
     def schedule(self, scenario: Scenario) -> None:
         """Schedule the start and end of each attack, ahead of other events at the same time."""
         for rank, timed in enumerate(self._attacks):
-            self._env.at(timed.start_ns, self._begin, rank, URGENT)
+            self._env.at(timed.start_ns, self._begin_attack, rank, URGENT)
             if timed.end_ns <= scenario.duration_ns:
-                self._env.at(timed.end_ns, self._end, rank, URGENT)
+                self._env.at(timed.end_ns, self._end_attack, rank, URGENT)
 
-    def _begin(self, rank: int) -> None:
+    def _begin_attack(self, rank: int) -> None:
         if self._attacks[rank].trigger is None:
-            self._turn(rank, True)
+            self._switch_attack(rank, True)
         else:
             self._check_trigger(rank)
 
-    def _end(self, rank: int) -> None:
-        self._turn(rank, False)
+    def _end_attack(self, rank: int) -> None:
+        self._switch_attack(rank, False)
         self._monitors.healed(self._env.now)
 
     def _check_trigger(self, rank: int) -> None:
@@ -114,23 +114,23 @@ class AgentAttackSchedule:
         now = self._env.now
         if now >= timed.end_ns:
             return
-        core = self._public_core()
+        validator = self._observed_validator()
         assert timed.trigger is not None
-        if core is not None:
-            self._turn(rank, timed.trigger(core, core.epoch, core.view))
+        if validator is not None:
+            self._switch_attack(rank, timed.trigger(validator, validator.epoch, validator.view))
         self._env.at((now // GRID_NS + 1) * GRID_NS, self._check_trigger, rank, URGENT)
 
-    def _public_core(self) -> Validator | None:
+    def _observed_validator(self) -> Validator | None:
         """Return the first running validator, whose state attackers are assumed to know."""
-        for node, core in zip(self._nodes, self._cores, strict=True):
+        for node, validator in zip(self._nodes, self._validators, strict=True):
             if node.up:
-                return cast("Validator", core)
+                return cast("Validator", validator)
         return None
 
-    def _turn(self, rank: int, on: bool) -> None:
+    def _switch_attack(self, rank: int, on: bool) -> None:
         if self._on[rank] != on:
             self._on[rank] = on
-            self._agent_model.attack(rank, on, self._env.now)
+            self._agent_model.switch_attack(rank, on, self._env.now)
             timed = self._attacks[rank]
             event = "begin" if on else "end"
-            attack_row(self._recorder, timed, event, self._env.now, target=timed.attack.strikes)
+            record_attack(self._recorder, timed, event, self._env.now, target=timed.attack.strikes)

@@ -14,8 +14,8 @@ from sim.attacks.base import OwnAttack, ValidatorAttack
 from sim.attacks.sybils import Newcomers
 from sim.attacks.triggers import trigger_of
 from sim.engine.attacks.attach import AttackedCore, TimedAttack
-from sim.engine.attacks.coalitions import join_coalitions, shared_draws
-from sim.engine.faults.injector import attack_row
+from sim.engine.attacks.coalitions import join_coalitions, stream_name
+from sim.engine.faults.injector import record_attack
 from sim.engine.faults.resolve import members_of, version_of
 from sim.engine.faults.rollouts import RolloutState
 from sim.engine.genesis import Census
@@ -38,7 +38,7 @@ def validator_attacks(
     scenario: Scenario,
     unvaried: Scenario,
     census: Census,
-    chance: Chance,
+    streams: Chance,
     releases: Sequence[RolloutState],
 ) -> dict[int, list[TimedAttack]]:
     """Return the attacks of each Byzantine validator, in ascending order of validators.
@@ -59,7 +59,7 @@ def validator_attacks(
             objects[index],
             attack.start_ns,
             FOREVER_NS if attack.end_ns is None else attack.end_ns,
-            trigger_of(attack.when, chance, shared_draws(scenario, census, index)),
+            trigger_of(attack.when, streams, stream_name(scenario, census, index)),
             None if place is None else courses[place],
         )
         for member in members_of(scenario, census, index):
@@ -85,7 +85,7 @@ def _parts_by_attack(scenario: Scenario, census: Census) -> list[list[int]]:
     """Group the entries that state the same attack for different validators."""
     adversaries: Any = scenario.adversaries
 
-    def are_parts(one: int, other: int) -> bool:
+    def are_same_attack(one: int, other: int) -> bool:
         if not differ_only_in_nodes(adversaries[one], adversaries[other]):
             return False
         first, second = (members_of(scenario, census, place) for place in (one, other))
@@ -96,7 +96,7 @@ def _parts_by_attack(scenario: Scenario, census: Census) -> list[list[int]]:
         if not isinstance(attack, ValidatorAttack):
             continue
         for places in groups:
-            if all(are_parts(place, index) for place in places):
+            if all(are_same_attack(place, index) for place in places):
                 places.append(index)
                 break
         else:
@@ -117,35 +117,36 @@ def attach(
     join_coalitions(scenario, attacks, driver, census, agent_model)
     recorded: set[int] = set()
     for node, owners in attacks.items():
-        # A baseline's core has all that an attack needs: an id, an epoch and a view.
-        core = cast("Validator", driver.nodes[node].validator)
-        driver.nodes[node].take_over(AttackedCore(core, tuple(owners)))
+        # A baseline's replica has all that an attack needs: an id, an epoch and a view.
+        validator = cast("Validator", driver.nodes[node].validator)
+        driver.nodes[node].take_over(AttackedCore(validator, tuple(owners)))
         for timed in owners:
             if timed.place not in recorded:
                 recorded.add(timed.place)
-                timed.strikes.listeners.append(partial(_record, scenario, recorder, timed))
-            driver.env.at(timed.start_ns, _begin, (driver, node))
+                timed.strikes.listeners.append(partial(_record_activity, scenario, recorder, timed))
+            driver.env.at(timed.start_ns, _wake_attacker, (driver, node))
             if timed.end_ns <= scenario.duration_ns:
-                driver.env.at(timed.end_ns, _end, (timed, node), URGENT)
+                driver.env.at(timed.end_ns, _deactivate_attacker, (timed, node), URGENT)
                 driver.env.at(timed.end_ns, monitors.healed, timed.end_ns, URGENT)
 
 
-def _record(
+def _record_activity(
     scenario: Scenario, recorder: Sink, timed: TimedAttack, node: int, strikes: bool, time_ns: int
 ) -> None:
     """Record in the table `faults` that an attacker becomes active or inactive."""
     if time_ns > scenario.duration_ns or (strikes and time_ns == scenario.duration_ns):
         return
     rollout = "" if timed.version is None else timed.version.rollout.name or ""
-    attack_row(recorder, timed, "begin" if strikes else "end", time_ns, node=node, target=rollout)
+    event = "begin" if strikes else "end"
+    record_attack(recorder, timed, event, time_ns, node=node, target=rollout)
 
 
-def _end(due: tuple[TimedAttack, int]) -> None:
+def _deactivate_attacker(due: tuple[TimedAttack, int]) -> None:
     timed, node = due
-    timed.strikes.note(node, False, timed.end_ns)
+    timed.strikes.set_active(node, False, timed.end_ns)
 
 
-def _begin(due: tuple[Driver, int]) -> None:
+def _wake_attacker(due: tuple[Driver, int]) -> None:
     driver, index = due
     node = driver.nodes[index]
     driver.wake((node, node.life, None))

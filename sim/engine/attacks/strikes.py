@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 
-class Strikes:
+class AttackActivity:
     """Tracks which validators of one attack are attacking now.
 
     Listeners are called with a member, whether it becomes active or inactive, and the time. A
@@ -18,15 +18,15 @@ class Strikes:
         self.listeners: list[Callable[[int, bool, int], None]] = []
         self._earliest_ns: dict[int, int] = {}
 
-    def note(self, member: int, strikes: bool, now_ns: int) -> None:
+    def set_active(self, member: int, is_active: bool, now_ns: int) -> None:
         """Record whether an attacker is active now. Listeners are called only if that changed."""
-        if strikes == (member in self.members):
+        if is_active == (member in self.members):
             return
         time_ns = max(now_ns, self._earliest_ns.get(member, 0))
-        if strikes:
+        if is_active:
             self.members[member] = None
         else:
             del self.members[member]
-        self._earliest_ns[member] = time_ns + 1 if strikes else time_ns
+        self._earliest_ns[member] = time_ns + 1 if is_active else time_ns
         for listener in self.listeners:
-            listener(member, strikes, time_ns)
+            listener(member, is_active, time_ns)

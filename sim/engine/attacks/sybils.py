@@ -24,15 +24,15 @@ from sim.world.chance import Chance
 _ONCE_SEATED = ByEpochs(epochs=Range(lowest=2))
 
 
-def with_numbered_attackers(scenario: Scenario, chance: Chance) -> Scenario:
-    """Return the scenario as one replicate runs it. Most scenarios are returned as they are."""
+def with_numbered_attackers(scenario: Scenario, streams: Chance) -> Scenario:
+    """Return the scenario with Sybil identities and Twins sides resolved to validator ids."""
     if groups := groups_of(scenario.adversaries):
-        scenario = _with_identities(scenario, groups, chance)
-    return with_settled_sides(scenario, chance)
+        scenario = _with_sybil_validators(scenario, groups, streams)
+    return with_settled_sides(scenario, streams)
 
 
-def _with_identities(scenario: Scenario, groups: list[Sybils], chance: Chance) -> Scenario:
-    genesis = stakes(scenario.validators, chance)
+def _with_sybil_validators(scenario: Scenario, groups: list[Sybils], streams: Chance) -> Scenario:
+    genesis = stakes(scenario.validators, streams)
     amounts = stakes_of(groups, genesis)
     first = len(scenario.validators.regions())
     seats = seats_taken(genesis, sum(group.identities for group in groups if group.seated))
@@ -53,7 +53,7 @@ def _with_identities(scenario: Scenario, groups: list[Sybils], chance: Chance) -
                 for who, amount in zip(numbered[group].ids, amounts[group], strict=True)
             ]
 
-    def renamed(attack: Any) -> Any:
+    def with_sybil_ids(attack: Any) -> Any:
         if not isinstance(group := getattr(attack, "nodes", None), Sybils):
             return attack
         # Identities that can get no seat have nothing to wait for, and may never hear of an epoch.
@@ -66,5 +66,5 @@ def _with_identities(scenario: Scenario, groups: list[Sybils], chance: Chance) -
         scenario,
         validators=replace(validators, stake=ListedStake(kind="listed", amounts=tuple(genesis))),
         operations=tuple(operations),
-        adversaries=tuple(map(renamed, scenario.adversaries)),
+        adversaries=tuple(map(with_sybil_ids, scenario.adversaries)),
     )

@@ -35,9 +35,9 @@ class TwinsCut:
     def follow(self) -> None:
         """Lift the partition now, and follow the attack's activity from here on."""
         self._paths.suspend(self._cause, on=True)
-        self._strikes.listeners.append(self._changed)
+        self._strikes.listeners.append(self._update_partition)
 
-    def _changed(self, member: int, strikes: bool, time_ns: int) -> None:
+    def _update_partition(self, member: int, strikes: bool, time_ns: int) -> None:
         if self._is_cut == bool(self._strikes.members):
             return
         self._is_cut = not self._is_cut

@@ -1,4 +1,4 @@
-"""Settle the sides of Twins attacks for one replicate, so that a coalition's entries agree."""
+"""Choose the partition sides of Twins attacks, so that a coalition's entries agree."""
 
 from __future__ import annotations
 
@@ -19,14 +19,14 @@ from sim.world.chance import Chance
 _SWAPS = 8
 
 
-def with_settled_sides(scenario: Scenario, chance: Chance) -> Scenario:
+def with_settled_sides(scenario: Scenario, streams: Chance) -> Scenario:
     """Return a scenario in which balanced sides are lists, and simultaneous twins share sides."""
     attacks: list[Any] = list(scenario.adversaries)
     places = [place for place, attack in enumerate(attacks) if isinstance(attack, Twins)]
     choosing = [place for place in places if attacks[place].chooses_sides]
     if not choosing:
         return scenario
-    census = census_of(scenario, chance)
+    census = census_of(scenario, streams)
     for place in choosing:
         attack = attacks[place]
         together = simultaneous_twins(attacks, place)
@@ -37,7 +37,7 @@ def with_settled_sides(scenario: Scenario, chance: Chance) -> Scenario:
             sides = sides or _balanced_sides(scenario, census, together)
         earlier = [attacks[each].sides for each in together if each < place and attacks[each].sides]
         if sides is not None and earlier:
-            sides = _aligned(sides, earlier[0], census)
+            sides = _align_sides(sides, earlier[0], census)
         attacks[place] = replace(attack, sides=sides)
     for place in places:
         together = simultaneous_twins(attacks, place)
@@ -48,7 +48,7 @@ def with_settled_sides(scenario: Scenario, chance: Chance) -> Scenario:
     return replace(scenario, adversaries=tuple(attacks))
 
 
-def _aligned(sides: tuple[End, End], model: tuple[End, End], census: Census) -> tuple[End, End]:
+def _align_sides(sides: tuple[End, End], model: tuple[End, End], census: Census) -> tuple[End, End]:
     """Return two sides in the order that agrees best with `model`.
 
     First copies talk only to first copies, so all of them must serve the same side.
@@ -89,8 +89,8 @@ def balanced(
 ) -> tuple[tuple[int, ...], tuple[int, ...]]:
     """Split validators into two halves of nearly equal weight.
 
-    They are dealt out by weight: in turn, or without `equal_numbers` each to the lighter side. Then
-    the pair that evens the sides most changes sides, a few times.
+    They are assigned heaviest first: alternately, or without `equal_numbers` to the lighter side.
+    A few greedy swaps then reduce the difference.
     """
     ranked = sorted(validators, key=lambda who: -weights[who])
     first = ranked[::2]

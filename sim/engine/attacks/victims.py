@@ -16,7 +16,7 @@ from sim.attacks.omission import Censor
 from sim.attacks.victims import victim_selections
 from sim.engine.attacks.waits import HonestWaits
 from sim.engine.faults.resolve import ends
-from sim.engine.recording.chain_rows import ChainRows, held
+from sim.engine.recording.chain_rows import ChainRows, bonded_and_unbonding
 from sim.engine.resolved import ResolvedScenario
 from sim.engine.transport.node import Chained
 from sim.monitor.base import NOBODY
@@ -40,11 +40,14 @@ def weight_ppm(epoch: EpochParameters, validators: Iterable[int]) -> int:
 def burned(ledger: Ledger, tip: BlockId, validators: Collection[int]) -> int:
     """Return the stake that some validators have lost on the chain that ends at `tip`."""
 
-    def owned(block: BlockId) -> int:
+    def total_stake(block: BlockId) -> int:
         state = ledger.state(block)
-        return sum(sum(held(state, who)) + state.books.stake.free[who] for who in validators)
+        return sum(
+            sum(bonded_and_unbonding(state, who)) + state.books.stake.free[who]
+            for who in validators
+        )
 
-    return owned(ledger.genesis_block.id) - owned(tip)
+    return total_stake(ledger.genesis_block.id) - total_stake(tip)
 
 
 def _named_victims(resolved: ResolvedScenario) -> list[int]:
@@ -59,7 +62,7 @@ def _named_victims(resolved: ResolvedScenario) -> list[int]:
 
 
 class Victims:
-    """Follows the operations and transactions of the victims during one replicate."""
+    """Tracks the victims' operations and transactions during one replicate."""
 
     def __init__(
         self,
@@ -85,7 +88,7 @@ class Victims:
         self._blocks_by = Counter[int]()
         """The number of committed blocks of each proposer."""
         if self._validators:
-            chain.first_commits.append(self._count_block)
+            chain.first_commits.append(self._count_proposer)
         self.waits: HonestWaits | None = None
         """The waits of honest users. Only a run with the attack `message_rules` measures them."""
         if any(isinstance(each, MessageRules) for each in resolved.scenario.adversaries):
@@ -93,7 +96,7 @@ class Victims:
             self.waits = HonestWaits(attackers, chain, payload, agent_model)
         if self._agents:
             # The agent model forgets who sent a transaction as soon as it learns of the commit.
-            chain.first_commits.insert(0, self._count)
+            chain.first_commits.insert(0, self._count_victim_transactions)
 
     def _sent_ns(self, refs: Iterable[PayloadRef]) -> list[int]:
         """Return when the named agents sent their transactions in these uncommitted batches."""
@@ -102,12 +105,12 @@ class Victims:
         found = (each for ref in uncounted for each in self._agent_model.transactions(ref))
         return [sent_ns for agent, sent_ns in found if agent in self._agents]
 
-    def _count(self, block: Block, now_ns: int) -> None:
+    def _count_victim_transactions(self, block: Block, now_ns: int) -> None:
         for sent_ns in self._sent_ns(block.payload):
             self._committed += 1
             self._longest_ns = max(self._longest_ns, now_ns - sent_ns)
 
-    def _count_block(self, block: Block, now_ns: int) -> None:
+    def _count_proposer(self, block: Block, now_ns: int) -> None:
         if block.proposer != NOBODY:
             self._blocks_by[block.proposer] += 1
 
@@ -139,7 +142,7 @@ class Victims:
             own = sum(self._blocks_by[who] for who in victims)
             found["victim_block_share_ppm"] = own * PPM // blocks
         if attackers:
-            found["attacker_weight_ppm"] = weight_ppm(epoch, self._controlled())
+            found["attacker_weight_ppm"] = weight_ppm(epoch, self._current_attackers())
         if victims and ledger is not None:
             jailed_until = ledger.state(tip).books.stake.jailed_until
             found["victims_jailed"] = sum(jailed_until[who] > 0 for who in victims)
@@ -172,7 +175,7 @@ class Victims:
             "victim_transaction_wait_ns": _longest([longest_ns] if committed else [], open_ns),
         }
 
-    def _controlled(self) -> list[int]:
+    def _current_attackers(self) -> list[int]:
         """Return the attackers, without validators that could be corrupted but are not now."""
         return [
             who
@@ -181,6 +184,7 @@ class Victims:
         ]
 
     def _operation_wait_ns(self, now_ns: int, operations: Iterable[dict[str, Any]]) -> int | None:
+        """Return the longest time that a victim's operation waited to be applied or refused."""
         times = defaultdict[tuple[int, int], list[int]](list)
         for row in operations:
             if row["validator"] in self._validators:

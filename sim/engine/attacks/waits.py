@@ -36,8 +36,8 @@ class HonestWaits:
         self._attackers = attackers
         self._payload = payload
         self._agent_model = agent_model
-        self._ended: dict[int, int] = {}
-        """By gateway, the end of the transactions that are counted. A DAG may repeat a batch."""
+        self._next_tx: dict[int, int] = {}
+        """By gateway, the first transaction that is not yet counted. A DAG may repeat a batch."""
         self.committed = 0
         self.waited_ns = 0
         """The sum of the waits of the committed transactions."""
@@ -45,7 +45,7 @@ class HonestWaits:
         self.submitted_ns = 0
         """The sum of the times at which they were submitted."""
         # The source of the transactions forgets their times as soon as it learns of the commit.
-        chain.first_commits.insert(0, self._count)
+        chain.first_commits.insert(0, self._add_committed_waits)
 
     def _submissions(self, ref: PayloadRef) -> Iterator[Submissions]:
         """Yield when the transactions of an uncommitted batch were submitted."""
@@ -55,20 +55,20 @@ class HonestWaits:
         elif isinstance(self._payload, ClientPayload):
             yield from self._payload.submissions(ref)
 
-    def _count(self, block: Block, now_ns: int) -> None:
+    def _add_committed_waits(self, block: Block, now_ns: int) -> None:
         for ref in block.payload:
             # The blocks of a program repeat no batch, but may hold them in any order.
-            is_repeated = block.proposer != NOBODY and ref.first < self._ended.get(ref.gateway, 0)
+            is_repeated = block.proposer != NOBODY and ref.first < self._next_tx.get(ref.gateway, 0)
             if ref.gateway in self._attackers or is_repeated:
                 continue
-            self._ended[ref.gateway] = ref.last + 1
+            self._next_tx[ref.gateway] = ref.last + 1
             for sent in self._submissions(ref):
                 self.committed += sent.transactions
                 self.waited_ns += sent.transactions * now_ns - sent.sum_ns
                 self.longest_ns = max(self.longest_ns, now_ns - sent.first_ns)
                 self.submitted_ns += sent.sum_ns
 
-    def _open(self) -> Iterator[Submissions]:
+    def _pending_submissions(self) -> Iterator[Submissions]:
         """Yield when the transactions that still wait were submitted."""
         if self._agent_model is not None:
             for ref in self._agent_model.uncommitted():
@@ -81,11 +81,11 @@ class HonestWaits:
 
     def ages_ns(self, now_ns: int) -> list[int]:
         """Return how long the uncommitted transactions have waited, once for each submission."""
-        return [max(0, now_ns - sent.first_ns) for sent in self._open()]
+        return [max(0, now_ns - sent.first_ns) for sent in self._pending_submissions()]
 
     def mean_ns(self, now_ns: int) -> int | None:
         """Return the mean wait in a run that has ended, with the age of those that still wait."""
-        waiting = list(self._open())
+        waiting = list(self._pending_submissions())
         count = self.committed + sum(sent.transactions for sent in waiting)
         ages_ns = sum(max(0, sent.transactions * now_ns - sent.sum_ns) for sent in waiting)
         if not count:

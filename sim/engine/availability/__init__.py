@@ -1,4 +1,4 @@
-"""Certificates of availability for batches, as in Narwhal and in the Quorum Store of Aptos.
+"""Availability certificates for batches, as in Narwhal and Aptos's Quorum Store.
 
 `sim/docs/model/defences.md` describes the model.
 """

@@ -55,7 +55,7 @@ class CertificateTable:
     def update(self, now_ns: int) -> None:
         """Send the acknowledgements and the certificates that have become due by now."""
         for ref in self._store.take_closed(now_ns):
-            self._enter(ref)
+            self._add_batch(ref)
         is_up = np.array([node.is_running for node in self._nodes])
         has_run = is_up & self._was_up
         if self._uncertified:
@@ -68,9 +68,9 @@ class CertificateTable:
         self._was_up = is_up
         self._updated_ns = now_ns
 
-    def _enter(self, ref: PayloadRef) -> None:
+    def _add_batch(self, ref: PayloadRef) -> None:
         if not self._free:
-            self._grow()
+            self._grow_arrays()
         row = self._free.pop()
         self.rows[ref] = row
         self._by_gateway[ref.gateway][ref] = row
@@ -81,7 +81,7 @@ class CertificateTable:
         self._acknowledged_ns[row] = NEVER
         self._known_ns[row] = NEVER
 
-    def _grow(self) -> None:
+    def _grow_arrays(self) -> None:
         old = len(self._gateway)
         more = old + _FIRST_ROWS
         self._free = list(range(old, old + more))
@@ -120,20 +120,20 @@ class CertificateTable:
         self._known_ns[rows, gateways] = certified_ns
         for row in rows.tolist():
             del self._uncertified[row]
-        self._acknowledgements.keep(self._marked(self._uncertified))
+        self._acknowledgements.keep(self._row_mask(self._uncertified))
         places, targets = np.nonzero(gateways[:, None] != np.arange(len(self._nodes)))
         self._certificates.add(
             Notices(rows[places], gateways[places], targets, certified_ns[places])
         )
 
-    def _marked(self, rows: Iterable[int]) -> Flags:
+    def _row_mask(self, rows: Iterable[int]) -> Flags:
         """Return for each row of the table whether it is among `rows`."""
         marks = np.zeros(len(self._gateway), np.bool_)
         marks[list(rows)] = True
         return marks
 
     def known_to(self, validator: int, now_ns: int, most: int) -> tuple[PayloadRef, ...]:
-        """Return the batches whose certificates a validator has, of each gateway's first `most`."""
+        """Return the certified batches that a validator knows, up to `most` per gateway."""
         is_known = (self._known_ns[:, validator] <= now_ns).tolist()
         oldest = (islice(batches.items(), most) for batches in self._by_gateway)
         return tuple([ref for batches in oldest for ref, row in batches if is_known[row]])
@@ -142,8 +142,8 @@ class CertificateTable:
         """Return whether the gateways of some batches have formed all their certificates."""
         return bool((self._certified_ns[rows] <= now_ns).all())
 
-    def learn(self, validator: int, rows: I64, now_ns: int, verify_ns: int, workers: int) -> int:
-        """Have a validator verify the certificates in a block that are new to it; return the end.
+    def verify(self, validator: int, rows: I64, now_ns: int, verify_ns: int, workers: int) -> int:
+        """Verify the certificates in `rows` that are new to a validator; return the finish time.
 
         Each takes `verify_ns` on one of its `workers`.
         """
@@ -162,7 +162,7 @@ class CertificateTable:
             del self._by_gateway[ref.gateway][ref]
             self._uncertified.pop(row, None)
         self._free += rows
-        is_kept = ~self._marked(rows)
+        is_kept = ~self._row_mask(rows)
         self._acknowledgements.keep(is_kept)
         self._certificates.keep(is_kept)
         # Attackers with a quorum can commit a batch that has no certificate.

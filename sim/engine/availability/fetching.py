@@ -23,7 +23,7 @@ from sim.world.chance import I64, mix_array
 
 KEPT_NS = 60 * SECOND_NS
 """How long signers keep a batch after its commit."""
-_AT_ONCE = 512
+_MAX_FETCHES = 512
 """The most batches that one validator fetches at a time."""
 
 
@@ -62,47 +62,47 @@ class BatchFetches:
         self._key = key
         self._after_ns = after_ns
         self._timeout_ns = timeout_ns
-        self._lacked: list[deque[CommittedBatch]] = [deque() for _ in nodes]
+        self._missing: list[deque[CommittedBatch]] = [deque() for _ in nodes]
         """For each validator, the batches that it has not begun to fetch, oldest first."""
         self._running: list[BatchFetch] = []
 
-    def committed(self, refs: Sequence[PayloadRef], signers: I64, height: int, now_ns: int) -> None:
+    def on_commit(self, refs: Sequence[PayloadRef], signers: I64, height: int, now_ns: int) -> None:
         """Note who lacks the batches of a block. `signers` has one row of weights per batch."""
         is_lacked = self._store.held_ns(refs) > now_ns
         for place in np.flatnonzero(is_lacked.any(axis=1) & signers.any(axis=1)).tolist():
             batch = CommittedBatch(refs[place], height, now_ns, signers[place].copy())
             for validator in np.flatnonzero(is_lacked[place]).tolist():
-                self._lacked[validator].append(batch)
+                self._missing[validator].append(batch)
 
-    def request(self, now_ns: int) -> None:
+    def send_requests(self, now_ns: int) -> None:
         """Send the requests that are due. Call this at each step boundary."""
-        self._begin(now_ns)
-        self._finish(now_ns)
+        self._start_fetches(now_ns)
+        self._end_fetches(now_ns)
         due = [fetch for fetch in self._running if fetch.due_ns <= now_ns]
         askers = dict.fromkeys([fetch.validator for fetch in due])
         may_ask = {who: self._may_ask(who) for who in askers}
         due = [fetch for fetch in due if may_ask[fetch.validator]]
         if due:
-            self._ask(due, now_ns)
+            self._ask_next_signers(due, now_ns)
 
-    def _begin(self, now_ns: int) -> None:
+    def _start_fetches(self, now_ns: int) -> None:
         """Begin the fetches of the batches that validators have committed themselves."""
         running = [0] * len(self._nodes)
         for fetch in self._running:
             running[fetch.validator] += 1
-        for node, lacked in zip(self._nodes, self._lacked, strict=True):
+        for node, lacked in zip(self._nodes, self._missing, strict=True):
             while lacked and lacked[0].committed_ns + KEPT_NS <= now_ns:
                 lacked.popleft()
             if not (lacked and node.is_running):
                 continue
             height = cast("Chained", node.validator).chain.tree.final.height
-            for _ in range(min(len(lacked), _AT_ONCE - running[node.id])):
+            for _ in range(min(len(lacked), _MAX_FETCHES - running[node.id])):
                 batch = lacked[0]
                 if batch.height > height or batch.committed_ns + self._after_ns > now_ns:
                     break
                 self._running.append(BatchFetch(node.id, lacked.popleft(), batch.signers))
 
-    def _finish(self, now_ns: int) -> None:
+    def _end_fetches(self, now_ns: int) -> None:
         """End the fetches of batches that have arrived, or that the signers no longer keep."""
         running = [each for each in self._running if each.batch.committed_ns + KEPT_NS > now_ns]
         if running:
@@ -116,7 +116,7 @@ class BatchFetches:
         is_running = self._nodes[validator].is_running
         return is_running and self._store.batch_backlog_ns(validator) < GRID_NS
 
-    def _ask(self, due: list[BatchFetch], now_ns: int) -> None:
+    def _ask_next_signers(self, due: list[BatchFetch], now_ns: int) -> None:
         """Draw the next signer of each fetch, and ask it."""
         refs = [fetch.batch.ref for fetch in due]
         validators = np.array([fetch.validator for fetch in due], np.int64)

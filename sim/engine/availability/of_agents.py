@@ -37,11 +37,11 @@ class CertifiedAgentPayload:
         self._commits = AgentPayload(agent_model, horizon, resolved, None)
         self._taken = [0] * len(resolved.nodes)
         """By gateway: `take_closed` has returned the transactions below this number."""
-        self._certified: QuorumStore
+        self._quorum_store: QuorumStore
 
     def connect(self, transport: Transport) -> None:
         """Send the acknowledgements and the certificates over a simulated network."""
-        self._certified = QuorumStore(self, self._resolved, transport, self._epoch_of)
+        self._quorum_store = QuorumStore(self, self._resolved, transport, self._epoch_of)
 
     def new_refs(
         self, validator: int, now_ns: int, final_tx: FinalTx = None
@@ -50,11 +50,11 @@ class CertifiedAgentPayload:
 
         Of a batch that only another history has committed, it has the certificate with the batch.
         """
-        certified = self._certified.new_refs(validator, now_ns)
+        certified = self._quorum_store.new_refs(validator, now_ns)
         return (*self._commits.committed_elsewhere(validator, now_ns, final_tx), *certified)
 
     def ready_ns(self, validator: int, refs: tuple[PayloadRef, ...], now_ns: int) -> int:
-        return self._certified.ready_ns(validator, refs, now_ns)
+        return self._quorum_store.ready_ns(validator, refs, now_ns)
 
     def own_batch_ns(self, validator: int, first: int, now_ns: int) -> int:
         return self._commits.own_batch_ns(validator, first, now_ns)
@@ -66,7 +66,7 @@ class CertifiedAgentPayload:
         """Ignore batches that a validator returns, as all uncommitted ones are offered again."""
 
     def commit(self, block: Block, now_ns: int) -> None:
-        self._certified.commit(block, now_ns)
+        self._quorum_store.commit(block, now_ns)
         self._commits.commit(block, now_ns)
 
     def take_closed(self, now_ns: int) -> list[PayloadRef]:

@@ -40,14 +40,14 @@ class CertifiedClientPayload(BatchedPayload):
         """The batches that are uncommitted, or that validators may still fetch."""
         self._commits: deque[tuple[int, tuple[PayloadRef, ...]]] = deque()
         """The time and the batches of each commit whose batches are still kept."""
-        self._certified: QuorumStore
+        self._quorum_store: QuorumStore
 
     def connect(self, transport: Transport, key: int) -> None:
         super().connect(transport, key)
-        self._certified = QuorumStore(self, self._resolved, transport, self._epoch_of)
+        self._quorum_store = QuorumStore(self, self._resolved, transport, self._epoch_of)
 
-    def _cut(self, gateway: int, end: int, now_ns: int) -> ClientBatch:
-        batch = super()._cut(gateway, end, now_ns)
+    def _cut_batch(self, gateway: int, end: int, now_ns: int) -> ClientBatch:
+        batch = super()._cut_batch(gateway, end, now_ns)
         batch.size_bytes += self._added.per_copy_bytes
         self._check(gateway, 0, now_ns)  # It has checked the transactions when it accepted them.
         self._kept[batch.ref] = batch
@@ -68,15 +68,15 @@ class CertifiedClientPayload(BatchedPayload):
             batch.ref
             for gateway, first in enumerate(final_tx or ())
             for batch in self._closed_from(gateway, first)
-            if batch.ref.first < self._ended[gateway] and batch.held_ns[validator] <= now_ns
+            if batch.ref.first < self._next_tx[gateway] and batch.held_ns[validator] <= now_ns
         ]
-        return (*elsewhere, *self._certified.new_refs(validator, now_ns))
+        return (*elsewhere, *self._quorum_store.new_refs(validator, now_ns))
 
     def ready_ns(self, validator: int, refs: tuple[PayloadRef, ...], now_ns: int) -> int:
-        return self._certified.ready_ns(validator, refs, now_ns)
+        return self._quorum_store.ready_ns(validator, refs, now_ns)
 
     def commit(self, block: Block, now_ns: int) -> None:
-        self._certified.commit(block, now_ns)
+        self._quorum_store.commit(block, now_ns)
         super().commit(block, now_ns)
         self._commits.append((now_ns, block.payload))
         while self._commits[0][0] + KEPT_NS <= now_ns:
@@ -93,7 +93,7 @@ class CertifiedClientPayload(BatchedPayload):
 
     def fetch(self, refs: Sequence[PayloadRef], validators: I64, signers: I64) -> None:
         for ref, asker, signer in zip(refs, validators.tolist(), signers.tolist(), strict=True):
-            self._copies.ask(self._kept[ref], asker, signer)
+            self._copies.request_batch(self._kept[ref], asker, signer)
 
     def batch_backlog_ns(self, validator: int) -> int:
         now = self._env.now

@@ -19,7 +19,7 @@ from sim.world.network.tcp import TIMEOUT_MARGIN_NS
 
 Flags: TypeAlias = NDArray[np.bool_]
 _LOSS_BITS = np.uint64(32)
-"""So many of the lowest random bits decide the loss. The highest bits decide the delay."""
+"""The number of low random bits that decide the loss. The high bits decide the delay."""
 
 
 class Notices(NamedTuple):
@@ -33,12 +33,12 @@ class Notices(NamedTuple):
     """When it is sent next or, once it has passed its link, when it arrives."""
 
     def where(self, chosen: Flags) -> Notices:
-        """Return some of the messages."""
+        """Return the messages that a Boolean mask selects."""
         return Notices(*(column[chosen] for column in self))
 
 
 class Outbox:
-    """The messages of one of the kinds in `message_kinds` that have yet to pass their links."""
+    """The pending messages of one kind, as `message_kinds` names it."""
 
     def __init__(self, kind: str, paths: NetworkPaths, key: int) -> None:
         self._paths = paths
@@ -48,7 +48,7 @@ class Outbox:
         self._waiting = Notices(*np.zeros((len(Notices._fields), 0), np.int64))
 
     def review_links(self, now_ns: int) -> None:
-        """Use the links as they are now, until the next call."""
+        """Take a snapshot of the links' loss and delay, which applies until the next call."""
         self._links = self._source.matrices(now_ns)
 
     def add(self, notices: Notices) -> None:
@@ -56,7 +56,7 @@ class Outbox:
         self._waiting = Notices(*map(np.concatenate, zip(self._waiting, notices, strict=True)))
 
     def keep(self, is_kept: Flags) -> None:
-        """Drop the messages about all batches but those whose rows are marked."""
+        """Drop the pending messages of each batch whose row is false in `is_kept`."""
         self._waiting = self._waiting.where(is_kept[self._waiting.row])
 
     def send(self, now_ns: int, is_up: Flags) -> Notices:

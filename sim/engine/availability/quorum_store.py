@@ -1,4 +1,4 @@
-"""Answer the validators' requests for batches by their certificates, and fetch what they lack."""
+"""Supply validators with certified batches, and fetch the committed ones that they lack."""
 
 from __future__ import annotations
 
@@ -51,16 +51,16 @@ class QuorumStore:
         self._fetches = BatchFetches(
             store, nodes, mix(key, 2), after_ns=after_ns or 0, timeout_ns=stated.fetch_timeout_ns
         )
-        self._env.at(0, self._step, 0, LAST)
+        self._env.at(0, self._update, 0, LAST)
 
-    def _step(self, now_ns: int) -> None:
+    def _update(self, now_ns: int) -> None:
         """Bring everything up to date at each step boundary, and whenever a link rule changes."""
         self._table.update(now_ns)
         self._table.review_links(now_ns)
         if now_ns % GRID_NS == 0:
-            self._fetches.request(now_ns)
+            self._fetches.send_requests(now_ns)
         next_ns = min((now_ns // GRID_NS + 1) * GRID_NS, self._paths.next_change_ns(now_ns))
-        self._env.at(next_ns, self._step, next_ns, LAST)
+        self._env.at(next_ns, self._update, next_ns, LAST)
 
     def new_refs(self, validator: int, now_ns: int) -> tuple[PayloadRef, ...]:
         """Return the uncommitted batches whose certificates a validator has."""
@@ -78,7 +78,7 @@ class QuorumStore:
         rows = np.array(found, np.int64)
         if not table.are_certified(rows, now_ns):
             return NEVER
-        return table.learn(validator, rows, now_ns, self._verify_ns, self._workers[validator])
+        return table.verify(validator, rows, now_ns, self._verify_ns, self._workers[validator])
 
     def _is_committed(self, ref: PayloadRef) -> bool:
         return 0 <= ref.gateway < len(self._ended) and ref.last < self._ended[ref.gateway]
@@ -88,7 +88,7 @@ class QuorumStore:
         table = self._table
         table.update(now_ns)
         if refs := [ref for ref in dict.fromkeys(block.payload) if ref in table.rows]:
-            self._fetches.committed(refs, table.remove(refs), block.height, now_ns)
+            self._fetches.on_commit(refs, table.remove(refs), block.height, now_ns)
         for ref in refs:
             self._ended[ref.gateway] = max(self._ended[ref.gateway], ref.last + 1)
         if (epoch := self._epoch_of(block.epoch)) is not None:

@@ -1,4 +1,4 @@
-"""Find a scenario's certificates for batches, which the agents or the clients may have."""
+"""Look up the settings and costs of batch certificates, for agents or for clients."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the certificates need to know of the batches, whether they are agents' or clients'."""
+"""The interface through which certificates access the batches of agents or clients."""
 
 from __future__ import annotations
 

@@ -1,1 +1,1 @@
-"""Simple clients, and the way of their transactions through mempools and batches into blocks."""
+"""Simple clients, and the path of their transactions through mempools and batches into blocks."""

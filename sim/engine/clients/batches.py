@@ -59,35 +59,35 @@ class BatchedPayload(QueuedPayload):
         self._copies = kind(transport, self._batches.tcp, key, self._check)
         for node in self._nodes:
             # The first batch closes early, so that the gateways do not all send at the same time.
-            early_ns = 1 + mix(key, node.id, len(self._nodes)) % self._period_ns(0)
-            self._close_at(min(early_ns, self._due_ns(node.id, 0)), node)
+            early_ns = 1 + mix(key, node.id, len(self._nodes)) % self._batch_interval_ns(0)
+            self._schedule_close(min(early_ns, self._due_ns(node.id, 0)), node)
 
-    def _close_at(self, when_ns: int, node: Node) -> None:
+    def _schedule_close(self, when_ns: int, node: Node) -> None:
         self._next_close_ns[node.id] = when_ns
-        self._env.at(when_ns, self._close, node)
+        self._env.at(when_ns, self._close_batches, node)
 
     def crashed(self, node: Node) -> None:
         self._copies.crashed(node)
 
-    def _close(self, node: Node) -> None:
+    def _close_batches(self, node: Node) -> None:
         """Batch and send the transactions that a validator has received since its last batch."""
         now = self._env.now
         me = node.id
         intake = self._intake(me, now)
-        period_ns = self._period_ns(now)
+        period_ns = self._batch_interval_ns(now)
         end = intake.accepted
         if end < intake.queued and now - self._closed_ns[me] < self._age_ns:
             # The CPU is behind the clients, so a batch takes longer than one period to fill.
             end -= (end - self._closed[me]) % self._most
         while node.is_running and self._closed[me] < end and len(self._open[me]) < self._room:
-            batch = self._cut(me, min(end, self._closed[me] + self._most), now)
+            batch = self._cut_batch(me, min(end, self._closed[me] + self._most), now)
             # On average half of the last segment is still to be filled.
             pause_ns = max(period_ns, self._wait_ns(now, 1))
             batch.filled_ns += pause_ns * -(-SEGMENT_BYTES // (2 * batch.ref.size_bytes))
-            batch.answers_ns = {me: now} if self._batches.acknowledged else None
-            self._copies.spread(batch)
+            batch.acks_ns = {me: now} if self._batches.acknowledged else None
+            self._copies.broadcast(batch)
             self._closed_ns[me] = now
-        self._close_at(self._due_ns(me, now), node)
+        self._schedule_close(self._due_ns(me, now), node)
 
     def _due_ns(self, gateway: int, now_ns: int) -> int:
         """Return when a gateway's next batch is full, or has reached its age."""
@@ -95,13 +95,13 @@ class BatchedPayload(QueuedPayload):
         waiting = submitted - self._intakes[gateway].refused - self._closed[gateway]
         if waiting >= self._most:
             # The batch is full, but the gateway is down, busy or out of room.
-            return now_ns + min(self._period_ns(now_ns), _RETRY_NS)
+            return now_ns + min(self._batch_interval_ns(now_ns), _RETRY_NS)
         last = submitted + self._most - waiting - 1
         full_ns = self._submitted_by_ns(last * len(self._nodes) + gateway + 1)
         return min(full_ns, now_ns + self._age_ns)
 
     def _wait_ns(self, now_ns: int, transactions: int) -> int:
-        """Return how long it takes from now until each validator has received some more."""
+        """Return how long it takes until each validator has received `transactions` more."""
         count = len(self._nodes)
         profile = self._profile
         if self._clients.rate_nhz:
@@ -109,31 +109,31 @@ class BatchedPayload(QueuedPayload):
         more = transactions * count * NS_NHZ
         return profile.time_ns(profile.integral(now_ns) + more) - now_ns + 1
 
-    def _period_ns(self, now_ns: int) -> int:
+    def _batch_interval_ns(self, now_ns: int) -> int:
         return min(self._wait_ns(now_ns, self._most), self._age_ns)
 
-    def _await(self, batch: ClientBatch, validator: int) -> int:
-        return self._copies.awaited_ns(batch, validator)
+    def _await_batch(self, batch: ClientBatch, validator: int) -> int:
+        return self._copies.await_batch(batch, validator)
 
     def commit(self, block: Block, now_ns: int) -> None:
         self._epoch = self._epoch_of(block.epoch) or self._epoch
-        for batch in self._batches_of(block.payload):
-            batch.answers_ns = None
+        for batch in self._open_batches(block.payload):
+            batch.acks_ns = None
         super().commit(block, now_ns)
 
-    def _answered_ns(self, batch: ClientBatch, now_ns: int) -> int:
+    def _acked_ns(self, batch: ClientBatch, now_ns: int) -> int:
         """Return the earliest time at which a gateway has the acknowledgements that it awaits.
 
         That is NEVER if those that are sent, and the copies that are under way, are too few.
         """
-        if batch.answers_ns is None:
+        if batch.acks_ns is None:
             return now_ns
         weights = self._epoch.weights.weights
         members = zip(weights, self._nodes, strict=True)
         running = sum([weight for weight, node in members if node.is_running])
         missing = min(2 * sum(weights) // 3 + 1, running)
-        coming = self._copies.coming_answers_ns(batch)
-        for by, at_ns in sorted((coming | batch.answers_ns).items(), key=itemgetter(1)):
+        coming = self._copies.expected_acks_ns(batch)
+        for by, at_ns in sorted((coming | batch.acks_ns).items(), key=itemgetter(1)):
             if (missing := missing - weights[by]) <= 0:
                 return at_ns
         return NEVER
@@ -143,52 +143,52 @@ class BatchedPayload(QueuedPayload):
 
         It does not wait for acknowledgements that cannot come, since it could fetch the batch.
         """
-        own = self._batches_of(ref for ref in refs if ref.gateway == validator)
-        answered = [self._answered_ns(batch, now_ns) for batch in own]
+        own = self._open_batches(ref for ref in refs if ref.gateway == validator)
+        acked = [self._acked_ns(batch, now_ns) for batch in own]
         held_ns = super().ready_ns(validator, refs, now_ns)
-        return max([held_ns, *(at_ns for at_ns in answered if at_ns < NEVER)])
+        return max([held_ns, *(at_ns for at_ns in acked if at_ns < NEVER)])
 
     def own_batch_ns(self, validator: int, first: int, now_ns: int) -> int:
         if first >= self._closed[validator]:
             return self._next_close_ns[validator]
         batch = self._open[validator].get(first)
-        answered_ns = now_ns if batch is None else self._answered_ns(batch, now_ns)
-        return answered_ns if answered_ns < NEVER else now_ns
+        acked_ns = now_ns if batch is None else self._acked_ns(batch, now_ns)
+        return acked_ns if acked_ns < NEVER else now_ns
 
     def next_batch_ns(self, validator: int, next_tx: tuple[int, ...], now_ns: int) -> int:
         gateways = self._gateways_of(validator)
         return min(self._usable_ns(validator, each, next_tx[each], now_ns) for each in gateways)
 
     def _usable_ns(self, validator: int, gateway: int, first: int, now_ns: int) -> int:
-        """Return when a validator may be offered a gateway's batch from a transaction on."""
+        """Return the earliest time at which a validator can propose the batch at `first`."""
         batch = self._open[gateway].get(first)
-        if first < self._ended[gateway]:
+        if first < self._next_tx[gateway]:
             batch = next(self._closed_from(gateway, first))
         if batch is None:
             return max(self._next_close_ns[gateway], now_ns + 1)
         if gateway == validator:
-            usable_ns = self._answered_ns(batch, now_ns)
+            usable_ns = self._acked_ns(batch, now_ns)
         else:
             usable_ns = batch.held_ns[validator]
         return usable_ns if usable_ns < NEVER else next_look_ns(batch.held_ns[gateway], now_ns)
 
-    def _acknowledged(self, gateway: int, now_ns: int, final_tx: FinalTx) -> list[PayloadRef]:
+    def _acked_refs(self, gateway: int, now_ns: int, final_tx: FinalTx) -> list[PayloadRef]:
         """Return a gateway's batches up to the first whose acknowledgements it still awaits."""
         refs = []
-        for batch in self._lacking(gateway, final_tx):
-            if self._answered_ns(batch, now_ns) > now_ns:
+        for batch in self._missing_batches(gateway, final_tx):
+            if self._acked_ns(batch, now_ns) > now_ns:
                 break
-            batch.answers_ns = None
+            batch.acks_ns = None
             refs.append(batch.ref)
         return refs
 
     def new_refs(
         self, validator: int, now_ns: int, final_tx: FinalTx = None
     ) -> tuple[PayloadRef, ...]:
-        refs = self._acknowledged(validator, now_ns, final_tx)
+        refs = self._acked_refs(validator, now_ns, final_tx)
         for gateway in self._gateways_of(validator):
             if gateway != validator:
-                batches = self._lacking(gateway, final_tx)
+                batches = self._missing_batches(gateway, final_tx)
                 refs += [each.ref for each in batches if each.held_ns[validator] <= now_ns]
         return tuple(refs)
 

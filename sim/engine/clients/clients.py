@@ -2,9 +2,8 @@
 
 Transaction i is submitted when the integral of the rate reaches i + 1. Batches are assigned to the
 validators in turn, their gateways. The leader of a chain proposes all transactions of the gateways
-that it can hear, and takes a batch that is still filling as far as it has got. Their way to the
-leader takes no bytes, and only the time that link rules add.
-In a graph of peers it needs an open path, and takes the latency of that path too.
+that can reach it, including partly filled batches. Sending them to the leader costs no bandwidth,
+and only the delay of link rules. In a peer graph it needs an open path, whose latency is added.
 """
 
 from __future__ import annotations
@@ -35,7 +34,7 @@ if TYPE_CHECKING:
     from sim.engine.transport.paths import NetworkPaths
     from sim.engine.transport.transport import Transport
 
-_MADE_KEPT = 512
+_GENUINE_KEPT = 512
 _WAITING_PARTS = 100
 _BATCH_NS = 1_000_000
 """A batch holds the transactions that are submitted in this time, but at least one."""
@@ -47,13 +46,13 @@ def _is_running(nodes: list[Node], validator: int, now_ns: int) -> bool:
     return nodes[validator].is_running
 
 
-def _gateways_part(gateway: int, first: int, size: int, begun: int) -> int:
-    """Return a gateway's transactions so far, given the round of batches that is in progress."""
+def _gateway_share(gateway: int, first: int, size: int, begun: int) -> int:
+    """Return a gateway's transaction count, given the result of `_current_round`."""
     return first + min(max(begun - size * gateway, 0), size)
 
 
 class _Pace(NamedTuple):
-    """How a downlink that is behind takes in transactions during the time step after `from_ns`."""
+    """The intake limit of a congested downlink for the time step after `from_ns`."""
 
     from_ns: int
     received: int
@@ -89,8 +88,8 @@ class ClientPayload:
         self._sizes = list[int]()
 
         self._first_commits = FirstCommits(len(regions))
-        self._ended = self._first_commits.ended
-        """By gateway: the transactions that some history has committed."""
+        self._next_tx = self._first_commits.ended
+        """By gateway: the number after the last transaction that any branch has committed."""
         self._offered = [0] * len(regions)
         self._handed = [0] * len(regions)
         """By gateway: the transactions that leaders have been offered, in final references."""
@@ -104,7 +103,7 @@ class ClientPayload:
         self.fine_latencies = ClientLatencies(regions)
         self._outcomes: Counter[tuple[str, str]] = Counter()
         """The transactions of the current second, by region and outcome."""
-        self._made = Recent(_MADE_KEPT)
+        self._genuine = Recent(_GENUINE_KEPT)
         """The payloads that are known to consist of real batches. All voters ask the same."""
         self._faults: tuple[NetworkPaths, Callable[[int, int], bool], int] | None = None
         """The arguments of `obey`; None if every leader hears every gateway."""
@@ -113,7 +112,7 @@ class ClientPayload:
         """The validators whose transactions wait for the downlink."""
 
     def obey(self, paths: NetworkPaths, is_up: Callable[[int, int], bool], key: int) -> None:
-        """Keep from a leader the transactions that link rules or crashes hold back.
+        """Make link rules and crashes delay or block transactions on their way to a leader.
 
         `is_up` says whether a validator runs at a time. `key` seeds the draws of the rules.
         """
@@ -131,8 +130,8 @@ class ClientPayload:
         """Return the gateways whose transactions the blocks of a proposer may hold."""
         return range(len(self._regions)) if self._chained else (proposer,)
 
-    def _heard(self, proposer: int, now_ns: int) -> list[tuple[int, int]]:
-        """Return the gateways whose transactions reach a proposer, and up to which time they do."""
+    def _reachable_gateways(self, proposer: int, now_ns: int) -> list[tuple[int, int]]:
+        """Return each gateway that reaches a proposer, with the latest send time that arrived."""
         gateways = self._gateways_of(proposer)
         if self._faults is None:
             return [(gateway, now_ns) for gateway in gateways]
@@ -146,20 +145,20 @@ class ClientPayload:
             delays_ns |= {by: paths.held_ns(None, by, proposer, key, now_ns) for by in others}
         else:
             return [(gateway, now_ns) for gateway in running]
-        unheard = [gateway for gateway in running if delays_ns.get(gateway, NEVER) >= NEVER]
-        self._back_off(paths, unheard, proposer, now_ns)
+        unreachable = [gateway for gateway in running if delays_ns.get(gateway, NEVER) >= NEVER]
+        self._back_off(paths, unreachable, proposer, now_ns)
         return [(by, max(0, now_ns - ns)) for by, ns in delays_ns.items() if ns < NEVER]
 
     def _back_off(
-        self, paths: NetworkPaths, unheard: list[int], proposer: int, now_ns: int
+        self, paths: NetworkPaths, unreachable: list[int], proposer: int, now_ns: int
     ) -> None:
         """Begin the outages of the connections on which transactions fail to reach a proposer."""
         if self._outages is None:
             return
         waiting = [
             gateway
-            for gateway in unheard
-            if self._ready_at_gateway_ns(gateway, self._ended[gateway], now_ns) <= now_ns
+            for gateway in unreachable
+            if self._ready_at_gateway_ns(gateway, self._next_tx[gateway], now_ns) <= now_ns
         ]
         if paths.overlay is None:
             self._outages.use([(gateway, proposer) for gateway in waiting])
@@ -167,11 +166,11 @@ class ClientPayload:
             # In a graph of peers, a transaction is passed on over every edge.
             self._outages.use(paths.overlay.graph.edges)
 
-    def _submitted(self, now_ns: int) -> int:
+    def _total_submitted(self, now_ns: int) -> int:
         return self._profile.integral(now_ns) // NS_NHZ
 
     def _batch_at(self, number: int) -> tuple[int, int]:
-        """Return the first transaction and the size of the batch with a validator's `number`-th.
+        """Return the start and size of the batch that holds a gateway's transaction `number`.
 
         Each round of batches, one per validator, is sized for the rate at which it begins.
         """
@@ -186,39 +185,39 @@ class ClientPayload:
         at = bisect_right(firsts, number) - 1
         return number - (number - firsts[at]) % self._sizes[at], self._sizes[at]
 
-    def _round(self, now_ns: int) -> tuple[int, int, int]:
-        """Return `_batch_at` for the round in progress, and how many transactions it has so far."""
-        submitted = self._submitted(now_ns)
+    def _current_round(self, now_ns: int) -> tuple[int, int, int]:
+        """Return the start, batch size and transactions so far of the current round of batches."""
+        submitted = self._total_submitted(now_ns)
         count = len(self._regions)
         first, size = self._batch_at(submitted // count)
         return first, size, submitted - first * count
 
     def _submitted_to(self, gateway: int, now_ns: int) -> int:
         """Return how many transactions a gateway has been sent so far."""
-        return _gateways_part(gateway, *self._round(now_ns))
+        return _gateway_share(gateway, *self._current_round(now_ns))
 
-    def _among_all(self, gateway: int, number: int) -> int:
-        """Return which of all transactions is a gateway's `number`-th."""
+    def _global_index(self, gateway: int, number: int) -> int:
+        """Return the index among all transactions of a gateway's transaction `number`."""
         first, size = self._batch_at(number)
         return first * len(self._regions) + gateway * size + number - first
 
-    def _ref(self, gateway: int, first: int, end: int) -> PayloadRef:
+    def _make_ref(self, gateway: int, first: int, end: int) -> PayloadRef:
         size_bytes = (end - first) * self._clients.size_bytes
         return new_tuple(PayloadRef, (gateway, first, end - 1, size_bytes))
 
     def _ref_end(self, gateway: int, first: int) -> int:
-        """Return the end of the batch with a transaction, or of the part that a leader took."""
+        """Return the end of the batch that holds `first`, or of the part that a leader took."""
         begins, size = self._batch_at(first)
         cuts = self._cuts[gateway]
         if cuts and first < cuts[-1]:
             return min(begins + size, cuts[bisect_right(cuts, first)])
         return begins + size
 
-    def _needed(self, gateway: int, first: int) -> int:
+    def _required_count(self, gateway: int, first: int) -> int:
         """Return how many transactions a gateway needs for a reference that begins at `first`."""
         return self._ref_end(gateway, first) if first < self._handed[gateway] else first + 1
 
-    def _is_made(self, ref: PayloadRef, now_ns: int) -> bool:
+    def _is_genuine(self, ref: PayloadRef, now_ns: int) -> bool:
         """Return whether a reference names submitted transactions of one batch."""
         gateway, first, last, _ = ref
         if not 0 <= gateway < len(self._regions):
@@ -226,22 +225,22 @@ class ClientPayload:
         if not 0 <= first <= last < self._submitted_to(gateway, now_ns):
             return False
         begins, size = self._batch_at(first)
-        return last < begins + size and ref == self._ref(gateway, first, last + 1)
+        return last < begins + size and ref == self._make_ref(gateway, first, last + 1)
 
     def new_refs(
         self, validator: int, now_ns: int, final_tx: FinalTx = None
     ) -> tuple[PayloadRef, ...]:
         refs = []
-        present = self._round(now_ns)
-        ended = final_tx or self._ended
-        for gateway, until_ns in self._heard(validator, now_ns):
-            then = present if until_ns == now_ns else self._round(until_ns)
-            arrived = self._received(gateway, _gateways_part(gateway, *then), now_ns)
-            if arrived > ended[gateway]:
-                refs += self._hand_over(gateway, ended[gateway], arrived)
+        present = self._current_round(now_ns)
+        next_tx = final_tx or self._next_tx
+        for gateway, until_ns in self._reachable_gateways(validator, now_ns):
+            then = present if until_ns == now_ns else self._current_round(until_ns)
+            arrived = self._received_count(gateway, _gateway_share(gateway, *then), now_ns)
+            if arrived > next_tx[gateway]:
+                refs += self._offer_refs(gateway, next_tx[gateway], arrived)
         return tuple(refs)
 
-    def _hand_over(self, gateway: int, number: int, arrived: int) -> list[PayloadRef]:
+    def _offer_refs(self, gateway: int, number: int, arrived: int) -> list[PayloadRef]:
         """Return references to a gateway's transactions from `number` to before `arrived`.
 
         All leaders must get the same references, since a mempool refuses those that overlap.
@@ -250,38 +249,38 @@ class ClientPayload:
         fit = self._per_block // self._batch_at(number)[1]
         ahead = BLOCKS_AHEAD * min(limits.max_block_refs, fit)
         refs = []
-        for _ in range(max(1, min(ahead, limits.mempool_refs // len(self._ended)))):
+        for _ in range(max(1, min(ahead, limits.mempool_refs // len(self._next_tx)))):
             end = self._ref_end(gateway, number)
             if end > arrived:
                 if not self._handed[gateway] <= number < arrived:
                     break
                 end = arrived
                 self._cuts[gateway].append(end)
-            refs.append(self._ref(gateway, number, end))
+            refs.append(self._make_ref(gateway, number, end))
             number = end
         self._handed[gateway] = max(self._handed[gateway], number)
         return refs
 
     def ready_ns(self, validator: int, refs: tuple[PayloadRef, ...], now_ns: int) -> int:
-        if not self._made.has(refs):
-            if not all(self._is_made(ref, now_ns) for ref in refs):
+        if not self._genuine.has(refs):
+            if not all(self._is_genuine(ref, now_ns) for ref in refs):
                 return NEVER
-            self._made.add(refs)
+            self._genuine.add(refs)
         return now_ns
 
     def own_batch_ns(self, validator: int, first: int, now_ns: int) -> int:
         submitted = self._submitted_to(validator, now_ns)
-        if self._needed(validator, first) <= submitted:
+        if self._required_count(validator, first) <= submitted:
             return now_ns
         return self._ready_at_gateway_ns(validator, min(first, submitted), now_ns)
 
     def next_batch_ns(self, validator: int, next_tx: tuple[int, ...], now_ns: int) -> int:
-        heard = dict(self._heard(validator, now_ns))
+        reachable = dict(self._reachable_gateways(validator, now_ns))
         soonest_ns = int(NEVER)
         for gateway in self._gateways_of(validator):
             ready_ns = self._ready_at_gateway_ns(gateway, next_tx[gateway], now_ns)
-            if ready_ns <= now_ns and gateway in heard:
-                ready_ns += now_ns - heard[gateway]
+            if ready_ns <= now_ns and gateway in reachable:
+                ready_ns += now_ns - reachable[gateway]
             elif ready_ns <= now_ns:
                 # The batch is held up, and nothing says for how long.
                 ready_ns = next_look_ns(ready_ns, now_ns)
@@ -289,12 +288,12 @@ class ClientPayload:
         return soonest_ns
 
     def _ready_at_gateway_ns(self, gateway: int, first: int, now_ns: int) -> int:
-        """Return when a gateway's batch with a transaction was ready, or when it may be."""
-        last = self._needed(gateway, first) - 1
-        return self._submitted_by_ns(self._among_all(gateway, last) + 1)
+        """Return when the gateway's batch that holds `first` was ready, or may be."""
+        last = self._required_count(gateway, first) - 1
+        return self._submitted_by_ns(self._global_index(gateway, last) + 1)
 
     def _submitted_by_ns(self, count: int) -> int:
-        """Return a time, at most 1 ns late, by which so many transactions are submitted in all."""
+        """Return when clients have submitted `count` transactions in total, at most 1 ns late."""
         return self._profile.time_ns(count * NS_NHZ) + 1
 
     def give_back(self, validator: int, refs: tuple[PayloadRef, ...]) -> None:
@@ -302,15 +301,15 @@ class ClientPayload:
 
     def _sent_ns(self, gateway: int, number: int) -> int:
         """Return when a gateway's `number`-th transaction was submitted, counting refused ones."""
-        return self._profile.time_ns((self._among_all(gateway, number) + 1) * NS_NHZ)
+        return self._profile.time_ns((self._global_index(gateway, number) + 1) * NS_NHZ)
 
     def _admitted_ns(self, gateway: int, number: int) -> int:
-        """Return when the transaction was submitted that has this number in a gateway's batches."""
+        """Return when a gateway's `number`-th admitted transaction was submitted."""
         return self._sent_ns(gateway, number)
 
     def submissions(self, ref: PayloadRef) -> list[Submissions]:
         """Return when the transactions of an uncommitted reference were submitted."""
-        first = self._among_all(ref.gateway, ref.first)
+        first = self._global_index(ref.gateway, ref.first)
         return submissions_of(self._profile, first, ref.tx_count, 1)
 
     def submitted_ns(self, ref: PayloadRef) -> int:
@@ -320,19 +319,19 @@ class ClientPayload:
     def commit(self, block: Block, now_ns: int) -> None:
         """Record the latencies of a block's transactions."""
         for ref in block.payload:
-            if self._is_made(ref, now_ns) and self._first_commits.add(ref):
-                self._serve(ref.gateway, self.submissions(ref), now_ns)
+            if self._is_genuine(ref, now_ns) and self._first_commits.add(ref):
+                self._record_latencies(ref.gateway, self.submissions(ref), now_ns)
 
-    def _serve(self, gateway: int, submissions: list[Submissions], now_ns: int) -> None:
-        """Note that some transactions of a gateway are served now."""
+    def _record_latencies(self, gateway: int, submissions: list[Submissions], now_ns: int) -> None:
+        """Record the latencies of a gateway's transactions that are answered now."""
         for first_ns, last_ns, count in submissions:
             self._latencies.append((gateway, now_ns - last_ns, now_ns - first_ns, count))
 
     def _submitted_to_each(self, now_ns: int) -> list[int]:
-        present = self._round(now_ns)
-        return [_gateways_part(gateway, *present) for gateway in range(len(self._regions))]
+        present = self._current_round(now_ns)
+        return [_gateway_share(gateway, *present) for gateway in range(len(self._regions))]
 
-    def _admitted(self) -> list[int]:
+    def _admitted_counts(self) -> list[int]:
         """Return the transactions of each validator, less refusals, up to the last second."""
         return self._offered
 
@@ -342,8 +341,9 @@ class ClientPayload:
         The first and the last time of a part are exact, but those between may be uneven.
         """
         found = []
-        for gateway, (ended, end) in enumerate(zip(self._ended, self._admitted(), strict=True)):
-            for waiting in (*self._first_commits.skipped[gateway], range(ended, end)):
+        for gateway, end in enumerate(self._admitted_counts()):
+            newest = range(self._next_tx[gateway], end)
+            for waiting in (*self._first_commits.skipped[gateway], newest):
                 step = max(1, len(waiting) // _WAITING_PARTS)
                 for first in waiting[::step]:
                     count = min(step, waiting.stop - first)
@@ -356,7 +356,7 @@ class ClientPayload:
         """Return the transactions whose clients still wait, in the form of `uncommitted`."""
         return self.uncommitted()
 
-    def _received(self, gateway: int, submitted: int, now_ns: int) -> int:
+    def _received_count(self, gateway: int, submitted: int, now_ns: int) -> int:
         """Return how many of a gateway's first `submitted` transactions have crossed its link."""
         if (pace := self._paces.get(gateway)) is None:
             return submitted
@@ -365,7 +365,7 @@ class ClientPayload:
 
     def _received_by_each(self, now_ns: int) -> list[int]:
         submitted = enumerate(self._submitted_to_each(now_ns))
-        return [self._received(gateway, count, now_ns) for gateway, count in submitted]
+        return [self._received_count(gateway, count, now_ns) for gateway, count in submitted]
 
     def received_bytes(self, now_ns: int) -> list[int]:
         """Return the bytes that each validator has got from its clients, refused ones included."""
@@ -375,7 +375,7 @@ class ClientPayload:
         """Return for each validator the bytes that wait for its link, and their longest wait."""
         found = [(0, 0)] * len(self._regions)
         for gateway, submitted in enumerate(self._submitted_to_each(now_ns)):
-            received = self._received(gateway, submitted, now_ns)
+            received = self._received_count(gateway, submitted, now_ns)
             if received < submitted:
                 since_ns = self._sent_ns(gateway, received)
                 held_bytes = (submitted - received) * self._clients.size_bytes
@@ -383,7 +383,7 @@ class ClientPayload:
         return found
 
     def pace(self, behind_bytes: list[int], capacity_bytes: list[int], now_ns: int) -> None:
-        """Limit what the downlinks that are behind take in during the next time step."""
+        """Limit how many transactions each congested downlink receives in the next time step."""
         submitted = self._submitted_to_each(now_ns)
         paces = {}
         for gateway, received in enumerate(self._received_by_each(now_ns)):
@@ -402,15 +402,15 @@ class ClientPayload:
             counts[region, "offered"] += offered - earlier
         second = (now_ns - 1) // SECOND_NS
 
-        def write(table: str, region: str, **values: int | str) -> None:
+        def write_row(table: str, region: str, **values: int | str) -> None:
             values |= {"source_region": region, "destination_region": region}
             self._rows.append_row(table, second=second, kind="transaction", **values)
 
         for (region, bucket), count in self.fine_latencies.add(second, self._latencies).items():
             counts[region, "delivered"] += count
-            write("latency", region, bucket=bucket, count=count)
+            write_row("latency", region, bucket=bucket, count=count)
         self._latencies.clear()
         for (region, outcome), count in (+counts).items():
             sums = {"messages": count, "bytes": count * self._clients.size_bytes}
             reason = "ingress_full" if outcome == "dropped" else ""
-            write("traffic", region, lane="agents", outcome=outcome, reason=reason, **sums)
+            write_row("traffic", region, lane="agents", outcome=outcome, reason=reason, **sums)

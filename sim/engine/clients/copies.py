@@ -2,7 +2,7 @@
 
 A copy is one batch on its way to one receiver. It passes the agents' lane of its sender's uplink,
 the delay, packet loss, tunnel and link rules of `Transport`, and the same lane of its receiver's
-downlink. A gateway owes each peer a copy until that peer holds the batch, and stored batches
+downlink. A gateway retransmits to each peer until that peer holds the batch, and stored batches
 outlast a crash. `sim/docs/model/clients.md` describes the model. In a graph of peers,
 `flooding` decides who sends to whom.
 """
@@ -29,9 +29,9 @@ from sim.world.network.tcp import TIMEOUT_MARGIN_NS, Connection
 
 _POLL_NS: Final = 10_000_000
 """The least time after which a validator looks again for a batch whose arrival is not known."""
-_LOOKS_PER_AGE: Final = 64
-"""A validator that follows a copy through busy lanes pauses for at least this fraction of the
-batch's age between two looks. A long wait therefore takes few events."""
+_POLLS_PER_AGE: Final = 64
+"""The pause between two polls for a queued copy is at least the batch's age divided by this, so a
+long wait takes few events."""
 
 
 class ClientBatch:
@@ -49,28 +49,28 @@ class ClientBatch:
         """The time by which later batches will have filled its last TCP segment."""
         self.due_ns: dict[int, int] = {}
         """When the copy or the pull of each validator takes its next step; NEVER if not known."""
-        self.answers_ns: dict[int, int] | None = None
+        self.acks_ns: dict[int, int] | None = None
         """When each acknowledgement reaches the gateway; None unless the gateway awaits them."""
         self.key = 0
         """Seeds the random draws of its copies."""
 
 
-def _oldest_first(owed: tuple[ClientBatch, Flow]) -> tuple[int, int]:
-    batch = owed[0]
+def _oldest_first(queued: tuple[ClientBatch, Flow]) -> tuple[int, int]:
+    batch = queued[0]
     return batch.held_ns[batch.gateway], batch.ref.first
 
 
 class Route:
-    """One direction between two validators."""
+    """The directed connection between two validators, with the batches that wait for it."""
 
     def __init__(self, copies: BatchCopies, source: Node, target: Node) -> None:
         self.copies = copies
         self.source = source
         self.target = target
         self.downlink = downlink_of(target.links[1].agents)
-        self.owed: list[tuple[ClientBatch, Flow]] = []
-        """The copies that wait until the route is mended."""
-        self.unanswered: list[ClientBatch] = []
+        self.backlog: list[tuple[ClientBatch, Flow]] = []
+        """The copies that wait until the route reconnects."""
+        self.unacked: list[ClientBatch] = []
         """The batches from `target` that `source` has not been able to acknowledge yet."""
         self.connection: Connection | None = None
         self.is_broken = False
@@ -107,17 +107,17 @@ class BatchDeparture(Transfer):
         return self.targets
 
     def leave_out(self, reasons: dict[int, str]) -> None:
-        self.copies.take_back(self, reasons)
+        self.copies.requeue_closed(self, reasons)
         self.targets = self.connections = [to for to in self.targets if to not in reasons]
 
     def begin(self) -> None:
-        self.copies.begin(self)
+        self.copies.on_departure_start(self)
 
     def end(self) -> None:
         self.copies.launch(self)
 
     def abandon(self, reason: str) -> None:
-        self.copies.strand(self)
+        self.copies.requeue_after_crash(self)
 
 
 class BatchCopy(QueuedEvent):
@@ -151,11 +151,11 @@ class BatchCopy(QueuedEvent):
         """Its part on the downlink, if it has been announced there."""
 
     def run(self) -> None:
-        self.route.copies.cross(self)
+        self.route.copies.cross_link(self)
 
 
 class BatchCopies:
-    """The copies of all batches. `check` has a receiver check transactions, and says until when."""
+    """Disseminates batches. `check` verifies one at its receiver, and returns the finish time."""
 
     def __init__(
         self,
@@ -179,39 +179,39 @@ class BatchCopies:
         self._routes = [[Route(self, one, to) for to in self._nodes] for one in self._nodes]
         self._crashes_ns: list[list[int]] = [[] for _ in self._nodes]
 
-    def spread(self, batch: ClientBatch) -> None:
+    def broadcast(self, batch: ClientBatch) -> None:
         """Send a new batch from its gateway to all other validators."""
         me = batch.gateway
         batch.key = begin(mix(self._key, me), batch.ref.first)
-        self._owe(me, self._routes_from(me), batch)
+        self._send_or_queue(me, self._routes_from(me), batch)
 
     def _routes_from(self, me: int) -> list[Route]:
         """Return the routes to a validator's peers, in the order in which it serves them."""
         routes = self._routes[me]
         return routes[me + 1 :] + routes[:me]
 
-    def _owe(self, me: int, routes: list[Route], batch: ClientBatch) -> None:
-        """Send a batch on some routes from one validator, now or once they are mended."""
+    def _send_or_queue(self, me: int, routes: list[Route], batch: ClientBatch) -> None:
+        """Send a batch on one validator's `routes`, or queue it on those that are broken."""
         source = self._nodes[me]
         targets: list[int] = []
         for route in routes:
             if route.is_broken or not source.up:
-                route.owed.append((batch, self._first))
-                self._break(route)
+                route.backlog.append((batch, self._first))
+                self._mark_broken(route)
             else:
                 targets.append(route.target.id)
         self._send(source, targets, batch, self._first)
 
     def _send(self, source: Node, targets: list[int], batch: ClientBatch, flow: Flow) -> None:
-        """Put copies on their sender's uplink. A long one is no faster than its downlink."""
+        """Queue copies on the sender's uplink, limiting large ones to the receiver's rate."""
         lane = source.links[0].agents
         routes = self._routes[source.id]
         if closed := self._connections.refusals(source.id, targets):
             targets = [to for to in targets if to not in closed]
             for to in closed:
-                self._owe_again(routes[to], batch, flow)
+                self._requeue(routes[to], batch, flow)
         for to in targets:
-            self._expect(batch, to, NEVER)
+            self._set_due(batch, to, NEVER)
         size = batch.size_bytes
         may_be_long = size > BURST_BYTES
         if may_be_long and any(is_long(size, lane, routes[to].downlink, to) for to in targets):
@@ -223,8 +223,8 @@ class BatchCopies:
         elif targets:
             lane.submit(BatchDeparture(self, source, batch, flow, targets), 0)
 
-    def begin(self, departure: BatchDeparture) -> None:
-        """Cancel a copy that has become needless while it waited, or announce a long one."""
+    def on_departure_start(self, departure: BatchDeparture) -> None:
+        """Cancel a queued copy that is no longer needed, or send the first bit of a large one."""
         if len(departure.targets) != 1:
             return
         to = departure.targets[0]
@@ -234,10 +234,10 @@ class BatchCopies:
             departure.targets = []
             departure.batch.due_ns.pop(to, None)
         elif departure.far_lane is not None:
-            departure.copy = copy = self._copy(departure, to)
+            departure.copy = copy = self._make_copy(departure, to)
             self._send_first_bit(copy, departure)
 
-    def _copy(self, departure: BatchDeparture, to: int) -> BatchCopy:
+    def _make_copy(self, departure: BatchDeparture, to: int) -> BatchCopy:
         batch = departure.batch
         source = departure.source
         is_first = departure.flow is self._first and source.id == batch.gateway
@@ -257,7 +257,7 @@ class BatchCopies:
         delivery.follow(departure, route.source.links[0].agents)
         delivery.delay_ns = due_ns - now
         self._transport.under_way.add(delivery, me, route.target.id, route.downlink)
-        self._queue.at(due_ns, self._announce, copy, AFTER_ARRIVALS)
+        self._queue.at(due_ns, self._announce_to_downlink, copy, AFTER_ARRIVALS)
 
     def _verdict(self, copy: BatchCopy, sent_ns: int) -> LinkVerdict | None:
         """Return what link rules and the rules of attackers do to a copy."""
@@ -265,7 +265,7 @@ class BatchCopies:
         route = copy.route
         return self._paths.verdict(kind, route.source.id, route.target.id, sent_ns, copy.bits)
 
-    def _announce(self, copy: BatchCopy) -> None:
+    def _announce_to_downlink(self, copy: BatchCopy) -> None:
         route = copy.route
         if copy.delivery is None:
             return
@@ -275,9 +275,9 @@ class BatchCopies:
             copy.delivery.abandon("receiver_down")
 
     def launch(self, departure: BatchDeparture) -> None:
-        """Put copies on the network, whose last bit leaves the uplink now."""
+        """Put a departure's copies on the wire, as their last bit leaves the uplink."""
         for to in departure.targets:
-            self._launch(departure.copy or self._copy(departure, to), departure)
+            self._launch(departure.copy or self._make_copy(departure, to), departure)
 
     def _launch(self, copy: BatchCopy, departure: BatchDeparture) -> None:
         """Schedule the arrival of a copy. It does not overtake an earlier one of its route."""
@@ -307,7 +307,7 @@ class BatchCopies:
             route.arrives_ns = left_ns + delay_ns
         if copy.delivery is not None:
             copy.delivery.delay_ns = max(copy.delivery.delay_ns, route.arrives_ns - left_ns)
-        self._expect(batch, route.target.id, route.arrives_ns)
+        self._set_due(batch, route.target.id, route.arrives_ns)
         self._queue.schedule(route.arrives_ns, copy)
 
     def _new_connection(self, route: Route) -> Connection | None:
@@ -319,8 +319,8 @@ class BatchCopies:
             return None
         return Connection(tcp.initial_window, nagle=tcp.nagle, max_bytes=tcp.max_window_bytes)
 
-    def take_back(self, departure: BatchDeparture, reasons: dict[int, str]) -> None:
-        """Take back the copies for connections that have closed while they were on the uplink."""
+    def requeue_closed(self, departure: BatchDeparture, reasons: dict[int, str]) -> None:
+        """Requeue the copies whose connections closed while they were on the uplink."""
         for to, reason in reasons.items():
             route = self._routes[departure.source.id][to]
             flow = departure.flow
@@ -328,28 +328,28 @@ class BatchCopies:
                 # A part of it has left, so it will be sent a second time.
                 self._transport.under_way.cut(departure.copy.delivery, route.downlink, reason)
                 flow = flow if flow is self._pulled else self._resent
-            self._owe_again(route, departure.batch, flow)
+            self._requeue(route, departure.batch, flow)
 
-    def strand(self, departure: BatchDeparture) -> None:
-        """Take back the copies that were on the uplink of a validator when it crashed."""
+    def requeue_after_crash(self, departure: BatchDeparture) -> None:
+        """Requeue the copies that were on a validator's uplink when it crashed."""
         for to in departure.targets:
             route = self._routes[departure.source.id][to]
-            self._owe_again(route, departure.batch, departure.flow)
+            self._requeue(route, departure.batch, departure.flow)
 
     def _delay_ns(self, route: Route, bits: int) -> int:
-        """Return the delay that some random bits draw for a copy."""
+        """Return a route's propagation delay, sampled with the random `bits`."""
         return self._tables.delay_ns(route.source.region, route.target.region, bits)
 
     def _usual_ns(self, route: Route) -> int:
         """Return the usual delay of a route."""
         return self._paths.usual_ns(route.source.id, route.target.id)
 
-    def _expect(self, batch: ClientBatch, to: int, due_ns: int) -> None:
-        """Note when a copy for a validator takes its next step."""
+    def _set_due(self, batch: ClientBatch, to: int, due_ns: int) -> None:
+        """Record the time of the next event of a batch's copy on its way to validator `to`."""
         batch.due_ns[to] = due_ns
 
-    def cross(self, copy: BatchCopy) -> None:
-        """Decide the fate of a copy by the state of its sender and its link when it left."""
+    def cross_link(self, copy: BatchCopy) -> None:
+        """Drop, delay or deliver a copy, by the state of its sender and link when it left."""
         source = copy.route.source
         to = copy.route.target.id
         life = copy.lives[0]
@@ -358,17 +358,17 @@ class BatchCopies:
             return
         verdict = self._verdict(copy, copy.left_ns)
         if verdict is None:
-            self._arrive(copy)
+            self._on_arrival(copy)
         elif verdict.dropped:
             self._lose(copy, "link_rule")
         else:
             copy.is_intact = not verdict.corrupted
             due_ns = self._queue.now_ns + verdict.extra_ns
-            self._expect(copy.batch, to, due_ns)
-            self._queue.at(due_ns, self._arrive, copy)
+            self._set_due(copy.batch, to, due_ns)
+            self._queue.at(due_ns, self._on_arrival, copy)
 
-    def _arrive(self, copy: BatchCopy) -> None:
-        """Take the last bit of a copy, which is stored once it has passed the downlink."""
+    def _on_arrival(self, copy: BatchCopy) -> None:
+        """Pass an arriving copy through its receiver's downlink, and then store it."""
         route = copy.route
         size = copy.batch.size_bytes
         first_bit_ns = self._queue.now_ns - copy.span_ns
@@ -377,7 +377,7 @@ class BatchCopies:
         elif copy.delivery is None and route.downlink.passes(size, first_bit_ns):
             self._store(copy, True)
         else:
-            self._expect(copy.batch, route.target.id, NEVER)
+            self._set_due(copy.batch, route.target.id, NEVER)
             delivery = copy.delivery or Delivery(size, route.source.id, self._store, copy)
             route.downlink.complete(delivery, first_bit_ns)
 
@@ -396,93 +396,93 @@ class BatchCopies:
         copy.flow.deliver(copy.pair, batch.size_bytes)
         batch.due_ns.pop(to, None)
         if batch.held_ns[to] == NEVER:
-            self._hold(batch, to)
+            self._accept(batch, to)
 
     def _store_after_freeze(self, copy: BatchCopy) -> None:
         self._store(copy, copy.lives[1] == copy.route.target.life)
 
-    def _hold(self, batch: ClientBatch, to: int) -> None:
+    def _accept(self, batch: ClientBatch, to: int) -> None:
         """Have a validator check and acknowledge a batch that is new to it."""
         batch.held_ns[to] = self._check(to, batch.transactions, self._queue.now_ns)
-        if batch.answers_ns is not None:
+        if batch.acks_ns is not None:
             back = self._routes[to][batch.gateway]
-            back.unanswered.append(batch)
-            if len(back.unanswered) == 1:
-                self._acknowledge(back)
+            back.unacked.append(batch)
+            if len(back.unacked) == 1:
+                self._send_acks(back)
 
-    def _acknowledge(self, route: Route) -> None:
-        arrives_ns = self._acknowledged_ns(route)
+    def _send_acks(self, route: Route) -> None:
+        arrives_ns = self._ack_arrival_ns(route)
         if arrives_ns == NEVER:
-            self._retry(route, self._acknowledge)
+            self._schedule_retry(route, self._send_acks)
             return
-        for batch in route.unanswered:
-            if batch.answers_ns is not None:
-                batch.answers_ns[route.source.id] = arrives_ns
-        route.unanswered.clear()
+        for batch in route.unacked:
+            if batch.acks_ns is not None:
+                batch.acks_ns[route.source.id] = arrives_ns
+        route.unacked.clear()
 
-    def _acknowledged_ns(self, route: Route) -> int:
+    def _ack_arrival_ns(self, route: Route) -> int:
         """Return when an acknowledgement that is sent now reaches a gateway, or else NEVER."""
-        return self._signal(route, ACKNOWLEDGEMENT)
+        return self._control_arrival_ns(route, ACKNOWLEDGEMENT)
 
-    def coming_answers_ns(self, batch: ClientBatch) -> dict[int, int]:
+    def expected_acks_ns(self, batch: ClientBatch) -> dict[int, int]:
         """Return the earliest times of the acknowledgements of copies that are under way."""
         now = self._queue.now_ns
-        answers_ns: dict[int, int] = {}
+        acks_ns: dict[int, int] = {}
         for by, due_ns in batch.due_ns.items():
-            held_ns = due_ns if due_ns < NEVER else self._look_ns(batch, by)
+            held_ns = due_ns if due_ns < NEVER else self._next_poll_ns(batch, by)
             if now <= held_ns < NEVER:
-                answers_ns[by] = held_ns + max(1, self._usual_ns(self._routes[by][batch.gateway]))
-        return answers_ns
+                acks_ns[by] = held_ns + max(1, self._usual_ns(self._routes[by][batch.gateway]))
+        return acks_ns
 
-    def _look_ns(self, batch: ClientBatch, validator: int) -> int:
+    def _next_poll_ns(self, batch: ClientBatch, validator: int) -> int:
         """Return when a copy that waits in a lane may next have passed it, or else NEVER."""
         now = self._queue.now_ns
         route = self._routes[batch.gateway][validator]
         end_ns = min(route.source.links[0].agents.next_end_ns(), route.downlink.next_end_ns())
-        pause_ns = (now - batch.held_ns[batch.gateway]) // _LOOKS_PER_AGE
+        pause_ns = (now - batch.held_ns[batch.gateway]) // _POLLS_PER_AGE
         return min(NEVER, max(end_ns, now + 1 + pause_ns))
 
-    def _signal(self, route: Route, kind: str) -> int:
+    def _control_arrival_ns(self, route: Route, kind: str) -> int:
         """Return when a message without a size that is sent now arrives, or NEVER if it is lost."""
         now = self._queue.now_ns
         taken_ns = self._paths.hop_ns(kind, route.source.id, route.target.id, self._key, now)
         return min(NEVER, now + taken_ns)
 
-    def _retry(self, route: Route, act: Callable[[Route], None]) -> None:
+    def _schedule_retry(self, route: Route, act: Callable[[Route], None]) -> None:
         self._connections.retry(route.source.id, route.target.id, act, route)
 
     def _lose(self, copy: BatchCopy, reason: str) -> None:
-        """Record a lost copy."""
+        """Count a lost copy, and queue it for retransmission unless it was pulled."""
         self._transport.traffic.lost_batch(reason, copy.flow, copy.pair, copy.batch.size_bytes)
         flow = copy.flow if copy.flow is self._pulled else self._resent
-        self._owe_again(copy.route, copy.batch, flow)
+        self._requeue(copy.route, copy.batch, flow)
 
-    def _owe_again(self, route: Route, batch: ClientBatch, flow: Flow) -> None:
-        """Keep a copy that has not arrived until its route is mended. A pull must be repeated."""
+    def _requeue(self, route: Route, batch: ClientBatch, flow: Flow) -> None:
+        """Queue an undelivered copy until its route reconnects, unless it was pulled."""
         batch.due_ns.pop(route.target.id, None)
         if flow is not self._pulled:
-            route.owed.append((batch, flow))
-            self._break(route)
+            route.backlog.append((batch, flow))
+            self._mark_broken(route)
 
-    def _break(self, route: Route) -> None:
+    def _mark_broken(self, route: Route) -> None:
         if not route.is_broken:
             route.is_broken = True
-            self._retry(route, self._mend)
+            self._schedule_retry(route, self._reconnect)
 
-    def _mend(self, route: Route) -> None:
+    def _reconnect(self, route: Route) -> None:
         """Resume sending on a broken route if its receiver can be reached, or try again later."""
         is_closed = self._connections.refusal(route.source.id, route.target.id) is not None
-        if is_closed or self._signal(route, BATCH) == NEVER:
-            self._retry(route, self._mend)
+        if is_closed or self._control_arrival_ns(route, BATCH) == NEVER:
+            self._schedule_retry(route, self._reconnect)
             return
         route.is_broken = False
-        owed = sorted(route.owed, key=_oldest_first)
-        route.owed = []
-        for batch, flow in owed:
+        queued = sorted(route.backlog, key=_oldest_first)
+        route.backlog = []
+        for batch, flow in queued:
             if batch.held_ns[route.target.id] == NEVER:
                 self._send(route.source, [route.target.id], batch, flow)
 
-    def awaited_ns(self, batch: ClientBatch, validator: int) -> int:
+    def await_batch(self, batch: ClientBatch, validator: int) -> int:
         """Return when a validator should look again for a batch that it needs and lacks.
 
         It pulls the batch from another holder if its gateway cannot deliver it.
@@ -496,7 +496,7 @@ class BatchCopies:
             return max(due_ns, now + 1)
         poll_ns = now + max(_POLL_NS, self._usual_ns(route))
         if validator in batch.due_ns:
-            return min(poll_ns, self._look_ns(batch, validator))
+            return min(poll_ns, self._next_poll_ns(batch, validator))
         return poll_ns
 
     def _pull(self, batch: ClientBatch, asker: Node) -> None:
@@ -507,16 +507,16 @@ class BatchCopies:
         holders.sort(key=lambda node: (usual_ns(asker.id, node.id), proceed(batch.key, node.id)))
         for holder in holders:
             back = self._routes[holder.id][asker.id]
-            asked_ns = self._signal(self._routes[asker.id][holder.id], PULL)
-            if asked_ns < NEVER and self._signal(back, PULLED_BATCH) < NEVER:
+            asked_ns = self._control_arrival_ns(self._routes[asker.id][holder.id], PULL)
+            if asked_ns < NEVER and self._control_arrival_ns(back, PULLED_BATCH) < NEVER:
                 batch.due_ns[asker.id] = asked_ns
                 self._queue.at(asked_ns, self._answer_pull, (back, batch))
                 return
         batch.due_ns[asker.id] = now + TIMEOUT_MARGIN_NS
 
-    def ask(self, batch: ClientBatch, asker: int, holder: int) -> None:
+    def request_batch(self, batch: ClientBatch, asker: int, holder: int) -> None:
         """Request a batch from one holder, whether or not that one can be reached."""
-        asked_ns = self._signal(self._routes[asker][holder], PULL)
+        asked_ns = self._control_arrival_ns(self._routes[asker][holder], PULL)
         if asked_ns < NEVER:
             self._queue.at(asked_ns, self._answer_pull, (self._routes[holder][asker], batch))
 

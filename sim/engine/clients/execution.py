@@ -1,4 +1,4 @@
-"""The execution of committed transactions, which waits while a machine's cores are behind."""
+"""Execute committed transactions, queueing them while a machine's cores are overloaded."""
 
 from __future__ import annotations
 
@@ -59,31 +59,31 @@ class Execution:
         needed = min(len(running), 2 * self._count // 3 + 1)
         if not any(stage.node.id in self._held for stage in running):
             ends_ns = sorted([stage.serve(now_ns, work_ns) for stage in running])
-            self._answer_after(parts, ends_ns[needed - 1] if running else now_ns)
+            self._schedule_response(parts, ends_ns[needed - 1] if running else now_ns)
             return
         block = _HeldBlock(parts, work_ns, now_ns, needed)
         for stage in running:
             if stage.node.id in self._held:
                 self._held[stage.node.id].append(block)
             else:
-                self._start((stage, block))
+                self._start_execution((stage, block))
 
-    def _start(self, job: tuple[Stage, _HeldBlock]) -> None:
+    def _start_execution(self, job: tuple[Stage, _HeldBlock]) -> None:
         stage, block = job
-        self._env.at(stage.serve(self._env.now, block.work_ns), self._executed, block)
+        self._env.at(stage.serve(self._env.now, block.work_ns), self._count_execution, block)
 
-    def _executed(self, block: _HeldBlock) -> None:
+    def _count_execution(self, block: _HeldBlock) -> None:
         block.missing -= 1
         if block.missing == 0:
-            self._answer_after(block.parts, self._env.now)
+            self._schedule_response(block.parts, self._env.now)
 
-    def _answer_after(self, parts: Parts, done_ns: int) -> None:
+    def _schedule_response(self, parts: Parts, done_ns: int) -> None:
         if done_ns + self._delay_ns > self._env.now:
-            self._env.at(done_ns + self._delay_ns, self._answer, parts)
+            self._env.at(done_ns + self._delay_ns, self._respond_to_clients, parts)
         else:
-            self._answer(parts)
+            self._respond_to_clients(parts)
 
-    def _answer(self, parts: Parts) -> None:
+    def _respond_to_clients(self, parts: Parts) -> None:
         self.unanswered.remove(parts)
         self._on_answer(parts)
 
@@ -114,7 +114,7 @@ class Execution:
             while blocks and ahead < capacity and started_ns < stage.workers * GRID_NS:
                 block = blocks.popleft()
                 start_ns = now_ns + behind_ns[node] * GRID_NS // capacity
-                self._env.at(start_ns, self._start, (stage, block))
+                self._env.at(start_ns, self._start_execution, (stage, block))
                 ahead += stage.slowed_ns(block.work_ns)
                 started_ns += stage.slowed_ns(block.work_ns)
             if blocks or ahead > capacity:

@@ -1,8 +1,8 @@
-"""Flood a graph of peers with the batches of clients' transactions.
+"""Flood the clients' transaction batches through a peer graph.
 
-Each validator that holds a batch owes a copy to every peer that lacks it, as the gateway does in
-`copies`. Every hop is such a copy, with the latency and the bandwidth of its edge. Nobody pulls a
-batch, since all that could answer owe it already. Acknowledgements take the fastest open path.
+Each validator that holds a batch sends a copy to every peer that lacks it, as the gateway does in
+`copies`. Every hop has the latency and the bandwidth of its edge. Nobody pulls a batch, since all
+peers that hold it are already sending it. Acknowledgements take the fastest open path.
 """
 
 from __future__ import annotations
@@ -17,13 +17,13 @@ from sim.scenario.sections.protocols import Tcp
 from sim.world.agents.kinds import NEVER
 
 _LEAST_PAUSE_NS: Final = 1_000_000
-_LOOKS_PER_AGE: Final = 16
+_POLLS_PER_AGE: Final = 16
 """A validator that waits for a batch pauses for at least 1 ms between two looks, and for at least
 this fraction of the batch's age. A long wait therefore takes few events."""
 
 
 class FloodedCopies(BatchCopies):
-    """The copies of all batches in the graph of peers of a transport."""
+    """Disseminates batches hop by hop through the transport's peer graph."""
 
     def __init__(
         self,
@@ -57,13 +57,13 @@ class FloodedCopies(BatchCopies):
         regional_ns = super()._delay_ns(route, bits)
         return self._overlay.delay_ns(route.source.id, route.target.id, regional_ns, bits)
 
-    def _expect(self, batch: ClientBatch, to: int, due_ns: int) -> None:
-        """Note the next step of a copy, unless that of another peer's copy comes before."""
+    def _set_due(self, batch: ClientBatch, to: int, due_ns: int) -> None:
+        """Record the time of a copy's next event, unless another peer's copy is due earlier."""
         if not self._queue.now_ns < batch.due_ns.get(to, -1) < due_ns:
             batch.due_ns[to] = due_ns
 
-    def _hold(self, batch: ClientBatch, to: int) -> None:
-        super()._hold(batch, to)
+    def _accept(self, batch: ClientBatch, to: int) -> None:
+        super()._accept(batch, to)
         self._queue.at(batch.held_ns[to], self._forward, (batch, to))
 
     def _forward(self, checked: tuple[ClientBatch, int]) -> None:
@@ -75,23 +75,23 @@ class FloodedCopies(BatchCopies):
             if batch.held_ns[route.target.id] < NEVER:
                 continue
             if route.target.id in served:
-                self._owe(me, [route], batch)
+                self._send_or_queue(me, [route], batch)
             elif route in self._withheld:
                 self._withheld[route].append(batch)
             else:
                 self._withheld[route] = [batch]
-                self._retry(route, self._release)
+                self._schedule_retry(route, self._send_withheld)
 
-    def _release(self, route: Route) -> None:
+    def _send_withheld(self, route: Route) -> None:
         """Send what an attacker has withheld from a peer if it forwards again, or try later."""
         if not route.source.relays_to([route.target.id], self._queue.now_ns):
-            self._retry(route, self._release)
+            self._schedule_retry(route, self._send_withheld)
             return
         for batch in self._withheld.pop(route):
             if batch.held_ns[route.target.id] == NEVER:
-                self._owe(route.source.id, [route], batch)
+                self._send_or_queue(route.source.id, [route], batch)
 
-    def _acknowledged_ns(self, route: Route) -> int:
+    def _ack_arrival_ns(self, route: Route) -> int:
         source = route.source
         target = route.target
         if not (source.is_running and target.is_running):
@@ -100,15 +100,15 @@ class FloodedCopies(BatchCopies):
         found_ns = self._paths.routes_ns(ACKNOWLEDGEMENT, [source.id], target.id, self._key, now)
         return now + found_ns[source.id] if found_ns else NEVER
 
-    def coming_answers_ns(self, batch: ClientBatch) -> dict[int, int]:
+    def expected_acks_ns(self, batch: ClientBatch) -> dict[int, int]:
         """Return the earliest times of the acknowledgements of all who can reach the gateway."""
         now = self._queue.now_ns
         running = [node.id for node in self._nodes if node.is_running]
         paths_ns = self._paths.routes_ns(ACKNOWLEDGEMENT, running, batch.gateway, self._key, now)
-        least_ns = self._least_pause_ns(batch)
+        least_ns = self._min_poll_interval_ns(batch)
         return {by: now + max(least_ns, path_ns) for by, path_ns in paths_ns.items()}
 
-    def awaited_ns(self, batch: ClientBatch, validator: int) -> int:
+    def await_batch(self, batch: ClientBatch, validator: int) -> int:
         """Return when a validator should look again for a batch that it needs and lacks.
 
         That is the next step of a copy that is under way, unless a peer could send a faster one.
@@ -116,12 +116,12 @@ class FloodedCopies(BatchCopies):
         now = self._queue.now_ns
         senders = self._overlay.graph.predecessors(validator)
         hops_ns = [self._paths.usual_ns(peer, validator) for peer in senders]
-        later_ns = now + max(min(hops_ns, default=0), self._least_pause_ns(batch))
+        later_ns = now + max(min(hops_ns, default=0), self._min_poll_interval_ns(batch))
         due_ns = batch.due_ns.get(validator, NEVER)
         if due_ns == NEVER and validator in batch.due_ns:
-            due_ns = self._look_ns(batch, validator)
+            due_ns = self._next_poll_ns(batch, validator)
         return max(due_ns, now + 1) if now <= due_ns < later_ns else later_ns
 
-    def _least_pause_ns(self, batch: ClientBatch) -> int:
+    def _min_poll_interval_ns(self, batch: ClientBatch) -> int:
         age_ns = self._queue.now_ns - batch.held_ns[batch.gateway]
-        return max(_LEAST_PAUSE_NS, age_ns // _LOOKS_PER_AGE)
+        return max(_LEAST_PAUSE_NS, age_ns // _POLLS_PER_AGE)

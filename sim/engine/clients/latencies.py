@@ -48,16 +48,16 @@ class ClientLatencies:
         gateways, least_ns, most_ns, counts = np.array(served, np.int64).T
         self._total += int(counts.sum())
         if self._total <= MOST_EXACT:
-            found = _singly(gateways, least_ns, most_ns, counts)
+            found = _expand(gateways, least_ns, most_ns, counts)
             self.exact.append((second, found))
-            return self._by_region(found)
+            return self._count_by_region_and_bucket(found)
         found = _in_fine_buckets(gateways, least_ns, most_ns, counts)
         for each in (*(earlier for _, earlier in self.exact), found):
             self.by_bucket.update(_sums(buckets_of(each.latency_ns, FINE_BITS), each.counts))
         self.exact.clear()
-        return self._by_region(found)
+        return self._count_by_region_and_bucket(found)
 
-    def _by_region(self, found: CountedLatencies) -> dict[tuple[str, int], int]:
+    def _count_by_region_and_bucket(self, found: CountedLatencies) -> dict[tuple[str, int], int]:
         names = self._region_names
         keys = buckets_of(found.latency_ns) * len(names) + self._region_of[found.gateway]
         sums = _sums(keys, found.counts)
@@ -71,15 +71,15 @@ def _sums(keys: I64, counts: I64) -> dict[int, int]:
     return dict(zip(used.tolist(), sums[used].tolist(), strict=True))
 
 
-def _numbered(sizes: I64) -> tuple[I64, I64]:
+def _group_indices(sizes: I64) -> tuple[I64, I64]:
     """Return the group of each member, and its place there, for groups of these sizes."""
     group = np.repeat(np.arange(len(sizes)), sizes)
     return group, np.arange(len(group)) - (sizes.cumsum() - sizes)[group]
 
 
-def _singly(gateways: I64, least_ns: I64, most_ns: I64, counts: I64) -> CountedLatencies:
-    """Return a row for each transaction."""
-    group, place = _numbered(counts)
+def _expand(gateways: I64, least_ns: I64, most_ns: I64, counts: I64) -> CountedLatencies:
+    """Expand groups of evenly spaced latencies into one row per transaction."""
+    group, place = _group_indices(counts)
     intervals = np.maximum(1, counts - 1)[group]
     spread_ns = (most_ns - least_ns)[group]
     latencies_ns = least_ns[group] + (2 * place * spread_ns + intervals) // (2 * intervals)
@@ -91,8 +91,8 @@ def _in_fine_buckets(gateways: I64, least_ns: I64, most_ns: I64, counts: I64) ->
     lowest = buckets_of(least_ns, FINE_BITS)
     covered = buckets_of(most_ns, FINE_BITS) - lowest + 1
     is_sparse = counts < covered
-    sparse = _singly(*(each[is_sparse] for each in (gateways, least_ns, most_ns, counts)))
-    group, place = _numbered(np.where(is_sparse, 0, covered))
+    sparse = _expand(*(each[is_sparse] for each in (gateways, least_ns, most_ns, counts)))
+    group, place = _group_indices(np.where(is_sparse, 0, covered))
     _, edges_ns = edges_of(lowest[group] + place, FINE_BITS)
     # A latency is rounded to the nanosecond, so a bucket reaches half of one beyond its edge.
     reach = (edges_ns - least_ns[group] + 0.5) * (counts - 1)[group]

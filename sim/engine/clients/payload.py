@@ -20,12 +20,11 @@ if TYPE_CHECKING:
     from sim.world.agents.model import AgentModel
 
 _EVEN_TIMEOUTS = 10
-"""A voter pulls overdue batches so many times at even intervals, and then whenever its wait has
-doubled."""
+"""The number of evenly spaced pulls of overdue batches, before exponential backoff begins."""
 
 
 class _CommittedBatches:
-    """The references of one gateway that some history has committed, in little memory."""
+    """A compact log of one gateway's batches that any branch has committed."""
 
     def __init__(self, gateway: int) -> None:
         self._gateway = gateway
@@ -44,7 +43,7 @@ class _CommittedBatches:
             self._sizes_bytes.append(ref.size_bytes)
 
     def since(self, number: int, most: int) -> list[PayloadRef]:
-        """Return up to `most` references, from the one with a transaction on."""
+        """Return up to `most` references, starting with the one that holds transaction `number`."""
         at = bisect_right(self._lasts, number - 1)
         columns = (each[at : at + most] for each in (self._firsts, self._lasts, self._sizes_bytes))
         return [PayloadRef(self._gateway, *row) for row in zip(*columns, strict=True)]
@@ -79,14 +78,14 @@ class AgentPayload:
         self._room = max(1, resolved.scenario.consensus.mempool_refs // len(resolved.nodes))
         """The most batches of one gateway that a mempool takes."""
 
-    def _advance(self, now_ns: int) -> None:
+    def _advance_agents(self, now_ns: int) -> None:
         if self._agent_model.now_ns < now_ns:
             self._agent_model.advance(now_ns, self._horizon(now_ns))
 
     def new_refs(
         self, validator: int, now_ns: int, final_tx: FinalTx = None
     ) -> tuple[PayloadRef, ...]:
-        self._advance(now_ns)
+        self._advance_agents(now_ns)
         fresh = self._agent_model.new_refs(validator, now_ns)
         again = self._returned.pop(validator, [])
         if elsewhere := self.committed_elsewhere(validator, now_ns, final_tx):
@@ -97,13 +96,13 @@ class AgentPayload:
         self, validator: int, now_ns: int, final_tx: FinalTx
     ) -> list[PayloadRef]:
         """Return the batches that a validator holds and that only another history has committed."""
-        refs = self._lacking(final_tx, self._room)
+        refs = self._missing_refs(final_tx, self._room)
         if not refs:
             return []
         held_ns = self._agent_model.held_ns(refs)[:, validator].tolist()
         return [ref for ref, since_ns in zip(refs, held_ns, strict=True) if since_ns <= now_ns]
 
-    def _lacking(self, final_tx: FinalTx, most: int) -> tuple[PayloadRef, ...]:
+    def _missing_refs(self, final_tx: FinalTx, most: int) -> tuple[PayloadRef, ...]:
         """Return up to `most` committed batches of each gateway that a history lacks."""
         if final_tx is None:
             return ()
@@ -112,8 +111,8 @@ class AgentPayload:
         return self._agent_model.made(tuple(refs))
 
     def ready_ns(self, validator: int, refs: tuple[PayloadRef, ...], now_ns: int) -> int:
-        self._advance(now_ns)
-        known = self._all_held(refs)
+        self._advance_agents(now_ns)
+        known = self._all_held_ns(refs)
         if known is None:
             return NEVER
         held = known[validator]
@@ -121,14 +120,14 @@ class AgentPayload:
             if self._waits:
                 self._waits.pop((validator, refs), None)
             return held
-        overdue = self._timed_out(validator, refs, now_ns)
+        overdue = self._take_timeout(validator, refs, now_ns)
         if overdue or held == NEVER:
             self._agent_model.pull(validator, refs, overdue)
         # The rest arrives after the time up to which the agent model has run.
         return self._agent_model.now_ns + 1
 
-    def _timed_out(self, validator: int, refs: tuple[PayloadRef, ...], now_ns: int) -> int:
-        """Return the number of the timeout of a voter's wait that is due, or 0 if none is."""
+    def _take_timeout(self, validator: int, refs: tuple[PayloadRef, ...], now_ns: int) -> int:
+        """Count a due timeout of a voter's wait for batches; return its number, or 0 if none."""
         if self._pull_after_ns is None:
             return 0
         since_ns, timeouts = self._waits.setdefault((validator, refs), (now_ns, 0))
@@ -142,7 +141,7 @@ class AgentPayload:
         self._waits[validator, refs] = (since_ns, timeouts + 1)
         return timeouts + 1
 
-    def _all_held(self, refs: tuple[PayloadRef, ...]) -> list[int] | None:
+    def _all_held_ns(self, refs: tuple[PayloadRef, ...]) -> list[int] | None:
         """Return when each validator holds all of `refs`. This is computed once per block.
 
         Returns None if an attacker forged some of them, since no validator will ever hold those.
@@ -162,10 +161,10 @@ class AgentPayload:
         return now_ns
 
     def next_batch_ns(self, validator: int, next_tx: tuple[int, ...], now_ns: int) -> int:
-        self._advance(now_ns)
+        self._advance_agents(now_ns)
         # Later batches arrive after the time up to which the agent model has run.
         unknown_ns = self._agent_model.now_ns + 1
-        wanted = list(self._lacking(next_tx, 1))
+        wanted = list(self._missing_refs(next_tx, 1))
         wanted += [
             ref for ref in self._agent_model.uncommitted() if ref.first == next_tx[ref.gateway]
         ]
@@ -188,5 +187,5 @@ class AgentPayload:
         if refs:
             for ref in refs:
                 committed[ref.gateway].add(ref)
-            self._advance(now_ns)
+            self._advance_agents(now_ns)
             self._agent_model.commit(refs, now_ns)

@@ -42,7 +42,7 @@ class QueuedPayload(ClientPayload):
         super().__init__(
             clients, scenario.consensus, resolved.regions, rows, chained=resolved.chained
         )
-        # Validators take turns by the transaction, so `_ended` counts transactions.
+        # Validators take turns by the transaction, so `_next_tx` counts transactions.
         self._largest = 1
         self._env = resolved.env
         self._nodes = nodes
@@ -58,7 +58,7 @@ class QueuedPayload(ClientPayload):
         executing = nodes if costs.execute_ns else []
         executors = [Stage(node, hardware[node.id].at_once(workers)) for node in executing]
         delay_ns = clients.costs.delay_ns if clients.costs else 0
-        self.execution = Execution(self._env, nodes, executors, delay_ns, self._finish)
+        self.execution = Execution(self._env, nodes, executors, delay_ns, self._on_answered)
         sums = [
             StationSums(name, "agents", stage.node.id, stage, stage.workers)
             for name, stages in (("cpu", cpus), (EXECUTION, executors))
@@ -80,45 +80,45 @@ class QueuedPayload(ClientPayload):
         """Return a validator's intake, advanced to the present."""
         intake = self._intakes[validator]
         submitted = self._submitted_to(validator, now_ns)
-        intake.update(now_ns, self._received(validator, submitted, now_ns))
+        intake.update(now_ns, self._received_count(validator, submitted, now_ns))
         return intake
 
     def _submitted_to(self, gateway: int, now_ns: int) -> int:
         count = len(self._nodes)
-        return (self._submitted(now_ns) + count - 1 - gateway) // count
+        return (self._total_submitted(now_ns) + count - 1 - gateway) // count
 
-    def _among_all(self, gateway: int, number: int) -> int:
+    def _global_index(self, gateway: int, number: int) -> int:
         return number * len(self._nodes) + gateway
 
-    def _cut(self, gateway: int, end: int, now_ns: int) -> ClientBatch:
+    def _cut_batch(self, gateway: int, end: int, now_ns: int) -> ClientBatch:
         """Close a gateway's next batch, which ends before its transaction `end`."""
         first = self._closed[gateway]
         self._closed[gateway] = end
         self._cuts[gateway].append(end)
-        ref = self._ref(gateway, first, end)
+        ref = self._make_ref(gateway, first, end)
         batch = self._open[gateway][first] = ClientBatch(ref, len(self._nodes), now_ns)
         return batch
 
-    def _lacking(self, gateway: int, final_tx: FinalTx) -> Iterable[ClientBatch]:
+    def _missing_batches(self, gateway: int, final_tx: FinalTx) -> Iterable[ClientBatch]:
         """Return a gateway's earliest batches that a history lacks, as many as a mempool takes."""
         if final_tx is None:
             return self._open[gateway].values()
         return self._closed_from(gateway, final_tx[gateway])
 
     def _closed_from(self, gateway: int, number: int) -> Iterator[ClientBatch]:
-        """Yield a mempool's share of a gateway's batches, from the one with a transaction on."""
+        """Yield a gateway's batches from transaction `number` on, up to its mempool share."""
         cuts = self._cuts[gateway]
         at = bisect_right(cuts, number)
         for first, end in pairwise((cuts[at - 1] if at else 0, *cuts[at : at + self._room])):
             batch = self._open[gateway].get(first) or self._spreading[gateway].get(first)
             if batch is None:
                 # It was forgotten when all validators held it.
-                batch = ClientBatch(self._ref(gateway, first, end), len(self._nodes), 0)
+                batch = ClientBatch(self._make_ref(gateway, first, end), len(self._nodes), 0)
                 batch.held_ns = [0] * len(self._nodes)
             yield batch
 
     def _retire(self, ref: PayloadRef, now_ns: int) -> None:
-        """Take a committed batch from the open ones, and forget the oldest that all hold."""
+        """Mark a batch as committed, and forget the oldest ones that all validators hold."""
         spreading = self._spreading[ref.gateway]
         spreading[ref.first] = self._open[ref.gateway].pop(ref.first)
         while spreading:
@@ -138,50 +138,52 @@ class QueuedPayload(ClientPayload):
         """Return the time that one core takes to check a batch."""
         return transactions * self._costs.check_ns
 
-    def _batch_of(self, ref: PayloadRef) -> ClientBatch | None:
+    def _open_batch(self, ref: PayloadRef) -> ClientBatch | None:
         known = 0 <= ref.gateway < len(self._open) and self._open[ref.gateway].get(ref.first)
         return known if known and known.ref == ref else None
 
-    def _batches_of(self, refs: Iterable[PayloadRef]) -> list[ClientBatch]:
-        return [batch for batch in map(self._batch_of, refs) if batch]
+    def _open_batches(self, refs: Iterable[PayloadRef]) -> list[ClientBatch]:
+        return [batch for batch in map(self._open_batch, refs) if batch]
 
     def ready_ns(self, validator: int, refs: tuple[PayloadRef, ...], now_ns: int) -> int:
         ready = now_ns
         for ref in refs:
-            if batch := self._batch_of(ref):
-                if (held_ns := batch.held_ns[validator]) > ready:
-                    ready = (
-                        held_ns if held_ns < NEVER else max(ready, self._await(batch, validator))
-                    )
-            elif not (0 <= ref.gateway < len(self._ended) and ref.last < self._ended[ref.gateway]):
+            if batch := self._open_batch(ref):
+                if (held_ns := batch.held_ns[validator]) >= NEVER:
+                    held_ns = self._await_batch(batch, validator)
+                if held_ns > ready:
+                    ready = held_ns
+            elif not (
+                0 <= ref.gateway < len(self._next_tx) and ref.last < self._next_tx[ref.gateway]
+            ):
                 return NEVER
         return ready
 
-    def _await(self, batch: ClientBatch, validator: int) -> int:
+    def _await_batch(self, batch: ClientBatch, validator: int) -> int:
         """Return the earliest time at which a validator may hold a batch that it lacks."""
         return NEVER
 
-    def _admitted(self) -> list[int]:
+    def _admitted_counts(self) -> list[int]:
         offers = zip(self._offered, self._intakes, strict=True)
         return [offered - intake.refused for offered, intake in offers]
 
     def _admitted_ns(self, gateway: int, number: int) -> int:
-        return self._sent_ns(gateway, number + self._intakes[gateway].skipped(number))
+        return self._sent_ns(gateway, number + self._intakes[gateway].refused_before(number))
 
     def submissions(self, ref: PayloadRef) -> list[Submissions]:
         found = []
-        for sent, count in self._intakes[ref.gateway].as_sent(ref.first, ref.last + 1):
-            first = self._among_all(ref.gateway, sent)
+        for sent, count in self._intakes[ref.gateway].submitted_ranges(ref.first, ref.last + 1):
+            first = self._global_index(ref.gateway, sent)
             found += submissions_of(self._profile, first, count, len(self._nodes))
         return found
 
     def commit(self, block: Block, now_ns: int) -> None:
         """Execute a block's transactions, except those that a rival block has committed."""
         parts: Parts = []
-        for ref in filter(self._batch_of, block.payload):
+        for ref in filter(self._open_batch, block.payload):
             gateway = ref.gateway
             self._retire(ref, now_ns)
-            self._ended[gateway] = ref.last + 1
+            self._next_tx[gateway] = ref.last + 1
             parts.append((gateway, ref.tx_count, self.submissions(ref)))
             self._intakes[gateway].forget(ref.last + 1)
         if not parts:
@@ -197,7 +199,7 @@ class QueuedPayload(ClientPayload):
                 found += [(gateway, each) for each in submissions]
         return found
 
-    def _finish(self, parts: Parts) -> None:
+    def _on_answered(self, parts: Parts) -> None:
         """Record the latency of transactions, which leave their mempools now."""
         now_ns = self._env.now
         last = -1
@@ -206,7 +208,7 @@ class QueuedPayload(ClientPayload):
                 intake = self._intake(gateway, now_ns)
                 last = gateway
             intake.finished += count
-            self._serve(gateway, submissions, now_ns)
+            self._record_latencies(gateway, submissions, now_ns)
 
     def close_second(self, now_ns: int) -> None:
         """Write the transactions and the CPU time of the second that ends at `now_ns`."""
@@ -239,15 +241,15 @@ class InlinePayload(QueuedPayload):
         self, validator: int, now_ns: int, final_tx: FinalTx = None
     ) -> tuple[PayloadRef, ...]:
         refs: list[PayloadRef] = []
-        for gateway, until_ns in self._heard(validator, now_ns):
+        for gateway, until_ns in self._reachable_gateways(validator, now_ns):
             intake = self._intake(gateway, now_ns)
             batches = self._open[gateway]
-            end = min(intake.accepted, self._ended[gateway] + self._ahead)
+            end = min(intake.accepted, self._next_tx[gateway] + self._ahead)
             if until_ns < now_ns:
                 end = self._first_after(gateway, until_ns, end)
             while self._closed[gateway] < end and len(batches) < self._room:
-                self._cut(gateway, min(end, self._closed[gateway] + self._most), until_ns)
-            for batch in self._lacking(gateway, final_tx):
+                self._cut_batch(gateway, min(end, self._closed[gateway] + self._most), until_ns)
+            for batch in self._missing_batches(gateway, final_tx):
                 if batch.held_ns[gateway] > until_ns:
                     break
                 refs.append(batch.ref)
@@ -274,25 +276,25 @@ class InlinePayload(QueuedPayload):
         return checked_ns if checked_ns > now_ns else next_look_ns(submitted_ns, now_ns)
 
     def _first_after(self, gateway: int, until_ns: int, end: int) -> int:
-        """Return a gateway's first transaction outside batches that came after a time, or `end`."""
+        """Return a gateway's first unbatched transaction submitted after `until_ns`, or `end`."""
         submitted_ns = partial(self._admitted_ns, gateway)
         first = self._closed[gateway]
         return first + bisect_right(range(first, end), until_ns, key=submitted_ns)
 
-    def _receive(self, validator: int, batches: list[ClientBatch], now_ns: int) -> None:
-        """Have a validator check those of some batches that are new to it."""
+    def _verify_new_batches(self, validator: int, batches: list[ClientBatch], now_ns: int) -> None:
+        """Have a validator verify the `batches` that it does not hold yet."""
         if new := [batch for batch in batches if batch.held_ns[validator] == NEVER]:
             done_ns = self._check(validator, sum([batch.ref.tx_count for batch in new]), now_ns)
             for batch in new:
                 batch.held_ns[validator] = done_ns
 
     def ready_ns(self, validator: int, refs: tuple[PayloadRef, ...], now_ns: int) -> int:
-        self._receive(validator, self._batches_of(refs), now_ns)
+        self._verify_new_batches(validator, self._open_batches(refs), now_ns)
         return super().ready_ns(validator, refs, now_ns)
 
     def commit(self, block: Block, now_ns: int) -> None:
         """Commit a block. The validators that did not vote for it have to check it too."""
-        if batches := self._batches_of(block.payload):
+        if batches := self._open_batches(block.payload):
             for validator in range(len(self._nodes)):
-                self._receive(validator, batches, now_ns)
+                self._verify_new_batches(validator, batches, now_ns)
         super().commit(block, now_ns)

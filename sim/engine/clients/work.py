@@ -95,7 +95,7 @@ class Intake:
         """The validator's number of crashes at the last update, or None if it did not run."""
 
     def update(self, now_ns: int, submitted: int) -> None:
-        """Advance to `now_ns`, by which time clients have submitted so many transactions.
+        """Admit or refuse new transactions, given the total `submitted` by `now_ns`.
 
         Call this before the CPU gets another job, and before transactions leave the mempool.
         """
@@ -131,11 +131,11 @@ class Intake:
         """The time after which idle workers have accepted a single transaction."""
         return -(-self.cpu.slowed_ns(self._cost_ns) // self.cpu.workers) + 1
 
-    def skipped(self, number: int) -> int:
+    def refused_before(self, number: int) -> int:
         """Return how many transactions were refused before the one with this number."""
         return self._skipped[max(0, bisect_right(self._numbers, number) - 1)]
 
-    def as_sent(self, first: int, end: int) -> list[tuple[int, int]]:
+    def submitted_ranges(self, first: int, end: int) -> list[tuple[int, int]]:
         """Divide the numbers from `first` to before `end` wherever refusals lie between them.
 
         Each part is its first transaction, now counted with the refused ones, and its size.
@@ -143,9 +143,9 @@ class Intake:
         numbers = self._numbers
         breaks = numbers[bisect_right(numbers, first) : bisect_left(numbers, end)]
         parts = pairwise((first, *breaks, end))
-        return [(begin + self.skipped(begin), stop - begin) for begin, stop in parts]
+        return [(begin + self.refused_before(begin), stop - begin) for begin, stop in parts]
 
     def forget(self, number: int) -> None:
-        """Drop what `skipped` knows of the transactions below a number."""
+        """Discard the refusal counts of the transactions below `number`."""
         if (old := bisect_right(self._numbers, number) - 1) > 0:
             del self._numbers[:old], self._skipped[:old]

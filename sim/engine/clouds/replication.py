@@ -69,7 +69,7 @@ class Pair:
     """A validator whose home is the site. Promoted validators use its links."""
     number: int
     stream: Stream[HighWaterMarks]
-    depot: Downlink
+    downlink: Downlink
     """The downlink of the standby machines."""
     busy: bool = False
     draws: int = 0
@@ -82,7 +82,7 @@ class Pair:
 
 
 class _Piece(NamedTuple):
-    """A part of a record that `sender` began to send at `begun_ns`, in one of its lives."""
+    """A part of a record in transit. `life` is the sender's crash count when it was sent."""
 
     pair: Pair
     sender: Node
@@ -103,19 +103,19 @@ class Replication:
 
     def __init__(
         self,
-        setting: ResolvedScenario,
+        resolved: ResolvedScenario,
         pairs: Sequence[Pair],
         transport: Transport,
         stages: Stages,
         sink: Sink,
     ) -> None:
-        self._env = setting.env
-        self._nodes = setting.nodes
+        self._env = resolved.env
+        self._nodes = resolved.nodes
         self.pairs = {pair.region: pair for pair in pairs}
         self._transport = transport
         self._tables = transport.tables
         self._paths = transport.paths
-        self._key = setting.chance.key("clouds/replication")
+        self._key = resolved.chance.key("clouds/replication")
         self._rates = stages.recovery.records
         self.bits_per_s = stages.recovery.stream_bits_per_s
         from_backups = stages.recovery.standby == "backup"
@@ -124,16 +124,16 @@ class Replication:
 
     def start(self) -> None:
         """Schedule the first records and the first backup."""
-        self._env.at(SECOND_NS, self._second, SECOND_NS, LAST)
+        self._env.at(SECOND_NS, self._close_second, SECOND_NS, LAST)
         if self._backup_every_ns is not None:
-            self._env.at(self._backup_every_ns, self._back_up, self._backup_every_ns, URGENT)
+            self._env.at(self._backup_every_ns, self._take_backups, self._backup_every_ns, URGENT)
 
-    def committed(self, block: Block, now_ns: int) -> None:
+    def on_commit(self, block: Block, now_ns: int) -> None:
         """Write a committed block and its transactions in every region."""
         size = wire_size_bytes(BlocksResponse((block,)), SIGNATURE_BYTES)
         size += sum(ref.size_bytes for ref in block.payload)
         for pair in self.pairs.values():
-            self._write(pair, size, now_ns)
+            self._replicate_record(pair, size, now_ns)
 
     def marks(self, pair: Pair) -> HighWaterMarks:
         """Return the region's current chain height and its validators' persisted signing state."""
@@ -166,39 +166,39 @@ class Replication:
 
     # -- writing ------------------------------------------------------------------------------
 
-    def _write(self, pair: Pair, size_bytes: int, now_ns: int) -> None:
+    def _replicate_record(self, pair: Pair, size_bytes: int, now_ns: int) -> None:
         pair.unsaved_bytes += size_bytes
-        if pair.away or self._sender(pair) is None:
+        if pair.away or self._first_live_member(pair) is None:
             return
         if self._backup_every_ns is not None:
             pair.stream.newest_ns = now_ns
             return
         pair.unsaved_bytes = 0
         pair.stream.write(ReplicatedRecord(now_ns, size_bytes, self.marks(pair)))
-        self._pump(pair)
+        self._send_next_piece(pair)
 
-    def _back_up(self, now_ns: int) -> None:
+    def _take_backups(self, now_ns: int) -> None:
         assert self._backup_every_ns is not None
         next_ns = now_ns + self._backup_every_ns
-        self._env.at(next_ns, self._back_up, next_ns, URGENT)
+        self._env.at(next_ns, self._take_backups, next_ns, URGENT)
         for pair in self.pairs.values():
-            if pair.unsaved_bytes and not pair.away and self._sender(pair) is not None:
+            if pair.unsaved_bytes and not pair.away and self._first_live_member(pair) is not None:
                 size = pair.unsaved_bytes
                 pair.unsaved_bytes = 0
                 pair.stream.write(ReplicatedRecord(now_ns, size, self.marks(pair)))
-                self._pump(pair)
+                self._send_next_piece(pair)
 
     def rate_bits_per_s(self, now_ns: int) -> int:
         """Return the rate at which a region writes records other than the chain."""
         rates = (each.rate_bits_per_s for each in reversed(self._rates) if each.at_ns <= now_ns)
         return next(rates, 0)
 
-    def _second(self, now_ns: int) -> None:
+    def _close_second(self, now_ns: int) -> None:
         """Queue this second's data for replication, and write the table `replication`."""
         size = self.rate_bits_per_s(now_ns - SECOND_NS) // 8
         for pair in self.pairs.values():
             if size:
-                self._write(pair, size, now_ns)
+                self._replicate_record(pair, size, now_ns)
             pair.stream.steady = self.rate_bits_per_s(now_ns) > 0
             if pair.away:
                 continue
@@ -214,11 +214,11 @@ class Replication:
                 newest_ns=pair.stream.copy.written_ns,
                 age_ns=pair.stream.age_ns(now_ns),
             )
-        self._env.at(now_ns + SECOND_NS, self._second, now_ns + SECOND_NS, LAST)
+        self._env.at(now_ns + SECOND_NS, self._close_second, now_ns + SECOND_NS, LAST)
 
     # -- sending ------------------------------------------------------------------------------
 
-    def _sender(self, pair: Pair) -> Node | None:
+    def _first_live_member(self, pair: Pair) -> Node | None:
         members = (self._nodes[node] for node in pair.members)
         return next((node for node in members if node.up), None)
 
@@ -227,9 +227,9 @@ class Replication:
         site = self._tables.index(pair.site)
         return min(self.bits_per_s, self._paths.tunnel_bits_per_s(sender.region, site))
 
-    def _pump(self, pair: Pair) -> None:
+    def _send_next_piece(self, pair: Pair) -> None:
         """Send the next part of a record to the standby site, unless one is being sent."""
-        sender = self._sender(pair)
+        sender = self._first_live_member(pair)
         size = pair.stream.take()
         if pair.busy or pair.away or not size or sender is None:
             return
@@ -240,13 +240,13 @@ class Replication:
         bits = proceed(begin(self._key, pair.number), pair.draws)
         verdict = self._paths.ruled(sender.id, pair.host, now, bits)
         if stopped(verdict):
-            self._env.at(now + RETRY_NS, self._again, pair)
+            self._env.at(now + RETRY_NS, self._retry_send, pair)
             return
         piece = _Piece(pair, sender, sender.life, size, bits, added_ns(verdict), now)
         connection = pair.host + len(self._nodes) * (1 + pair.number)
-        sender.uplink.submit(CallbackTransfer(size, connection, self._sent, piece), now)
+        sender.uplink.submit(CallbackTransfer(size, connection, self._on_uplink_done, piece), now)
 
-    def _sent(self, piece: _Piece, has_left: bool) -> None:
+    def _on_uplink_done(self, piece: _Piece, has_left: bool) -> None:
         """Count a piece that has passed its uplink, and keep it to the rate of its stream."""
         leaves_ns = self._env.now
         if has_left:
@@ -256,13 +256,13 @@ class Replication:
             paced_ns = piece.begun_ns + serialisation_ns(piece.size_bytes, bits_per_s)
             # As with TCP, a backlog in a tunnel slows the stream, which thus starves nobody.
             leaves_ns = max(leaves_ns, paced_ns + self._paths.tunnel_ns(*ends))
-        self._env.at(leaves_ns, self._left, piece)
+        self._env.at(leaves_ns, self._transmit, piece)
 
-    def _again(self, pair: Pair) -> None:
+    def _retry_send(self, pair: Pair) -> None:
         pair.busy = False
-        self._pump(pair)
+        self._send_next_piece(pair)
 
-    def _left(self, piece: _Piece) -> None:
+    def _transmit(self, piece: _Piece) -> None:
         """Put part of a record on the wire. If its sender crashed, another validator resends it."""
         pair = piece.pair
         size = piece.size_bytes
@@ -276,16 +276,16 @@ class Replication:
             delay = self._paths.wire_ns(link, (source, target), size, delay, piece.bits, now)
             pair.last_ns = arrives = max(now + delay + piece.extra_ns, pair.last_ns)
             due = (pair, size, pair.stream.left(size))
-            self._env.at(arrives, self._came_in, (due, now - piece.begun_ns))
-        self._pump(pair)
+            self._env.at(arrives, self._enter_downlink, (due, now - piece.begun_ns))
+        self._send_next_piece(pair)
 
-    def _came_in(self, arrival: tuple[tuple[Pair, int, bool], int]) -> None:
+    def _enter_downlink(self, arrival: tuple[tuple[Pair, int, bool], int]) -> None:
         due, span_ns = arrival
         pair, size, _ = due
-        delivery = Delivery(size, pair.number, self._arrived, due)
-        pair.depot.complete(delivery, self._env.now - span_ns)
+        delivery = Delivery(size, pair.number, self._on_piece_arrived, due)
+        pair.downlink.complete(delivery, self._env.now - span_ns)
 
-    def _arrived(self, due: tuple[Pair, int, bool], _has_passed: bool) -> None:
+    def _on_piece_arrived(self, due: tuple[Pair, int, bool], _has_passed: bool) -> None:
         pair, size, last = due
         pair.stream.arrived(size, last=last)
 

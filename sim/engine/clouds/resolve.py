@@ -45,7 +45,7 @@ def pairs_of(scenario: Scenario, sites: Sequence[str], queue: EventQueue) -> lis
     recovery = scenario.clouds.recovery
     network = scenario.network
     size = piece_bytes(recovery.stream_bits_per_s)
-    depots = {
+    downlinks = {
         site: downlink_of(links_of(queue, network.bandwidth_bits_per_s, network)[1].consensus)
         for site in recovery.sites.values()
     }
@@ -64,14 +64,14 @@ def pairs_of(scenario: Scenario, sites: Sequence[str], queue: EventQueue) -> lis
                 host=list(sites).index(site),
                 number=number,
                 stream=Stream(size, first),
-                depot=depots[site],
+                downlink=downlinks[site],
             )
         )
     return found
 
 
 def open_standby(
-    setting: ResolvedScenario,
+    resolved: ResolvedScenario,
     injector: FaultInjector,
     transport: Transport,
     observer: ChainRows,
@@ -79,14 +79,14 @@ def open_standby(
     sink: Sink,
 ) -> Standby | None:
     """Start the replication and recovery of a run; return None if no region has a standby site."""
-    scenario = setting.scenario
-    pairs = pairs_of(scenario, setting.regions, setting.env.queue)
+    scenario = resolved.scenario
+    pairs = pairs_of(scenario, resolved.regions, resolved.env.queue)
     if not pairs or scenario.clouds is None:
         return None
     stages = stages_of(scenario)
-    replication = Replication(setting, pairs, transport, stages, sink)
-    standby = Standby(setting, replication, stages, injector, transport, observer, healed, sink)
-    injector.told = standby.on_fault
+    replication = Replication(resolved, pairs, transport, stages, sink)
+    standby = Standby(resolved, replication, stages, injector, transport, observer, healed, sink)
+    injector.on_fault = standby.on_fault
     observer.first_commits.append(standby.on_commit)
     replication.start()
     standby.start()

@@ -47,36 +47,36 @@ class _Loss(NamedTuple):
 class RegionTrail:
     """One region's audit trail. Calls come in time order; records may be up to a second late."""
 
-    def __init__(self, region: str, delay: Distribution, chance: Chance, recorder: Sink) -> None:
+    def __init__(self, region: str, delay: Distribution, streams: Chance, recorder: Sink) -> None:
         self._region = region
         self._delay = delay
-        self._stream = chance.stream(f"clouds/trail/{region}")
+        self._rng = streams.stream(f"clouds/trail/{region}")
         self._recorder = recorder
-        self._under_way: list[_Record] = []
+        self._pending: list[_Record] = []
         self._ages: list[tuple[int, int]] = []
         """A heap of (time, number) of the undelivered records, and of some delivered since."""
-        self._left: dict[int, None] = {}
+        self._delivered: dict[int, None] = {}
         self._number = 0
         self._newest_ns = NEVER
         self._outages = 0
         self._loss: _Loss | None = None
 
-    def note(self, time_ns: int, source: str, action: str, acts: int) -> None:
+    def record(self, time_ns: int, source: str, action: str, acts: int) -> None:
         """Add actions to the audit trail. Other regions can read them only after a delay."""
-        due_ns = time_ns + self._delay.draw_ns(self._stream)
+        due_ns = time_ns + self._delay.draw_ns(self._rng)
         self._number += 1
         record = _Record(due_ns, self._number, time_ns, source, action, acts)
-        heapq.heappush(self._under_way, record)
+        heapq.heappush(self._pending, record)
         heapq.heappush(self._ages, (time_ns, self._number))
 
     def deliver(self, now_ns: int) -> None:
         """Write the audit records that have become readable outside the region by now."""
         until_ns = now_ns if self._loss is None else self._loss.time_ns
-        while self._under_way and self._under_way[0].due_ns <= until_ns:
-            record = heapq.heappop(self._under_way)
-            self._write(record, record.due_ns)
+        while self._pending and self._pending[0].due_ns <= until_ns:
+            record = heapq.heappop(self._pending)
+            self._write_trail_row(record, record.due_ns)
 
-    def lost(self, now_ns: int) -> None:
+    def suspend(self, now_ns: int) -> None:
         """Stop the delivery of the region's audit records."""
         self._outages += 1
         if self._outages > 1:
@@ -85,40 +85,40 @@ class RegionTrail:
         self._loss = _Loss(
             now_ns,
             self._newest_ns,
-            self._oldest_ns(now_ns),
-            sum(record.acts for record in self._under_way),
+            self._oldest_pending_ns(now_ns),
+            sum(record.acts for record in self._pending),
         )
 
-    def back(self, now_ns: int) -> None:
+    def resume(self, now_ns: int) -> None:
         """Resume the delivery, first with the records that became due meanwhile."""
         self._outages -= 1
         if self._outages or self._loss is None:
             return
         self.deliver(now_ns)
-        self._end_loss(self._loss, now_ns)
+        self._write_loss_row(self._loss, now_ns)
         self._loss = None
-        while self._under_way and self._under_way[0].due_ns <= now_ns:
-            self._write(heapq.heappop(self._under_way), now_ns)
+        while self._pending and self._pending[0].due_ns <= now_ns:
+            self._write_trail_row(heapq.heappop(self._pending), now_ns)
 
     def lag_ns(self, now_ns: int) -> int:
         """Return the age of the oldest record that nobody outside can read yet."""
-        return now_ns - self._oldest_ns(now_ns)
+        return now_ns - self._oldest_pending_ns(now_ns)
 
-    def _oldest_ns(self, now_ns: int) -> int:
-        while self._ages and self._ages[0][1] in self._left:
-            del self._left[heapq.heappop(self._ages)[1]]
+    def _oldest_pending_ns(self, now_ns: int) -> int:
+        while self._ages and self._ages[0][1] in self._delivered:
+            del self._delivered[heapq.heappop(self._ages)[1]]
         return self._ages[0][0] if self._ages else now_ns
 
     def finish(self, now_ns: int) -> None:
         """Write the records that are still undelivered at the end of the run."""
         self.deliver(now_ns)
-        for record in sorted(self._under_way):
-            self._write(record, NEVER)
+        for record in sorted(self._pending):
+            self._write_trail_row(record, NEVER)
         if self._loss is not None:
-            self._end_loss(self._loss, NEVER)
+            self._write_loss_row(self._loss, NEVER)
 
-    def _write(self, record: _Record, visible_ns: int) -> None:
-        self._left[record.number] = None
+    def _write_trail_row(self, record: _Record, visible_ns: int) -> None:
+        self._delivered[record.number] = None
         if visible_ns != NEVER:
             self._newest_ns = max(self._newest_ns, record.time_ns)
         self._recorder.append_row(
@@ -131,7 +131,7 @@ class RegionTrail:
             visible_ns=visible_ns,
         )
 
-    def _end_loss(self, loss: _Loss, back_ns: int) -> None:
+    def _write_loss_row(self, loss: _Loss, back_ns: int) -> None:
         self._recorder.append_row(
             "trail_losses",
             time_ns=loss.time_ns,
@@ -148,13 +148,13 @@ class KeyServiceUse:
 
     __slots__ = ("asked", "longest_ns", "nodes", "region", "service", "took_ns")
 
-    def __init__(self, custody: Custody, nodes: tuple[int, ...], chance: Chance) -> None:
+    def __init__(self, custody: Custody, nodes: tuple[int, ...], streams: Chance) -> None:
         self.region = custody.region
         self.nodes = nodes
-        self.service = custody.service(chance.key(f"clouds/key_service/{custody.region}"))
+        self.service = custody.service(streams.key(f"clouds/key_service/{custody.region}"))
         self.asked = self.took_ns = self.longest_ns = 0
 
-    def signed(self, took_ns: int) -> None:
+    def count_signature(self, took_ns: int) -> None:
         """Count a signature that arrived `took_ns` after it was requested."""
         self.asked += 1
         self.took_ns += took_ns
@@ -164,10 +164,10 @@ class KeyServiceUse:
 class KeyServices:
     """The key services of a run, in the order of their regions' first validators."""
 
-    def __init__(self, clouds: Clouds | None, regions: Sequence[str], chance: Chance) -> None:
+    def __init__(self, clouds: Clouds | None, regions: Sequence[str], streams: Chance) -> None:
         found = [(region, custody_of(clouds, region)) for region in dict.fromkeys(regions)]
         self.accounts = tuple(
-            KeyServiceUse(custody, tuple(i for i, at in enumerate(regions) if at == region), chance)
+            KeyServiceUse(custody, tuple(i for i, r in enumerate(regions) if r == region), streams)
             for region, custody in found
             if custody is not None
         )
@@ -196,48 +196,48 @@ class CloudServices:
     """The key services and audit trails of a run. `regions` gives each validator's region."""
 
     def __init__(
-        self, clouds: Clouds | None, regions: Sequence[str], chance: Chance, recorder: Sink
+        self, clouds: Clouds | None, regions: Sequence[str], streams: Chance, recorder: Sink
     ) -> None:
         self._regions = regions
         self._recorder = recorder
-        self.keys = KeyServices(clouds, regions, chance)
+        self.keys = KeyServices(clouds, regions, streams)
         delivery = {} if clouds is None else clouds.audit.delivery
         self._trails = {
-            region: RegionTrail(region, delay, chance, recorder)
+            region: RegionTrail(region, delay, streams, recorder)
             for region in dict.fromkeys(regions)
             if (delay := entry_at(delivery, region)) is not None
         }
 
-    def note(self, region: str, time_ns: int, source: str, action: str, acts: int) -> None:
+    def record(self, region: str, time_ns: int, source: str, action: str, acts: int) -> None:
         """Record actions in a region's audit trail, if the scenario models one."""
         if region in self._trails:
-            self._trails[region].note(time_ns, source, action, acts)
+            self._trails[region].record(time_ns, source, action, acts)
 
-    def turn(self, place: str, now_ns: int, *, lost: bool) -> None:
+    def set_outage(self, place: str, now_ns: int, *, lost: bool) -> None:
         """Stop or resume the delivery of audit records from a region or a whole provider."""
         for region, trail in self._trails.items():
             if place in (region, provider_of(region)):
-                (trail.lost if lost else trail.back)(now_ns)
+                (trail.suspend if lost else trail.resume)(now_ns)
 
-    def struck(self, injection: Injection, now_ns: int, *, begins: bool) -> None:
+    def on_fault(self, injection: Injection, now_ns: int, *, begins: bool) -> None:
         """Record a fault's start or end in the audit trails; an outage also suspends them."""
         if injection.kind in _LOSING:
-            self.turn(injection.target, now_ns, lost=begins)
+            self.set_outage(injection.target, now_ns, lost=begins)
         action = f"{injection.kind}_{'begin' if begins else 'end'}"
         for region, acts in Counter(self._regions[node] for node in injection.nodes).items():
-            self.note(region, now_ns, "machines", action, acts)
+            self.record(region, now_ns, "machines", action, acts)
 
     def audited(self, keeper: int, columns: Mapping[str, Any]) -> None:
         """Copy new audit log records to the cloud audit trail of validator `keeper`'s region."""
         rows = zip(columns["time_ns"], columns["action"], columns["acts"], strict=True)
         for time_ns, action, acts in rows:
-            self.note(self._regions[keeper], time_ns, "audit", action, acts)
+            self.record(self._regions[keeper], time_ns, "audit", action, acts)
 
     def close_second(self, now_ns: int) -> None:
         """Record the use of key services in the second that ends now, and deliver audit records."""
         for account in self.keys.accounts:
             if account.asked:
-                self.note(account.region, now_ns, "keys", "sign", account.asked)
+                self.record(account.region, now_ns, "keys", "sign", account.asked)
         self.keys.close_second(now_ns, self._recorder)
         for trail in self._trails.values():
             trail.deliver(now_ns)

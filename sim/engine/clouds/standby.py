@@ -70,7 +70,7 @@ class RegionState:
     promoted: bool = False
     returning: bool = False
     """Whether its validators are failing back."""
-    struck: int = 0
+    site_outages: int = 0
     """Number of current outages at the site while its validators run there."""
 
 
@@ -79,7 +79,7 @@ class Standby:
 
     def __init__(
         self,
-        setting: ResolvedScenario,
+        resolved: ResolvedScenario,
         replication: Replication,
         stages: Stages,
         injector: FaultInjector,
@@ -88,8 +88,8 @@ class Standby:
         healed: Callable[[int], None],
         sink: Sink,
     ) -> None:
-        self._env = setting.env
-        self._core = setting.core
+        self._env = resolved.env
+        self._new_state_machine = resolved.core
         self._replication = replication
         self._stages = stages
         self._recovery = stages.recovery
@@ -99,8 +99,8 @@ class Standby:
         self._observer = observer
         self._healed = healed
         self._row = sink.append_row
-        self._draws = setting.chance.stream("clouds/recovery")
-        self._checks_key = setting.chance.key("clouds/health_checks")
+        self._rng = resolved.chance.stream("clouds/recovery")
+        self._checks_key = resolved.chance.key("clouds/health_checks")
         self._regions = [RegionState(pair) for pair in replication.pairs.values()]
         self._nodes = injector.nodes
         self._homes = [node.region for node in self._nodes]
@@ -109,8 +109,8 @@ class Standby:
 
     def start(self) -> None:
         """Start the health checks, at a random phase."""
-        first = int(self._draws.integers(self._recovery.checks_every_ns))
-        self._env.at(first, self._check, first)
+        first = int(self._rng.integers(self._recovery.checks_every_ns))
+        self._env.at(first, self._run_health_checks, first)
 
     # -- what happens to regions ---------------------------------------------------------------
 
@@ -121,19 +121,20 @@ class Standby:
         for state in self._regions:
             if isinstance(fault, Outage) and not fault.cut_off and state.promoted:
                 self._apply_site_outage(state, injection, begins)
-            if begins and state.lost_ns < 0 and not state.promoted and self._lost(state, injection):
+            is_at_home = state.lost_ns < 0 and not state.promoted
+            if begins and is_at_home and self._is_lost(state, injection):
                 state.lost_ns = now
-                self._note(state, "lost", state.pair.stream.age_ns(now))
-            elif not begins and state.promoted and self._concerns(state, injection):
-                self._came_back(state)
+                self._record_step(state, "lost", state.pair.stream.age_ns(now))
+            elif not begins and state.promoted and self._hits_region(state, injection):
+                self._on_region_recovered(state)
 
-    def _lost(self, state: RegionState, injection: Injection) -> bool:
+    def _is_lost(self, state: RegionState, injection: Injection) -> bool:
         """Return whether all of a region is down, or has just been cut off."""
         if isinstance(injection.fault, Outage) and injection.fault.cut_off:
             return all(node in injection.nodes for node in state.pair.members)
-        return not self._runs(state) and self._concerns(state, injection)
+        return not self._has_live_member(state) and self._hits_region(state, injection)
 
-    def _concerns(self, state: RegionState, injection: Injection) -> bool:
+    def _hits_region(self, state: RegionState, injection: Injection) -> bool:
         return any(node in injection.nodes for node in state.pair.members)
 
     def _apply_site_outage(self, state: RegionState, injection: Injection, begins: bool) -> None:
@@ -141,8 +142,8 @@ class Standby:
         site = state.pair.site
         if injection.target not in (site, provider_of(site)):
             return
-        state.struck += 1 if begins else -1
-        if state.struck != int(begins):
+        state.site_outages += 1 if begins else -1
+        if state.site_outages != int(begins):
             return
         for node in state.pair.members:
             if begins and self._nodes[node].up:
@@ -150,55 +151,52 @@ class Standby:
             elif not begins and not self._nodes[node].up:
                 self._injector.start(node, amnesia=False)
         if not begins:
-            self._came_back(state)
+            self._on_region_recovered(state)
 
     def _machines_are_up(self, state: RegionState) -> bool:
         return all(self._injector.machine_is_up(node) for node in state.pair.members)
 
-    def _note_chain_is_back(self, block: Block, now_ns: int) -> None:
+    def _record_chain_recovery(self, block: Block, now_ns: int) -> None:
         """Note that the chain is back, at the first commit of a block proposed after the loss."""
         proposed_ns = self._observer.proposed_ns(block.id)
         for state in self._regions:
             if 0 <= state.lost_ns < proposed_ns:
-                self._note(state, "back", now_ns - state.lost_ns)
+                self._record_step(state, "back", now_ns - state.lost_ns)
                 state.lost_ns = -1
 
     def on_commit(self, block: Block, now_ns: int) -> None:
         """Replicate a block at its first commit, and check whether the chain is back."""
-        self._replication.committed(block, now_ns)
-        self._note_chain_is_back(block, now_ns)
+        self._replication.on_commit(block, now_ns)
+        self._record_chain_recovery(block, now_ns)
 
     def finish(self, now_ns: int) -> None:
         """Note the regions that are not back by the end of the run."""
         for state in self._regions:
             if state.lost_ns >= 0:
-                self._note(state, "not_back", now_ns - state.lost_ns)
+                self._record_step(state, "not_back", now_ns - state.lost_ns)
 
     # -- checks and the decision --------------------------------------------------------------
 
-    def _check(self, now_ns: int) -> None:
+    def _run_health_checks(self, now_ns: int) -> None:
         """Health-check all regions; begin deciding on failover if the survivors lack a quorum."""
         for state in self._regions:
             if state.promoted:
                 continue
-            if self._answers(state):
+            if self._passes_health_check(state):
                 if state.gone:
                     state.gone = False
-                    self._note(state, "returned")
+                    self._record_step(state, "returned")
                 state.failed = 0
                 continue
             state.failed += 1
             if state.failed == self._recovery.checks_failed:
                 state.gone = True
-                self._note(state, "detected")
-        self._decide(now_ns)
-        self._env.at(
-            now_ns + self._recovery.checks_every_ns,
-            self._check,
-            now_ns + self._recovery.checks_every_ns,
-        )
+                self._record_step(state, "detected")
+        self._decide_failover(now_ns)
+        next_ns = now_ns + self._recovery.checks_every_ns
+        self._env.at(next_ns, self._run_health_checks, next_ns)
 
-    def _answers(self, state: RegionState) -> bool:
+    def _passes_health_check(self, state: RegionState) -> bool:
         """Return whether a validator of a region answers a health check from its standby site."""
         host = state.pair.host
         now = self._env.now
@@ -213,119 +211,121 @@ class Standby:
                 return True
         return False
 
-    def _quorate(self) -> bool:
+    def _has_quorum(self) -> bool:
         """Return whether the running weight is a quorum of the newest epoch."""
         newest = self._observer.epochs()[-1]
         weights = newest.weights.weights
         gone = {node for state in self._regions if state.gone for node in state.pair.members}
-        there = (n for n in self._nodes if n.up and n.id not in gone)
-        return sum(weights[node.id] for node in there) >= newest.quorum
+        running = (n for n in self._nodes if n.up and n.id not in gone)
+        return sum(weights[node.id] for node in running) >= newest.quorum
 
-    def _decide(self, now_ns: int) -> None:
+    def _decide_failover(self, now_ns: int) -> None:
         wanted = [p for p in self._regions if p.gone and not p.promoted and not p.ordered]
-        if not wanted or self._recovery.standby == "none" or self._quorate():
+        if not wanted or self._recovery.standby == "none" or self._has_quorum():
             if not wanted:
                 self._decided_ns = -1
             return
         if self._decided_ns < 0:
-            self._decided_ns = now_ns + self._recovery.decision.draw_ns(self._draws)
-            self._env.at(self._decided_ns, self._order)
+            self._decided_ns = now_ns + self._recovery.decision.draw_ns(self._rng)
+            self._env.at(self._decided_ns, self._order_failover)
         elif self._decided_ns <= now_ns:
-            self._order(None)
+            self._order_failover(None)
 
-    def _order(self, _: None) -> None:
+    def _order_failover(self, _: None) -> None:
         """Order the failover of every lost region to its standby site."""
         for state in self._regions:
             if state.gone and not state.promoted and not state.ordered:
                 state.ordered = True
-                self._note(state, "decided")
-                taken = self._recovery.promotion.draw_ns(self._draws) + self._stages.restore_ns
-                self._env.at(self._env.now + taken, self._ready, state)
+                self._record_step(state, "decided")
+                taken = self._recovery.promotion.draw_ns(self._rng) + self._stages.restore_ns
+                self._env.at(self._env.now + taken, self._schedule_promotion, state)
 
     # -- promotion ----------------------------------------------------------------------------
 
-    def _is_cancelled(self, state: RegionState) -> bool:
+    def _cancel_or_postpone(self, state: RegionState) -> bool:
         """Cancel the promotion if the region is back. Postpone it while its validators still run.
 
         Postpone it also while its site is down. Return True in all these cases.
         """
         if not state.gone:
             state.ordered = state.held = False
-            self._note(state, "cancelled")
-        elif self._runs(state) or not self._site_stands(state):
+            self._record_step(state, "cancelled")
+        elif self._has_live_member(state) or not self._is_site_up(state):
             if not state.held:
-                self._note(state, "held_back")
+                self._record_step(state, "held_back")
             state.held = True
-            self._env.at(self._env.now + self._recovery.checks_every_ns, self._ready, state)
+            retry_ns = self._env.now + self._recovery.checks_every_ns
+            self._env.at(retry_ns, self._schedule_promotion, state)
         else:
             return False
         return True
 
-    def _runs(self, state: RegionState) -> bool:
+    def _has_live_member(self, state: RegionState) -> bool:
         return any(self._nodes[node].up for node in state.pair.members)
 
-    def _site_stands(self, state: RegionState) -> bool:
+    def _is_site_up(self, state: RegionState) -> bool:
         site = self._transport.tables.index(state.pair.site)
         homes = enumerate(self._homes)
         return any(home == site and self._injector.machine_is_up(node) for node, home in homes)
 
-    def _ready(self, state: RegionState) -> None:
-        if self._is_cancelled(state):
+    def _schedule_promotion(self, state: RegionState) -> None:
+        if self._cancel_or_postpone(state):
             return
-        self._note(state, "readied")
+        self._record_step(state, "readied")
         ttl_ns = self._recovery.routing_ttl_ns
-        self._env.at(self._env.now + int(self._draws.integers(ttl_ns + 1)), self._promote, state)
+        self._env.at(self._env.now + int(self._rng.integers(ttl_ns + 1)), self._promote, state)
 
     def _promote(self, state: RegionState) -> None:
         """Restore a lost region's validators from the standby's copy and the other validators."""
-        if self._is_cancelled(state):
+        if self._cancel_or_postpone(state):
             return
-        self._note(state, "routed")
+        self._record_step(state, "routed")
         pair = state.pair
         copy = pair.stream.copy
-        cores = [self._restored(node, copy) for node in pair.members]
-        best = self._best()
-        # Fetching takes a round trip, plus sending each core's missing blocks in turn from the
+        validators = [self._restore_validator(node, copy) for node in pair.members]
+        best = self._most_advanced_node()
+        # Fetching takes a round trip, plus sending each validator's missing blocks in turn from the
         # validator with the newest certificate.
         taken = 2 * self._replication.delay_ns(pair)
         if best is not None:
-            fetched = sum(load(core, chain_of(best), None) for core in cores)
+            fetched = sum(load_blocks(validator, chain_of(best), None) for validator in validators)
             taken += serialisation_ns(fetched, best.uplink.bits_per_s)
             ends = best.region, self._transport.tables.index(pair.site)
             self._transport.traffic.offer_other("services", "recovery", *ends, fetched)
-        self._env.at(self._env.now + taken, self._come_up, (state, cores, copy.written_ns))
+        start_ns = self._env.now + taken
+        self._env.at(start_ns, self._start_at_site, (state, validators, copy.written_ns))
 
-    def _come_up(self, due: tuple[RegionState, list[Validator], int]) -> None:
+    def _start_at_site(self, due: tuple[RegionState, list[Validator], int]) -> None:
         """Start a lost region's validators at its standby site."""
-        state, cores, written_ns = due
-        if self._is_cancelled(state):
+        state, validators, written_ns = due
+        if self._cancel_or_postpone(state):
             return
         pair = state.pair
         pair.away = state.promoted = True
         state.ordered = state.held = state.gone = False
-        state.failed = state.struck = 0
+        state.failed = state.site_outages = 0
         region = self._transport.tables.index(pair.site)
-        floor = self._floor(pair.stream.copy)
-        for node, core in zip(pair.members, cores, strict=True):
-            self._injector.leave(node, away=True)
-            self._move(node, region, pair.host)
-            self._injector.replace(node, core)
+        floor = self._voting_floor(pair.stream.copy)
+        for node, validator in zip(pair.members, validators, strict=True):
+            self._injector.set_away(node, away=True)
+            self._relocate_validator(node, region, pair.host)
+            self._injector.replace(node, validator)
             self._nodes[node].persisted = floor
-            self._note(state, "promoted", written_ns, node)
+            self._record_step(state, "promoted", written_ns, node)
             self._injector.start(node, amnesia=True)
         self._healed(self._env.now)
 
-    def _move(self, node: int, region: int, like: int) -> None:
+    def _relocate_validator(self, node: int, region: int, like: int) -> None:
         self._transport.relocate(self._nodes[node], region)
         self._paths.stand_in(node, like)
 
-    def _restored(self, node: int, copy: Copy) -> Validator:
+    def _restore_validator(self, node: int, copy: Copy) -> Validator:
         """Return a new state machine for a validator, with only the blocks of a standby's copy."""
-        core = cast("Validator", self._core(node))
-        load(core, chain_of(self._nodes[node]), copy.marks.height)
-        return core
+        validator = cast("Validator", self._new_state_machine(node))
+        load_blocks(validator, chain_of(self._nodes[node]), copy.marks.height)
+        return validator
 
-    def _best(self) -> Node | None:
+    def _most_advanced_node(self) -> Node | None:
         """Return the running validator with the newest certificate; None if none runs."""
         up = [node for node in self._nodes if node.up]
         chains = {node.id: chain_of(node) for node in up}
@@ -335,7 +335,7 @@ class Standby:
 
         return max(up, key=newest, default=None)
 
-    def _floor(self, copy: Copy) -> PersistentState | None:
+    def _voting_floor(self, copy: Copy) -> PersistentState | None:
         """Return the state that stops restored validators from voting up to the newest view, V.
 
         They still time out in V, because the remaining validators may need that to leave it. A lost
@@ -358,35 +358,35 @@ class Standby:
 
     # -- fail-back -------------------------------------------------------------------------
 
-    def _came_back(self, state: RegionState) -> None:
+    def _on_region_recovered(self, state: RegionState) -> None:
         """Note that a lost region is back, and schedule its validators' return from the standby."""
-        if state.returning or state.struck or not self._machines_are_up(state):
+        if state.returning or state.site_outages or not self._machines_are_up(state):
             return
-        self._note(state, "returned")
+        self._record_step(state, "returned")
         if self._recovery.fail_back is not None:
             state.returning = True
-            after = self._recovery.fail_back.draw_ns(self._draws)
-            self._env.at(self._env.now + after, self._order_back, state)
+            after = self._recovery.fail_back.draw_ns(self._rng)
+            self._env.at(self._env.now + after, self._start_fail_back, state)
 
-    def _order_back(self, state: RegionState) -> None:
+    def _start_fail_back(self, state: RegionState) -> None:
         if self._stop_fail_back(state):
             return
-        self._note(state, "ordered_back")
-        self._replication.send_back(state.pair, lambda _: self._synced(state))
+        self._record_step(state, "ordered_back")
+        self._replication.send_back(state.pair, lambda _: self._on_fail_back_synced(state))
 
     def _stop_fail_back(self, state: RegionState) -> bool:
         """Stop the fail-back if the region has failed again; return whether it is stopped."""
-        if self._machines_are_up(state) and not state.struck:
+        if self._machines_are_up(state) and not state.site_outages:
             return False
         state.returning = False
         return True
 
-    def _synced(self, state: RegionState) -> None:
+    def _on_fail_back_synced(self, state: RegionState) -> None:
         if not self._stop_fail_back(state):
-            self._note(state, "synced")
-            self._next(state)
+            self._record_step(state, "synced")
+            self._move_next_home(state)
 
-    def _next(self, state: RegionState) -> None:
+    def _move_next_home(self, state: RegionState) -> None:
         """Move the next validator home: stop it, copy its last writes, start it there."""
         pair = state.pair
         home = self._transport.tables.index(pair.region)
@@ -394,30 +394,32 @@ class Standby:
         if not waiting:
             state.promoted = state.returning = False
             self._replication.resume(pair)
-            self._note(state, "failed_back")
+            self._record_step(state, "failed_back")
         elif not self._stop_fail_back(state):
             self._injector.stop(waiting[0])
             delay = self._replication.delay_ns(pair)
-            self._env.at(self._env.now + delay, self._arrive, (state, waiting[0], home))
+            self._env.at(self._env.now + delay, self._restart_at_home, (state, waiting[0], home))
 
-    def _arrive(self, due: tuple[RegionState, int, int]) -> None:
+    def _restart_at_home(self, due: tuple[RegionState, int, int]) -> None:
         state, node, home = due
-        self._injector.leave(node, away=False)
-        self._move(node, home, node)
-        self._note(state, "moved_back", 0, node)
+        self._injector.set_away(node, away=False)
+        self._relocate_validator(node, home, node)
+        self._record_step(state, "moved_back", 0, node)
         if self._injector.machine_is_up(node):
             self._injector.start(node, amnesia=False)
-        self._wait((state, node, self._observer.height))
+        self._await_catch_up((state, node, self._observer.height))
 
-    def _wait(self, due: tuple[RegionState, int, int]) -> None:
+    def _await_catch_up(self, due: tuple[RegionState, int, int]) -> None:
         """Move the next validator home once the last one moved has caught up to a given height."""
         state, node, height = due
         if chain_of(self._nodes[node]).tree.final.height >= height:
-            self._next(state)
+            self._move_next_home(state)
         else:
-            self._env.at(self._env.now + CAUGHT_UP_NS, self._wait, due)
+            self._env.at(self._env.now + CAUGHT_UP_NS, self._await_catch_up, due)
 
-    def _note(self, state: RegionState, step: str, value_ns: int = 0, node: int = NOBODY) -> None:
+    def _record_step(
+        self, state: RegionState, step: str, value_ns: int = 0, node: int = NOBODY
+    ) -> None:
         self._row(
             "recovery",
             time_ns=self._env.now,
@@ -428,22 +430,22 @@ class Standby:
         )
 
 
-def load(core: Validator, chain: Chain, height: int | None) -> int:
+def load_blocks(validator: Validator, chain: Chain, height: int | None) -> int:
     """Load a validator with another chain's blocks, up to a height or all; return their bytes."""
-    above = core.chain.tree.final.height
+    above = validator.chain.tree.final.height
     fetched = 0
     while height is None or above < height:
-        epoch = core.chain.epoch.epoch
+        epoch = validator.chain.epoch.epoch
         response = answer(chain, BlocksRequest(ANYTHING, above, epoch), _LOADED_BLOCKS)
         known = [b for b in response.blocks if height is None or b.height <= height]
         if len(known) < len(response.blocks):
             following = response.blocks[len(known)]
             response = BlocksResponse(tuple(known), None, following.justify)
         fetched += wire_size_bytes(response, SIGNATURE_BYTES)
-        core.handle(BlocksReceived(NOBODY, response), 0)
-        if core.chain.epoch.epoch > epoch:
-            above = core.chain.epoch.root_height
-        elif known and known[-1].id in core.chain.tree:
+        validator.handle(BlocksReceived(NOBODY, response), 0)
+        if validator.chain.epoch.epoch > epoch:
+            above = validator.chain.epoch.root_height
+        elif known and known[-1].id in validator.chain.tree:
             above = known[-1].height
         else:
             break

@@ -51,7 +51,7 @@ class TunnelTraffic:
         self._agents_bytes = np.zeros((len(regions), len(regions)), np.int64)
         self._carried_ns = 0
         """The time up to which the tunnels have been simulated."""
-        self._env.at(GRID_NS, self._boundary, GRID_NS, URGENT)
+        self._env.at(GRID_NS, self._update_backlogs, GRID_NS, URGENT)
 
     def cross(self, source: int, target: int, size_bytes: int, left_ns: int) -> int:
         """Count a message that leaves its uplink at `left_ns`, and return its wait for a tunnel.
@@ -70,7 +70,7 @@ class TunnelTraffic:
         pair = (source, target)
         return next((each.bits_per_s for each in self._tunnels if pair in each.pairs), None)
 
-    def _boundary(self, now_ns: int) -> None:
+    def _update_backlogs(self, now_ns: int) -> None:
         self._carry(now_ns)
         waits_ns = [[0] * len(row) for row in self._waits_ns]
         for tunnel in self._tunnels:
@@ -79,7 +79,7 @@ class TunnelTraffic:
         if self._agent_model is not None and waits_ns != self._waits_ns:
             self._agent_model.apply(TunnelWaits(tuple(map(tuple, waits_ns))))
         self._waits_ns = waits_ns
-        self._env.at(now_ns + GRID_NS, self._boundary, now_ns + GRID_NS, URGENT)
+        self._env.at(now_ns + GRID_NS, self._update_backlogs, now_ns + GRID_NS, URGENT)
 
     def _carry(self, now_ns: int) -> None:
         """Pass the bytes of the time step that ends now through the tunnels."""

@@ -36,16 +36,16 @@ _KIB = 1024
 class ComplianceNetwork:
     """The hosts of the compliance services in each region, and the messages between them."""
 
-    def __init__(self, setting: ResolvedScenario, transport: Transport, transit: Transit) -> None:
-        self._env = setting.env
-        self.nodes = setting.nodes
-        self.regions = setting.regions
+    def __init__(self, resolved: ResolvedScenario, transport: Transport, transit: Transit) -> None:
+        self._env = resolved.env
+        self.nodes = resolved.nodes
+        self.regions = resolved.regions
         """Region of each validator."""
-        self._tables = setting.tables
+        self._tables = resolved.tables
         self._paths = transport.paths
         self._traffic = transport.traffic
         self._transit = transit
-        self._key = setting.chance.key("compliance/messages")
+        self._key = resolved.chance.key("compliance/messages")
         self._sent = 0
         self._hosts: dict[str, list[Node]] = {}
         for node, region in zip(self.nodes, self.regions, strict=True):
@@ -99,7 +99,7 @@ class ComplianceContext:
     settings: Compliance
     network: ComplianceNetwork
     costs: CostModel
-    chance: Chance
+    streams: Chance
     recorder: Sink
     log: AuditLogger
     access: AccessController
@@ -155,34 +155,34 @@ class CompliancePart:
         self._env = context.env
         self._settings = context.settings
         self._network = context.network
-        self._chance = context.chance
+        self._streams = context.streams
         self._recorder = context.recorder
         self.log = context.log
         self._access = context.access
 
-    def _every(self, pause_ns: int, act: Callable[[], None]) -> None:
+    def _run_every(self, pause_ns: int, act: Callable[[], None]) -> None:
         """Call `act` every `pause_ns`, starting one period from now."""
 
-        def again(_: None) -> None:
-            self._env.at(self._env.now + pause_ns, again)
+        def run_and_reschedule(_: None) -> None:
+            self._env.at(self._env.now + pause_ns, run_and_reschedule)
             act()
 
-        self._env.at(self._env.now + pause_ns, again)
+        self._env.at(self._env.now + pause_ns, run_and_reschedule)
 
-    def _at_random(
+    def _run_poisson(
         self, rate_nhz: int, draws: str, act: Callable[[np.random.Generator], None]
     ) -> None:
         """Call `act` at the times of a Poisson process, passing it the random stream `draws`."""
         if not rate_nhz:
             return
-        stream = self._chance.stream(draws)
+        rng = self._streams.stream(draws)
 
-        def wait() -> None:
-            gap_ns = int(stream.exponential(SECOND_NS / rate_nhz) * SECOND_NS)
-            self._env.at(self._env.now + max(1, gap_ns), arrived)
+        def schedule_next_arrival() -> None:
+            gap_ns = int(rng.exponential(SECOND_NS / rate_nhz) * SECOND_NS)
+            self._env.at(self._env.now + max(1, gap_ns), on_arrival)
 
-        def arrived(_: None) -> None:
-            act(stream)
-            wait()
+        def on_arrival(_: None) -> None:
+            act(rng)
+            schedule_next_arrival()
 
-        wait()
+        schedule_next_arrival()

@@ -51,13 +51,13 @@ class Events(CompliancePart):
         raise NotImplementedError(event)
 
     @_begin.register
-    def _request(self, event: settings.DataRequest | settings.Withdrawal) -> None:
+    def _submit_requests(self, event: settings.DataRequest | settings.Withdrawal) -> None:
         assert self._subjects is not None
         for subject in range(event.first, event.first + event.subjects):
-            self._subjects.ask(event.kind, subject, getattr(event, "purpose", ""))
+            self._subjects.submit(event.kind, subject, getattr(event, "purpose", ""))
 
     @_begin.register
-    def _hold(self, event: settings.Hold) -> None:
+    def _place_legal_hold(self, event: settings.Hold) -> None:
         self._change_hold("place_hold", event)
         if event.until_ns is not None:
             self._env.at(event.until_ns, lambda _: self._change_hold("lift_hold", event))
@@ -83,7 +83,7 @@ class Events(CompliancePart):
             return
 
     @_begin.register
-    def _revoke(self, event: settings.Revocation) -> None:
+    def _revoke_processor_role(self, event: settings.Revocation) -> None:
         officer = self._staff.on_duty("security_officer")
         if officer and self._staff.act(officer, "revoke_role", ("Role", "processor")) == ALLOWED:
             self._access.revoke(event.service, "processor", self._env.now)
@@ -109,9 +109,9 @@ class Events(CompliancePart):
 
     @_begin.register
     def _begin_breach(self, event: settings.Breach) -> None:
-        self._env.process(self._breach(event))
+        self._env.process(self._detect_and_report_breach(event))
 
-    def _breach(self, event: settings.Breach) -> Generator[Any, Any, None]:
+    def _detect_and_report_breach(self, event: settings.Breach) -> Generator[Any, Any, None]:
         assert self._subjects is not None
         yield self._env.timeout(event.processor_after_ns)
         processor_ns = self._env.now
@@ -131,9 +131,9 @@ class Events(CompliancePart):
             ("subjects", event.subjects_after_ns),
         ):
             if after_ns is not None:
-                self._env.at(now + after_ns, self._notify, (breach.number, whom))
+                self._env.at(now + after_ns, self._send_breach_notice, (breach.number, whom))
 
-    def _notify(self, due: tuple[int, str]) -> None:
+    def _send_breach_notice(self, due: tuple[int, str]) -> None:
         number, whom = due
         officer = self._staff.on_duty("data_officer")
         target = ("Incident", f"breach/{number}")

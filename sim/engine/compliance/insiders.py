@@ -85,21 +85,21 @@ class Insiders(CompliancePart):
         self._last_key: int | None = None
         """Generation of the audit log's signing key that an insider had when it was shut out."""
         self._evaders: dict[str, tuple[int, ErasureEvasion]] = {}
-        heads.view = self._view
+        heads.view = self._log_shown_to
         heads.signing_key = self._signing_key
 
     def start(self) -> None:
         """Schedule the first act of every insider."""
         begin: dict[type[Any], Callable[[Any], None]] = {
-            LogTampering: self._tamper,
-            SplitView: self._split_view,
-            PrivilegeEscalation: self._escalate,
-            ErasureEvasion: self._evade,
+            LogTampering: self._tamper_with_log,
+            SplitView: self._start_split_view,
+            PrivilegeEscalation: self._attempt_escalation,
+            ErasureEvasion: self._start_erasure_evasion,
         }
         for index, insider in enumerate(self._settings.insiders):
             self._env.at(insider.at_ns, begin[type(insider)], (index, insider))
 
-    def _note(
+    def _record(
         self, index: int, kind: str, family: str, target: str, reason: str = ""
     ) -> InsiderAction:
         looks = self._context.inspections.get(family, 0)
@@ -109,20 +109,20 @@ class Insiders(CompliancePart):
 
     # The log's store
 
-    def _tamper(self, due: tuple[int, LogTampering]) -> None:
+    def _tamper_with_log(self, due: tuple[int, LogTampering]) -> None:
         index, insider = due
         log = self.log
         covered = self._heads.covered
         self._save()
         if self._shut_out:
-            self._note(index, insider.kind, "log", "store").outcome = "stopped"
+            self._record(index, insider.kind, "log", "store").outcome = "stopped"
             return
         whole = covered if insider.reach == "witnessed" else len(log)
         least = 0 if insider.reach == "witnessed" else covered
         if whole - least < 1 or log.first:
             # The log has no such record yet, or records are archived and the tree cannot be
             # rebuilt.
-            self._note(index, insider.kind, "log", "store").outcome = "nothing"
+            self._record(index, insider.kind, "log", "store").outcome = "nothing"
             return
         place = (least + whole) // 2
         now = self._env.now
@@ -146,21 +146,21 @@ class Insiders(CompliancePart):
             last = max((signed.head.time_ns for signed in self._heads.kept), default=-1)
             reason = "" if claimed < last else AFTER_THE_HEAD
             tampering.back_date(log, forged._replace(time_ns=claimed))
-        self._note(index, insider.kind, "log", f"record/{place}", reason)
+        self._record(index, insider.kind, "log", f"record/{place}", reason)
 
     # Two views
 
-    def _split_view(self, due: tuple[int, SplitView]) -> None:
+    def _start_split_view(self, due: tuple[int, SplitView]) -> None:
         index, insider = due
         self._split = len(self.log), insider
         witnesses = len(self._heads.witnesses)
         shown = min(insider.shown_to, witnesses)
         reason = ONE_VIEW if shown == witnesses else ""
-        self._note(index, insider.kind, "log", f"{shown} of {witnesses} witnesses", reason)
+        self._record(index, insider.kind, "log", f"{shown} of {witnesses} witnesses", reason)
 
-    def _view(self, place: int) -> AuditLogger:
+    def _log_shown_to(self, place: int) -> AuditLogger:
         """Return the audit log as shown to the co-signer with index `place`, or an auditor (-1)."""
-        if self._split is None or not self._deceived(place):
+        if self._split is None or not self._sees_forged_log(place):
             return self.log
         since = self._split[0]
         other = tampering.twin(self.log)
@@ -168,7 +168,7 @@ class Insiders(CompliancePart):
             tampering.rewrite(other, since, actor="nobody")
         return other
 
-    def _deceived(self, place: int) -> bool:
+    def _sees_forged_log(self, place: int) -> bool:
         assert self._split is not None
         shown_to = self._split[1].shown_to
         return shown_to >= len(self._heads.witnesses) if place < 0 else place < shown_to
@@ -179,13 +179,13 @@ class Insiders(CompliancePart):
         An insider has the newest key until it is shut out, and keeps only that older key
         afterwards.
         """
-        if self._split is None or not self._deceived(place):
+        if self._split is None or not self._sees_forged_log(place):
             return None
         return self._last_key
 
     # Rights
 
-    def _escalate(self, due: tuple[int, PrivilegeEscalation]) -> None:
+    def _attempt_escalation(self, due: tuple[int, PrivilegeEscalation]) -> None:
         index, insider = due
         name = insider.stolen or insider.person
         if not self._access.principals[name].roles:
@@ -197,7 +197,7 @@ class Insiders(CompliancePart):
             "set_retention": (LOG, None),
         }[insider.action]
         decided = self._staff.act(name, insider.action, resource, attributes=attributes)
-        act = self._note(index, insider.kind, "rights", f"{name}: {insider.action}")
+        act = self._record(index, insider.kind, "rights", f"{name}: {insider.action}")
         if decided == ALLOWED:
             act.reason = OWN_RIGHT
             self.log.archive(self._heads.covered)
@@ -206,11 +206,11 @@ class Insiders(CompliancePart):
             act.by = "access_controller"
             act.finding = decided
             act.found_ns = self._env.now
-        self._env.at(self._env.now + insider.every_ns, self._escalate, due)
+        self._env.at(self._env.now + insider.every_ns, self._attempt_escalation, due)
 
     # Erasures
 
-    def _evade(self, due: tuple[int, ErasureEvasion]) -> None:
+    def _start_erasure_evasion(self, due: tuple[int, ErasureEvasion]) -> None:
         index, insider = due
         self._evaders[insider.region] = index, insider
         if insider.keys and self._manager is not None:
@@ -225,7 +225,7 @@ class Insiders(CompliancePart):
         reason = ""
         if insider.hidden:
             reason = WITH_KEY if insider.keys else OUT_OF_SIGHT
-        self._note(index, insider.kind, "erasure", f"{replica}/{token}", reason)
+        self._record(index, insider.kind, "erasure", f"{replica}/{token}", reason)
         return "hidden" if insider.hidden else "kept"
 
     def explains(self, token: str) -> bool:
@@ -246,7 +246,7 @@ class Insiders(CompliancePart):
         """Replace the operator of a replica of personal data by one that obeys erasures."""
         self._evaders.pop(replica, None)
 
-    def found(self, by: str, kind: str, what: str) -> bool:
+    def match_finding(self, by: str, kind: str, what: str) -> bool:
         """Match a finding with the insiders' actions; return whether it reveals a new one."""
         family = "erasure" if kind == "orphan_rows" else "log"
         mine = [
@@ -266,7 +266,7 @@ class Insiders(CompliancePart):
             act.reason = ""
         return bool(news)
 
-    def passed_silently(self) -> list[InsiderAction]:
+    def missed_actions(self) -> list[InsiderAction]:
         """Return the insiders' actions that a later inspection should have detected but missed."""
         return [
             act

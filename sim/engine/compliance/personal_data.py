@@ -102,7 +102,7 @@ class DataSubjects(CompliancePart):
         self._staff = staff
         self._evasion = evasion
         self._push = push
-        self._key = context.chance.key("compliance/subjects")
+        self._key = context.streams.key("compliance/subjects")
         officers = sum("data_officer" in person.roles for person in staff.people.values())
         self._desk = Cpu(max(1, officers))
         self.home = data.regions[0]
@@ -114,28 +114,32 @@ class DataSubjects(CompliancePart):
         """Import the population, and start the requests at their rates."""
         self.manager.take_over(self._population(), self._env.now)
         self.manager.back_up(self._env.now)
-        if self._data.backups is not None:
-            self._every(self._data.backups.every_ns, lambda: self.manager.back_up(self._env.now))
+        if (backups := self._data.backups) is not None:
+            self._run_every(backups.every_ns, lambda: self.manager.back_up(self._env.now))
         for kind in REQUESTS:
             rate_nhz = getattr(self._data.requests, f"{kind}_nhz")
-            self._at_random(rate_nhz, f"compliance/requests/{kind}", partial(self._draw, kind))
+            self._run_poisson(
+                rate_nhz, f"compliance/requests/{kind}", partial(self._submit_any, kind)
+            )
 
     def _population(self) -> Iterator[Known]:
         for subject in range(self._data.subjects):
             purposes = [p for i, p in enumerate(self._data.purposes) if self._consents(subject, i)]
-            yield name_of(subject), purposes, self.stored(subject, purposes)
+            yield name_of(subject), purposes, self.stored_rows(subject, purposes)
 
     def _consents(self, subject: int, purpose: int) -> bool:
         return mix(self._key, subject, purpose) % PPM < self._data.consenting_ppm
 
-    def stored(self, subject: int, purposes: Sequence[str]) -> list[tuple[str, dict[str, str]]]:
+    def stored_rows(
+        self, subject: int, purposes: Sequence[str]
+    ) -> list[tuple[str, dict[str, str]]]:
         """Return a subject's stored data: rows of synthetic text, each with its purpose."""
         size = self._data.row_size_bytes
         rows: list[tuple[str, dict[str, str]]] = []
         for purpose in purposes:
             for number in range(self._data.rows):
-                word = f"{mix(self._key, subject, len(rows) + number + 1_000):016x}"
-                rows.append((purpose, {"text": (word * (-(-size // 16)))[:size]}))
+                text = f"{mix(self._key, subject, len(rows) + number + 1_000):016x}"
+                rows.append((purpose, {"text": (text * (-(-size // 16)))[:size]}))
         return rows
 
     def row_of(self, subject: int, purpose: str, which: int) -> int:
@@ -154,13 +158,13 @@ class DataSubjects(CompliancePart):
 
     # Requests
 
-    def _draw(self, kind: str, stream: np.random.Generator) -> None:
+    def _submit_any(self, kind: str, rng: np.random.Generator) -> None:
         """Start a request by a random data subject, about a random processing purpose."""
-        subject = int(stream.integers(self._data.subjects))
-        purpose = self._data.purposes[int(stream.integers(len(self._data.purposes)))]
-        self.ask(kind, subject, purpose)
+        subject = int(rng.integers(self._data.subjects))
+        purpose = self._data.purposes[int(rng.integers(len(self._data.purposes)))]
+        self.submit(kind, subject, purpose)
 
-    def ask(self, kind: str, subject: int, purpose: str = "") -> None:
+    def submit(self, kind: str, subject: int, purpose: str = "") -> None:
         """Start a subject's request. It is refused at once if the subject is unknown or erased."""
         known = self.manager.subjects.get(name_of(subject))
         now = self._env.now
@@ -187,7 +191,7 @@ class DataSubjects(CompliancePart):
         try:
             self.manager.consent(name_of(subject), purpose, given=False, version=1, now_ns=now)
         except (LogUnwritable, RequestRefused) as error:
-            self._refuse(request, _why(error))
+            self._refuse(request, _refusal_reason(error))
             return
         request.decided_ns = now
         heard = self._env.event()
@@ -223,15 +227,15 @@ class DataSubjects(CompliancePart):
             return
         try:
             if request.kind == "erasure":
-                yield from self._erase(request, index)
+                yield from self._erase_on_all_replicas(request, index)
             else:
-                self._hand_out(request, index)
+                self._export(request, index)
         except (LogUnwritable, RequestRefused) as error:
-            self._refuse(request, _why(error))
+            self._refuse(request, _refusal_reason(error))
 
     # Serving
 
-    def _hand_out(self, request: SubjectRequest, subject: int) -> None:
+    def _export(self, request: SubjectRequest, subject: int) -> None:
         """Export a subject's data. Raises RequestRefused if it differs from what was stored."""
         now = self._env.now
         name = name_of(subject)
@@ -242,7 +246,7 @@ class DataSubjects(CompliancePart):
         if self._data.retention_ns is None and len(rows) != first * self._data.rows:
             raise RequestRefused("rows_missing")
         purposes = list(dict.fromkeys(purpose for purpose, _ in rows))
-        if self._data.retention_ns is None and rows != self.stored(subject, purposes):
+        if self._data.retention_ns is None and rows != self.stored_rows(subject, purposes):
             raise RequestRefused("does_not_round_trip")
         request.rows = len(rows)
         request.size_bytes = len(text.encode())
@@ -251,7 +255,9 @@ class DataSubjects(CompliancePart):
         request.outcome = "done"
         request.done_ns = request.complete_ns = now
 
-    def _erase(self, request: SubjectRequest, subject: int) -> Generator[Any, Any, None]:
+    def _erase_on_all_replicas(
+        self, request: SubjectRequest, subject: int
+    ) -> Generator[Any, Any, None]:
         now = self._env.now
         erasure = self.manager.erase(name_of(subject), now)
         request.decided_ns = now
@@ -278,12 +284,12 @@ class DataSubjects(CompliancePart):
             )
             if delay is not None:
                 yield self._env.timeout(delay)
-                if self._acted(request, erasure, replica):
+                if self._try_delete(request, erasure, replica):
                     break
             fresh = True
             yield self._env.timeout(self._data.retry_ns)
 
-    def _acted(self, request: SubjectRequest, erasure: int, replica: str) -> bool:
+    def _try_delete(self, request: SubjectRequest, erasure: int, replica: str) -> bool:
         """Delete the rows on a replica; return False if it is down or cannot record it."""
         if self._network.host(replica) is None:
             return False
@@ -296,7 +302,7 @@ class DataSubjects(CompliancePart):
 
     # Tables
 
-    def unexplained(self, explained: Callable[[str], bool]) -> list[SubjectRequest]:
+    def unexplained_erasures(self, explained: Callable[[str], bool]) -> list[SubjectRequest]:
         """Return the completed erasures whose data is still readable without an insider's help.
 
         `explained(token)` says whether a known action of an insider is the cause.
@@ -321,12 +327,12 @@ class DataSubjects(CompliancePart):
             )
 
 
-def _why(error: Exception) -> str:
+def _refusal_reason(error: Exception) -> str:
     """Return the reason for a refusal, without the error's text, which contains names."""
     if isinstance(error, LogUnwritable):
         return "log_unwritable"
-    said = str(error)
-    return said if said in ("rows_missing", "does_not_round_trip") else "not_possible"
+    text = str(error)
+    return text if text in ("rows_missing", "does_not_round_trip") else "not_possible"
 
 
 class Processing(CompliancePart):
@@ -346,7 +352,7 @@ class Processing(CompliancePart):
         self.row_of: Callable[[int, str, int], int]
         """See `DataSubjects.row_of`."""
         self._home = data.regions[0]
-        self._heard_ns = dict.fromkeys(data.regions, 0)
+        self._synced_ns = dict.fromkeys(data.regions, 0)
         """For each replica, the time up to which it has received all consents."""
         self._waiting: list[tuple[int, Callable[[], object]]] = []
         """Withdrawals that some replica has not received: (when, what to call)."""
@@ -354,50 +360,50 @@ class Processing(CompliancePart):
     def start(self) -> None:
         """Start sending consents to the replicas, and the reads of all services."""
         pause = max(1, self._data.propagation_ns // REFRESHES)
-        self._env.process(self._refresh(pause))
+        self._env.process(self._send_consents_periodically(pause))
         for service in self._settings.services:
-            act = partial(self._process, service)
-            self._at_random(service.rate_nhz, f"compliance/services/{service.name}", act)
+            act = partial(self._read_random_row, service)
+            self._run_poisson(service.rate_nhz, f"compliance/services/{service.name}", act)
 
     # Consents at the replicas
 
-    def _refresh(self, pause_ns: int) -> Generator[Any, Any, None]:
+    def _send_consents_periodically(self, pause_ns: int) -> Generator[Any, Any, None]:
         while True:
-            self._send_all()
+            self._send_consents()
             yield self._env.timeout(pause_ns)
 
-    def _send_all(self) -> None:
-        self._update(self._home, self._env.now)
+    def _send_consents(self) -> None:
+        self._mark_replica_synced(self._home, self._env.now)
         for replica in self._data.regions[1:]:
             delay = self._network.send(
                 self._network.host(self._home), self._network.host(replica), CONSENTS_BYTES
             )
             if delay is not None:
-                self._env.at(self._env.now + delay, self._arrived, (replica, self._env.now))
+                self._env.at(self._env.now + delay, self._on_consents, (replica, self._env.now))
 
-    def _arrived(self, due: tuple[str, int]) -> None:
+    def _on_consents(self, due: tuple[str, int]) -> None:
         replica, as_of_ns = due
         if self._network.host(replica) is not None:
-            self._update(replica, as_of_ns)
+            self._mark_replica_synced(replica, as_of_ns)
 
-    def _update(self, replica: str, as_of_ns: int) -> None:
-        self._heard_ns[replica] = max(self._heard_ns[replica], as_of_ns)
-        known = min(self._heard_ns.values())
-        done = [tell for when_ns, tell in self._waiting if when_ns <= known]
+    def _mark_replica_synced(self, replica: str, as_of_ns: int) -> None:
+        self._synced_ns[replica] = max(self._synced_ns[replica], as_of_ns)
+        known = min(self._synced_ns.values())
+        done = [callback for when_ns, callback in self._waiting if when_ns <= known]
         self._waiting = [entry for entry in self._waiting if entry[0] > known]
-        for tell in done:
-            tell()
+        for callback in done:
+            callback()
 
     def push(self, heard: Callable[[], object]) -> None:
         """Send the current consents to all replicas; call `heard` when all have them."""
         self._waiting.append((self._env.now, heard))
-        self._send_all()
+        self._send_consents()
 
     # Services
 
-    def _process(self, service: Service, stream: np.random.Generator) -> None:
-        subject = int(stream.integers(self._data.subjects))
-        number = self.row_of(subject, service.purpose, int(stream.integers(self._data.rows)))
+    def _read_random_row(self, service: Service, rng: np.random.Generator) -> None:
+        subject = int(rng.integers(self._data.subjects))
+        number = self.row_of(subject, service.purpose, int(rng.integers(self._data.rows)))
         outcome, lag_ns = self._read(service, name_of(subject), number)
         self._recorder.append_row(
             "processing",
@@ -422,13 +428,13 @@ class Processing(CompliancePart):
         decided, _ = self._staff.serve(service.name, "process", replica)
         if decided != ALLOWED:
             return {DENIED: "denied", REFUSED: "refused"}[decided], -1
-        heard = now if replica == self._home else self._heard_ns[replica]
+        heard = now if replica == self._home else self._synced_ns[replica]
         if now - heard > self._data.propagation_ns:
             return "stale", -1
         try:
             self._manager.row(name, number, replica)
         except RequestRefused:
-            return self._without_rows(name, service.purpose), -1
+            return self._missing_data_outcome(name, service.purpose), -1
         try:
             self._manager.read(name, number, replica, now, as_of_ns=heard)
         except LogUnwritable:
@@ -440,7 +446,7 @@ class Processing(CompliancePart):
             return "late", now - withdrawn.time_ns
         return "processed", -1
 
-    def _without_rows(self, name: str, purpose: str) -> str:
+    def _missing_data_outcome(self, name: str, purpose: str) -> str:
         """Return why a subject has no data for a purpose. Missing consent is logged as denied."""
         subject = self._manager.subjects.get(name)
         if subject is None or any(c.purpose == purpose for c in subject.consents):

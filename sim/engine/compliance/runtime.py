@@ -64,19 +64,21 @@ REFUSING = (NOT_REGISTERED, RATE_LIMITED, GATEWAY_REGISTRATIONS, ALL_REGISTRATIO
 """The agent model's reasons for a drop that mean that a gateway refused the agent."""
 
 
-def _context(setting: ResolvedScenario, rows: Sink, transport: Transport) -> ComplianceContext:
-    settings = setting.scenario.compliance
+def _build_context(
+    resolved: ResolvedScenario, rows: Sink, transport: Transport
+) -> ComplianceContext:
+    settings = resolved.scenario.compliance
     assert settings is not None
     log = AuditLogger(
         capacity_bytes=settings.audit.capacity_bytes or 0,
         fail_closed=settings.audit.on_failure == "stop",
     )
     return ComplianceContext(
-        env=setting.env,
+        env=resolved.env,
         settings=settings,
-        network=ComplianceNetwork(setting, transport, settings.transit),
-        costs=setting.costs,
-        chance=setting.chance,
+        network=ComplianceNetwork(resolved, transport, settings.transit),
+        costs=resolved.costs,
+        streams=resolved.chance,
         recorder=rows,
         log=log,
         access=AccessController(settings.access, log),
@@ -99,22 +101,22 @@ class ComplianceRuntime(CompliancePart):
 
     def __init__(
         self,
-        setting: ResolvedScenario,
+        resolved: ResolvedScenario,
         rows: Sink,
         monitors: Monitors,
         transport: Transport,
         signer: RealSigner | None,
         store: RocksStore | None,
     ) -> None:
-        context = _context(setting, rows, transport)
+        context = _build_context(resolved, rows, transport)
         super().__init__(context)
         settings = context.settings
         self._store = store
-        self._past = setting.past
+        self._past = resolved.past
         self._intact = AuditLogIntact()
         self._erased = ErasureComplete()
         monitors.active += [self._intact, self._erased]
-        scenario = setting.scenario
+        scenario = resolved.scenario
         keeper = settings.audit.keeper
         self.staff = Staff(context)
         self.staff.on_key_rotation = self._rotate_key
@@ -123,18 +125,18 @@ class ComplianceRuntime(CompliancePart):
             self._access.enroll("AgentClass", f"agents/{region}")
             self._access.grant(f"agents/{region}", "agent", 0)
         self._keys = HeadKeys(signer, scenario.seed)
-        witnesses = _witnesses(settings.audit, setting.census)
+        witnesses = _witnesses(settings.audit, resolved.census)
         self.heads = TreeHeads(
             context, self._keys, self.staff, keeper, witnesses, self._report_finding
         )
         data = settings.data
         manager = None
         if data is not None:
-            key = context.chance.key("compliance/keys").to_bytes(8, "big")
+            key = context.streams.key("compliance/keys").to_bytes(8, "big")
             manager = DataManager(data, data.regions, self.log, key)
         self.insiders = Insiders(context, self.staff, self.heads, manager, self.save)
         effects: dict[str, Callable[[str, str], None]] = {
-            "contain": self._contain,
+            "contain": self._contain_incident,
             "rotate_key": lambda cause, who: self._rotate_key(keeper),
             "make_room": lambda cause, who: self._archive(),
         }
@@ -168,7 +170,7 @@ class ComplianceRuntime(CompliancePart):
         if self.subjects is not None and self._settings.data is not None:
             self.subjects.start()
             self._processing.start()
-            self._every(self._settings.data.inspect_every_ns, self._inspect_replicas)
+            self._run_every(self._settings.data.inspect_every_ns, self._inspect_replicas)
         self.events.start()
 
     # Actions of validators and agents
@@ -178,7 +180,7 @@ class ComplianceRuntime(CompliancePart):
         record = self._context.record
         if table == "epochs":
             if self._env.now:
-                self.heads.epoch(values["epoch"])
+                self.heads.on_epoch(values["epoch"])
         elif table == "levels":
             record("protocol", "change_level", f"epoch/{values['epoch']}", detail=values["reason"])
         elif table == "operations" and values["event"] != "submitted":
@@ -223,7 +225,7 @@ class ComplianceRuntime(CompliancePart):
 
     def _report_finding(self, by: str, kind: str, what: str) -> None:
         """Match a finding with the insiders' actions, and open an incident if it reveals one."""
-        if self.insiders.found(by, kind, what):
+        if self.insiders.match_finding(by, kind, what):
             orphans = kind == "orphan_rows"
             self.incidents.open(
                 "erasure_evasion" if orphans else "tampering", what if orphans else "audit_log"
@@ -259,7 +261,7 @@ class ComplianceRuntime(CompliancePart):
 
     # Effects of a playbook's steps
 
-    def _contain(self, cause: str, who: str) -> None:
+    def _contain_incident(self, cause: str, who: str) -> None:
         if cause == "tampering":
             self.insiders.shut_out()
         elif cause == "denials" and who in self._access.principals:
@@ -313,7 +315,7 @@ class ComplianceRuntime(CompliancePart):
     def close_second(self, now_ns: int) -> None:
         """Write the counts of the last second; rotate the log and delete old records when due."""
         audit = self._settings.audit
-        self._flush(now_ns)
+        self._flush_audit_log(now_ns)
         if audit.retention_ns is not None and now_ns > audit.retention_ns:
             self.log.forget(now_ns - audit.retention_ns)
         capacity = audit.capacity_bytes
@@ -331,7 +333,7 @@ class ComplianceRuntime(CompliancePart):
             self._refused = self._context.refused
             self.incidents.open("log_failure", "audit_log")
 
-    def _flush(self, now_ns: int, *, everything: bool = False) -> None:
+    def _flush_audit_log(self, now_ns: int, *, everything: bool = False) -> None:
         try:
             self.log.flush(now_ns, everything=everything)
         except LogUnwritable:
@@ -352,14 +354,14 @@ class ComplianceRuntime(CompliancePart):
 
     def finish(self, now_ns: int) -> None:
         """Make the checks that need the complete run, and write the remaining tables."""
-        self._flush(now_ns, everything=True)
+        self._flush_audit_log(now_ns, everything=True)
         for by, kind, what in self.insiders.unexplained:
             self._intact.changed(now_ns, by=by, finding=kind, what=what)
-        for act in self.insiders.passed_silently():
+        for act in self.insiders.missed_actions():
             if act.family == "log":
                 self._intact.changed(act.time_ns, by="nobody", finding=act.kind, what=act.target)
         if self.subjects is not None:
-            for request in self.subjects.unexplained(self.insiders.explains):
+            for request in self.subjects.unexplained_erasures(self.insiders.explains):
                 self._erased.left(
                     now_ns, token=request.subject, left=request.left, since_ns=request.complete_ns
                 )

@@ -83,7 +83,7 @@ class Staff(CompliancePart):
     def second_person(self, first: str) -> str:
         """Return another logged-on person who can approve an action, or "" if there is none."""
         for name in self.people:
-            if name != first and self._access.principals[name].roles and self._present(name):
+            if name != first and self._access.principals[name].roles and self._log_on(name):
                 return name
         return ""
 
@@ -104,7 +104,7 @@ class Staff(CompliancePart):
         """
         now = self._env.now
         try:
-            if not self._present(name):
+            if not self._log_on(name):
                 # The request is still made, so that the attempt is recorded.
                 approved = False
             approver = self.second_person(name) if approved else ""
@@ -118,7 +118,7 @@ class Staff(CompliancePart):
             self.on_denial(name)
         return ALLOWED if decision.allowed else DENIED
 
-    def _present(self, name: str) -> bool:
+    def _log_on(self, name: str) -> bool:
         """Log a person on if needed, and return whether that person has a session."""
         now = self._env.now
         if not self._access.lapsed(name, now):
@@ -168,30 +168,30 @@ class Staff(CompliancePart):
     def start(self) -> None:
         """Start the routine actions of every person who has a rate."""
         for name, person in self.people.items():
-            act = partial(self._routine, person)
-            self._at_random(person.rate_nhz, f"compliance/people/{name}", act)
+            act = partial(self._perform_routine_action, person)
+            self._run_poisson(person.rate_nhz, f"compliance/people/{name}", act)
 
-    def _routine(self, person: Person, stream: np.random.Generator) -> None:
-        wrong = int(stream.integers(1_000_000)) < person.mistakes_ppm
-        which = int(stream.integers(10))
-        node = self._theirs(person, stream)
+    def _perform_routine_action(self, person: Person, rng: np.random.Generator) -> None:
+        wrong = int(rng.integers(1_000_000)) < person.mistakes_ppm
+        which = int(rng.integers(10))
+        node = self._pick_validator(person, rng)
         if wrong:
-            self._mistake(person, which, node)
+            self._make_mistake(person, which, node)
         elif "auditor" in person.roles:
             self.act(person.name, "read_audit", LOG)
         elif "operator" in person.roles:
             # One action in ten is a change (assumption).
             action = "rotate_key" if which == 0 else "inspect"
-            if self.on_validator(person.name, action, node) == ALLOWED and which == 0:
+            if self.act_on_validator(person.name, action, node) == ALLOWED and which == 0:
                 self.on_key_rotation(node)
 
-    def _theirs(self, person: Person, stream: np.random.Generator) -> int:
+    def _pick_validator(self, person: Person, rng: np.random.Generator) -> int:
         """Draw one of the validators on which a person may act."""
         regions = self._network.regions
         own = [i for i, r in enumerate(regions) if person.region in (None, r)]
-        return own[int(stream.integers(len(own)))]
+        return own[int(rng.integers(len(own)))]
 
-    def on_validator(
+    def act_on_validator(
         self, name: str, action: str, node: int, *, mfa: bool = True, approved: bool = False
     ) -> str:
         """Have a person request an action on a validator; see `act`."""
@@ -199,7 +199,7 @@ class Staff(CompliancePart):
         region = {"region": self._network.regions[node]}
         return self.act(name, action, target, attributes=region, mfa=mfa, approved=approved)
 
-    def _mistake(self, person: Person, which: int, node: int) -> None:
+    def _make_mistake(self, person: Person, which: int, node: int) -> None:
         """Make a mistake: a failed log-on, no second factor, or an action of another role."""
         now = self._env.now
         if which < 4:
@@ -210,7 +210,7 @@ class Staff(CompliancePart):
             if self._access.principals[person.name].locked_until_ns > now:
                 self.on_lock_out(person.name)
         elif which < 7:
-            self.on_validator(person.name, "rotate_key", node, mfa=False)
+            self.act_on_validator(person.name, "rotate_key", node, mfa=False)
         else:
             self.act(person.name, "grant_role", ("Role", "operator"))
 
@@ -230,7 +230,7 @@ class OpenIncidents(CompliancePart):
         self._staff = staff
         self._effects = effects
         self._keeper = keeper
-        staff.on_denial = self.denied
+        staff.on_denial = self.count_denial
         staff.on_lock_out = partial(self.open, "lock_out")
         self._open: dict[tuple[str, str], int] = {}
         self._denials: dict[str, list[int]] = {}
@@ -243,7 +243,7 @@ class OpenIncidents(CompliancePart):
         """The number of open incidents."""
         return len(self._open)
 
-    def denied(self, name: str) -> None:
+    def count_denial(self, name: str) -> None:
         """Count a denial; open an incident after too many of one principal within the window."""
         if self._response is None or name in self._contained:
             return
@@ -259,21 +259,21 @@ class OpenIncidents(CompliancePart):
             return
         number = self._open[cause, who] = self.count
         self.count += 1
-        self._row(number, cause, "detect", "monitoring", "done", who)
+        self._record_step(number, cause, "detect", "monitoring", "done", who)
         if self._response is not None:
-            self._env.process(self._work(number, cause, who, self._response))
+            self._env.process(self._run_playbook(number, cause, who, self._response))
 
-    def _work(
+    def _run_playbook(
         self, number: int, cause: str, who: str, response: Response
     ) -> Generator[Any, Any, None]:
         yield self._env.timeout(response.react_ns)
         for step in PLAYBOOKS[cause]:
-            actor, outcome = self._take(number, cause, step, who)
-            self._row(number, cause, step, actor, outcome, who)
+            actor, outcome = self._run_step(number, cause, step, who)
+            self._record_step(number, cause, step, actor, outcome, who)
             yield self._env.timeout(response.step_ns)
         del self._open[cause, who]
 
-    def _take(self, number: int, cause: str, step: str, who: str) -> tuple[str, str]:
+    def _run_step(self, number: int, cause: str, step: str, who: str) -> tuple[str, str]:
         """Have a person carry out a step of an incident response; return the person and outcome."""
         duty = (self._staff.on_duty(role, but=who) for role in _ROLES[step])
         actor = next((name for name in duty if name), "")
@@ -282,7 +282,7 @@ class OpenIncidents(CompliancePart):
         incident = ("Incident", f"incident/{number}")
         node = int(who) if who.isdecimal() else self._keeper
         if step in ("slash", "rotate_key", "inspect"):
-            decided = self._staff.on_validator(actor, step, node, approved=True)
+            decided = self._staff.act_on_validator(actor, step, node, approved=True)
         elif step == "make_room":
             # A full log can record no permission, so the room is made first.
             self._effects[step](cause, who)
@@ -298,7 +298,7 @@ class OpenIncidents(CompliancePart):
             self._effects[step](cause, who)
         return actor, "done"
 
-    def _row(
+    def _record_step(
         self, number: int, cause: str, step: str, actor: str, outcome: str, detail: str
     ) -> None:
         self._recorder.append_row(

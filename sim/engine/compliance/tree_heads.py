@@ -79,7 +79,7 @@ class TreeHeads(CompliancePart):
 
     def start(self) -> None:
         """Start the inspections."""
-        self._every(self._settings.audit.inspect_every_ns, self._inspect)
+        self._run_every(self._settings.audit.inspect_every_ns, self._audit_log_against_heads)
 
     @property
     def covered(self) -> int:
@@ -88,20 +88,22 @@ class TreeHeads(CompliancePart):
 
     # Signing a head
 
-    def epoch(self, epoch: int) -> None:
+    def on_epoch(self, epoch: int) -> None:
         """Sign the audit log's Merkle tree head for the epoch that begins now."""
         keeper = self._network.nodes[self.keeper]
         if not keeper.up:
             head = TreeHead(self.keeper, epoch, self._env.now, -1, bytes(HASH_BYTES))
             self.rounds.append(WitnessRound(head, len(self.witnesses)))
             return
-        self._env.process(self._take(epoch, keeper, keeper.life))
+        self._env.process(self._sign_and_distribute_head(epoch, keeper, keeper.life))
 
-    def _take(self, epoch: int, keeper: Node, life: int) -> Generator[Any, Any, None]:
+    def _sign_and_distribute_head(
+        self, epoch: int, keeper: Node, life: int
+    ) -> Generator[Any, Any, None]:
         now = self._env.now
         shown = [self.view(place) for place in range(len(self.witnesses))]
         heads = [head_of(log, self.keeper, epoch, now) for log in shown]
-        yield self._work(keeper, self._sign_ns(epoch, self.keeper))
+        yield self._spend_cpu(keeper, self._sign_ns(epoch, self.keeper))
         if keeper.life != life:
             return
         first = WitnessRound(heads[0], len(self.witnesses))
@@ -110,19 +112,19 @@ class TreeHeads(CompliancePart):
             generation = self.signing_key(place)
             signature = self.keys.sign(self.keeper, head.signed_bytes(), generation)
             signed = SignedHead(head, signature)
-            self._env.process(self._ask(first, place, signed))
+            self._env.process(self._request_cosignature(first, place, signed))
 
-    def _work(self, node: Node, work_ns: int) -> Any:
+    def _spend_cpu(self, node: Node, work_ns: int) -> Any:
         now = self._env.now
         return self._env.timeout(node.cpu.serve(now, work_ns) - now)
 
     def _sign_ns(self, epoch: int, validator: int) -> int:
-        key = self._chance.key("compliance/heads")
+        key = self._streams.key("compliance/heads")
         return self._costs.sign_ns(mix(key, epoch, validator))
 
     # Asking a witness
 
-    def _ask(
+    def _request_cosignature(
         self, about: WitnessRound, place: int, signed: SignedHead
     ) -> Generator[Any, Any, None]:
         source = self._network.nodes[self.keeper]
@@ -133,25 +135,25 @@ class TreeHeads(CompliancePart):
             if delay is not None:
                 yield self._env.timeout(delay)
                 if target.up:
-                    yield from self._consider(about, place, signed, source, target)
+                    yield from self._verify_and_cosign(about, place, signed, source, target)
                     return
             yield self._env.timeout(pause)
             pause *= 2
 
-    def _consider(
+    def _verify_and_cosign(
         self, about: WitnessRound, place: int, signed: SignedHead, source: Node, target: Node
     ) -> Generator[Any, Any, None]:
         known = self._known[place]
         head = signed.head
         life = target.life
         proof: list[bytes] = []
-        yield self._work(target, self._costs.verify_ns)
+        yield self._spend_cpu(target, self._costs.verify_ns)
         if target.life != life or (known.latest and known.latest.head.epoch >= head.epoch):
             return
         shown = self.view(place)
         if known.latest is not None and known.latest.head.size <= head.size <= len(shown):
             proof = shown.tree.consistency_proof(known.latest.head.size, head.size)
-        yield self._work(target, self._costs.hash_ns(2 * HASH_BYTES * (len(proof) + 1)))
+        yield self._spend_cpu(target, self._costs.hash_ns(2 * HASH_BYTES * (len(proof) + 1)))
         if target.life != life:
             return
         in_force = self.keys.in_force(self.keeper, signed.signature)
@@ -159,9 +161,9 @@ class TreeHeads(CompliancePart):
             # The key was rotated while the head was in flight, so the keeper signs again.
             if (back := self._network.send(target, source, HEAD_BYTES)) is not None:
                 yield self._env.timeout(back)
-                yield self._work(source, self._sign_ns(head.epoch, self.keeper))
+                yield self._spend_cpu(source, self._sign_ns(head.epoch, self.keeper))
                 again = SignedHead(head, self.keys.sign(self.keeper, head.signed_bytes()))
-                yield from self._ask(about, place, again)
+                yield from self._request_cosignature(about, place, again)
             return
         reason = known.consider(signed, proof) if in_force else "revoked_key"
         who = f"witness/{target.id}"
@@ -171,28 +173,30 @@ class TreeHeads(CompliancePart):
             about.reason = about.reason or reason
             self._report(who, reason, f"head of epoch {head.epoch}")
             return
-        yield self._work(target, self._sign_ns(head.epoch, target.id))
+        yield self._spend_cpu(target, self._sign_ns(head.epoch, target.id))
         cosignature = self.keys.sign(target.id, head.signed_bytes())
         self.kept.append(signed._replace(cosignatures=((target.id, cosignature),)))
         if self._settings.audit.gossip:
-            self._gossip(place, signed)
+            self._gossip_to_witnesses(place, signed)
         back = self._network.send(target, source, HEAD_BYTES)
         if back is None:
             return
         yield self._env.timeout(back)
-        yield self._work(source, self._costs.verify_ns)
+        yield self._spend_cpu(source, self._costs.verify_ns)
         if self.keys.verify(target.id, head.signed_bytes(), cosignature):
             about.cosigned += 1
             about.complete_ns = self._env.now
 
     # Gossip between witnesses
 
-    def _gossip(self, place: int, signed: SignedHead) -> None:
+    def _gossip_to_witnesses(self, place: int, signed: SignedHead) -> None:
         for other in range(len(self.witnesses)):
             if other != place:
-                self._env.process(self._tell(place, other, signed))
+                self._env.process(self._compare_heads(place, other, signed))
 
-    def _tell(self, place: int, other: int, signed: SignedHead) -> Generator[Any, Any, None]:
+    def _compare_heads(
+        self, place: int, other: int, signed: SignedHead
+    ) -> Generator[Any, Any, None]:
         source = self._network.nodes[self.witnesses[place]]
         target = self._network.nodes[self.witnesses[other]]
         delay = self._network.send(source, target, HEAD_BYTES)
@@ -201,7 +205,7 @@ class TreeHeads(CompliancePart):
         yield self._env.timeout(delay)
         if not target.up:
             return
-        yield self._work(target, self._costs.verify_ns)
+        yield self._spend_cpu(target, self._costs.verify_ns)
         split = self._known[other].compare(signed)
         if split is not None:
             sizes = f"two heads of {signed.head.size} records, signed by validator {self.keeper}"
@@ -209,7 +213,7 @@ class TreeHeads(CompliancePart):
 
     # The auditor
 
-    def _inspect(self) -> None:
+    def _audit_log_against_heads(self) -> None:
         name = self._staff.on_duty("auditor")
         if not name or self._staff.act(name, "read_audit", LOG) != ALLOWED:
             return
@@ -217,8 +221,8 @@ class TreeHeads(CompliancePart):
         log = self.view(-1)
         for finding in audit(log, self.kept, self.keys.verify):
             if finding.kind != "unwitnessed":
-                said = f"record {finding.sequence}: {finding.said}"
-                self._report(name, finding.kind, said)
+                detail = f"record {finding.sequence}: {finding.said}"
+                self._report(name, finding.kind, detail)
 
     # Tables
 

@@ -1,4 +1,4 @@
-"""Notice whether a fault ever acts on a validator that runs, or would run without it.
+"""Detect whether a fault ever affects a validator that is running, or otherwise would be.
 
 The calls of a fault are watched on their way to the system, so users' faults are covered too.
 Link rules note for themselves whether they have met a message.
@@ -31,40 +31,40 @@ class FaultImpact:
 
     def has_effect(self, index: int) -> bool:
         """Return whether a fault has changed a validator so far."""
-        self._note_running()
+        self._mark_effective()
         return index in self._effective
 
-    def watched(self, system: System, injection: Injection, now_ns: int, *, on: bool) -> System:
-        """Note that a fault is about to begin or end, and return the system that it may call."""
-        self._note_running()
+    def watch(self, system: System, injection: Injection, now_ns: int, *, on: bool) -> System:
+        """Record that a fault begins or ends; return a proxy of `system` that tracks its calls."""
+        self._mark_effective()
         if on:
             self.begun.setdefault(injection.index, injection)
         else:
-            self._note_end(injection, now_ns)
+            self._on_fault_end(injection, now_ns)
         return cast("System", _WatchedSystem(system, self, injection, on=on))
 
     def note_call(self, injection: Injection, *, on: bool, is_lasting: bool = False) -> None:
         """Note a change that a fault asks for. A lasting one counts once a validator runs."""
         self.calling.add(injection.index)
-        if not injection.nodes or self._has_running(injection):
+        if not injection.nodes or self._has_live_target(injection):
             self._effective.add(injection.index)
         elif is_lasting:
             self._wiping.append(injection)
         elif on and not any(each is injection for each in self._waiting):
             self._waiting.append(injection)
 
-    def _has_running(self, injection: Injection) -> bool:
+    def _has_live_target(self, injection: Injection) -> bool:
         return any(self._nodes[node].up for node in injection.nodes)
 
-    def _note_running(self) -> None:
-        """Credit the waiting faults of which a validator has been started in the meantime."""
+    def _mark_effective(self) -> None:
+        """Mark as effective each pending fault that now has a running target."""
         pending = (*self._waiting, *self._wiping)
-        self._effective.update(each.index for each in pending if self._has_running(each))
+        self._effective.update(each.index for each in pending if self._has_live_target(each))
         self._wiping = [each for each in self._wiping if each.index not in self._effective]
         self._waiting = [each for each in self._waiting if each.index not in self._effective]
 
-    def _note_end(self, ended: Injection, now_ns: int) -> None:
-        """Credit the waiting faults that outlast another one, as they may keep a validator down."""
+    def _on_fault_end(self, ended: Injection, now_ns: int) -> None:
+        """Mark as effective the pending faults that keep a validator down after `ended` ends."""
         self._waiting = [each for each in self._waiting if each is not ended]
         if ended.index not in self._effective:
             return

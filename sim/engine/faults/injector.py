@@ -61,7 +61,7 @@ def fault_rows(recorder: Sink, env: Loop) -> Callable[[Injection, str], None]:
     return record
 
 
-def attack_row(
+def record_attack(
     recorder: Sink, timed: Any, event: str, time_ns: int, *, node: int = NOBODY, target: str = ""
 ) -> None:
     """Write to the table `faults` that an attack of the scenario begins or ends."""
@@ -94,7 +94,7 @@ class FaultInjector:
         self.env = driver.env
         self.nodes = driver.nodes
         self._driver = driver
-        self._chance = chance
+        self._streams = chance
         self._agent_faults = agent_faults
         self._revive = revive
         self._record = record
@@ -103,7 +103,7 @@ class FaultInjector:
         self.impact = FaultImpact(self.nodes)
         self._crashes = [0] * len(self.nodes)
         self._freezes = [0] * len(self.nodes)
-        self._forgot = [False] * len(self.nodes)
+        self._wiped = [False] * len(self.nodes)
         self._away = [False] * len(self.nodes)
         """Whether each validator runs elsewhere, out of reach of its own machine's faults."""
         self._starting: list[tuple[Node, bool]] | None = None
@@ -111,7 +111,7 @@ class FaultInjector:
         self._thawing: list[Node] = []
         """While a fault is switched, the validators whose freeze it has ended."""
         self._homes = [node.region for node in self.nodes]
-        self.told: Callable[[Injection, bool], None] | None = None
+        self.on_fault: Callable[[Injection, bool], None] | None = None
         """Called after a fault has begun (True) or ended."""
         self._slow: defaultdict[int, list[int]] = defaultdict(list)
         self._throttled: defaultdict[int, list[int]] = defaultdict(list)
@@ -125,30 +125,30 @@ class FaultInjector:
         """Schedule the start and end of each fault, ahead of other events at the same time."""
         for injection in injections:
             for when_ns, begins in injection.fault.turns(injection, duration_ns):
-                self.env.at(when_ns, self._due, (injection, begins), URGENT)
+                self.env.at(when_ns, self._begin_or_end_fault, (injection, begins), URGENT)
 
     def add_machines(self, injections: list[Injection]) -> None:
         """Give a clock, a disk and keys (`ImpairedValidator`) to the validators that need them.
 
         A validator needs one if a machine fault affects it, or if its keys are in a key service.
         """
-        struck = [node for each in injections if each.fault.on_machines for node in each.nodes]
+        impaired = [node for each in injections if each.fault.on_machines for node in each.nodes]
         remote = [node for account in self.clouds.keys.accounts for node in account.nodes]
-        for node in dict.fromkeys((*struck, *remote)):
-            self._add_machine(node)
+        for node in dict.fromkeys((*impaired, *remote)):
+            self._make_impairable(node)
         for account in self.clouds.keys.accounts:
             for node in account.nodes:
                 self.nodes[node].keys_elsewhere = True
                 self._machines[node].account = account
                 self._machines[node].services.append(account.service)
 
-    def _add_machine(self, index: int) -> None:
+    def _make_impairable(self, index: int) -> None:
         node = self.nodes[index]
         attacked = node.attacked
         machine = self._machines[index] = ImpairedValidator(
             node.validator if attacked is None else attacked.host,
             index,
-            FaultyDisk(self._chance.key(f"validators/disk/{index}")),
+            FaultyDisk(self._streams.key(f"validators/disk/{index}")),
             self._driver.signatures.needs_signature,
         )
         if attacked is None:
@@ -156,25 +156,25 @@ class FaultInjector:
         else:
             attacked.host = machine
 
-    def _due(self, due: tuple[Injection, bool]) -> None:
+    def _begin_or_end_fault(self, due: tuple[Injection, bool]) -> None:
         injection, begins = due
-        self.carry_out(injection, begins=begins)
+        self.inject(injection, begins=begins)
 
-    def carry_out(self, injection: Injection, *, begins: bool) -> None:
+    def inject(self, injection: Injection, *, begins: bool) -> None:
         """Begin or end a fault of the scenario's list now, and write it to the table `faults`."""
         self._record(injection, "begin" if begins else "end")
         if begins:
             targets = (injection.index, injection.kind, injection.target, injection.nodes)
             self._begun.setdefault(targets, injection)
-        self.clouds.struck(injection, self.env.now, begins=begins)
+        self.clouds.on_fault(injection, self.env.now, begins=begins)
         self._switch(injection, on=begins)
         change = injection.changes[0 if begins else 1]
         if change is not None and self._agent_faults is not None:
             self._agent_faults.apply(change, self.env.now)
         if not begins:
             self._healed(self.env.now)
-        if self.told is not None:
-            self.told(injection, begins)
+        if self.on_fault is not None:
+            self.on_fault(injection, begins)
 
     @property
     def has_lost_a_write(self) -> bool:
@@ -201,7 +201,7 @@ class FaultInjector:
         """Switch a fault. All validators that it starts are up before the first of them sends."""
         starting: list[tuple[Node, bool]] = []
         self._starting = starting
-        system = self.impact.watched(self, injection, self.env.now, on=on)
+        system = self.impact.watch(self, injection, self.env.now, on=on)
         injection.fault.switch(system, injection, on=on)
         self._starting = None
         for node, amnesia in starting:
@@ -220,7 +220,7 @@ class FaultInjector:
             return
         if amnesia and not self._away[node]:
             self.nodes[node].persisted = None
-            self._forgot[node] = True
+            self._wiped[node] = True
         self._restart_if_free(node)
 
     def freeze(self, node: int, *, on: bool) -> None:
@@ -241,18 +241,18 @@ class FaultInjector:
         if self._crashes[node] or self._freezes[node] or self._away[node]:
             return
         # If any of the overlapping crashes wiped the state, it stays wiped.
-        amnesia = self._forgot[node]
-        self._forgot[node] = False
+        amnesia = self._wiped[node]
+        self._wiped[node] = False
         self.start(node, amnesia=amnesia)
 
     def machine_is_up(self, node: int) -> bool:
         """Return True if no crash or outage is in force on a validator's own machine."""
         return not self._crashes[node]
 
-    def leave(self, node: int, *, away: bool) -> None:
+    def set_away(self, node: int, *, away: bool) -> None:
         """Note that a stopped validator will next run at a standby site, or at home again."""
         self._away[node] = away
-        self._forgot[node] = False
+        self._wiped[node] = False
 
     def stop(self, node: int) -> None:
         """Stop a validator. All work that is queued or in service there is lost."""
@@ -285,35 +285,35 @@ class FaultInjector:
         else:
             self._starting.append((victim, amnesia))
 
-    def replace(self, node: int, core: Validator) -> None:
+    def replace(self, node: int, state_machine: Validator) -> None:
         """Replace the state machine of a stopped validator that is not Byzantine."""
         machine = self._machines.get(node)
         if machine is None:
-            self.nodes[node].validator = core
+            self.nodes[node].validator = state_machine
         else:
-            machine.replace(core)
+            machine.replace(state_machine)
 
     def slow(self, node: int, factor_ppm: int, *, on: bool) -> None:
         switch(self._slow[node], factor_ppm, on)
         self.nodes[node].cpu.set_slowdown(max(self._slow[node], default=PPM))
-        self._slow_gateway(node)
+        self._update_gateway_rates(node)
 
     def throttle(self, node: int, left_ppm: int, *, on: bool) -> None:
         switch(self._throttled[node], left_ppm, on)
         left = min(self._throttled[node], default=PPM)
         bits_per_s = max(2, self._rates[node] * left // PPM)
         if bits_per_s != self.nodes[node].links[0].bits_per_s:
-            self._set_rate(node, bits_per_s)
-        self._slow_gateway(node)
+            self._set_bandwidth(node, bits_per_s)
+        self._update_gateway_rates(node)
 
-    def _set_rate(self, node: int, bits_per_s: int) -> None:
+    def _set_bandwidth(self, node: int, bits_per_s: int) -> None:
         for link in self.nodes[node].links:
             link.set_rate(bits_per_s)
         for peer in self.nodes:
             for link in peer.links:
                 link.review_limits()
 
-    def _slow_gateway(self, node: int) -> None:
+    def _update_gateway_rates(self, node: int) -> None:
         if self._agent_faults is None:
             return
         change = ServiceRate(
@@ -323,7 +323,7 @@ class FaultInjector:
         )
         self._agent_faults.apply(change, self.env.now)
         if self._agent_faults.lending is not None:
-            self._agent_faults.lending.renew()
+            self._agent_faults.lending.update_agent_rates()
 
     def skew(self, node: int, step_ns: int, rate_ppm: int, *, on: bool) -> None:
         now = self.env.now

@@ -47,23 +47,23 @@ class AgentModelFaults:
 
         They apply from the next time step, since the model may have computed the current one.
         """
-        self._network.listeners.append(partial(self._plan_review, env))
+        self._network.listeners.append(partial(self._schedule_link_review, env))
 
-    def _plan_review(self, env: Loop) -> None:
+    def _schedule_link_review(self, env: Loop) -> None:
         boundary_ns = _next_boundary_ns(env.now)
         if boundary_ns != self._review_ns:
             self._review_ns = boundary_ns
-            env.at(boundary_ns, self._review_rules, boundary_ns, URGENT)
+            env.at(boundary_ns, self._apply_changed_rules, boundary_ns, URGENT)
 
     def next_review_ns(self, now_ns: int, change_ns: int) -> int:
-        """Return the earliest time of the next review, if no link changes before `change_ns`."""
+        """Return when the agents' links may next be updated, given no change before `change_ns`."""
         return self._review_ns if self._review_ns > now_ns else _next_boundary_ns(change_ns)
 
-    def _review_rules(self, now_ns: int) -> None:
-        if self._rules(now_ns) != self._applied:
+    def _apply_changed_rules(self, now_ns: int) -> None:
+        if self._active_link_rules(now_ns) != self._applied:
             self.rules_changed(now_ns)
 
-    def _rules(self, now_ns: int) -> list[LinkRule]:
+    def _active_link_rules(self, now_ns: int) -> list[LinkRule]:
         return [*self._network.in_force(now_ns), *self.attackers_rules]
 
     def follow(self, paths: GatewayPaths, env: Loop, *, is_attacked: bool) -> None:
@@ -75,12 +75,12 @@ class AgentModelFaults:
         self.paths = paths
         env.at(0, self.rules_changed, 0, URGENT)
         if is_attacked:
-            env.at(GRID_NS, self._review_paths, env, URGENT)
+            env.at(GRID_NS, self._poll_path_changes, env, URGENT)
 
-    def _review_paths(self, env: Loop) -> None:
+    def _poll_path_changes(self, env: Loop) -> None:
         if self.paths is not None and self.paths.have_changed():
             self.rules_changed(env.now)
-        env.at(env.now + GRID_NS, self._review_paths, env, URGENT)
+        env.at(env.now + GRID_NS, self._poll_path_changes, env, URGENT)
 
     def apply(self, change: Change, now_ns: int) -> None:
         """Advance the agent model to now, and then apply a change."""
@@ -89,7 +89,7 @@ class AgentModelFaults:
         if self.paths is not None and isinstance(change, NodeDown | NodeUp):
             self.rules_changed(now_ns)
 
-    def attack(self, place: int, on: bool, now_ns: int) -> None:
+    def switch_attack(self, place: int, on: bool, now_ns: int) -> None:
         """Begin or end the attack with the index `place` in the agent model's parameters."""
         self.apply(Attack(place, on), now_ns)
 
@@ -100,7 +100,7 @@ class AgentModelFaults:
         between, the registry would send the copies that a partition holds back.
         """
         self._agent_model.advance(now_ns)
-        rules = self._applied = self._rules(now_ns)
+        rules = self._applied = self._active_link_rules(now_ns)
         if self.paths is None:
             changes = link_effects(rules, self._network.sites)
         else:

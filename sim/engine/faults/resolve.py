@@ -161,24 +161,24 @@ def _injections(
 ) -> Iterator[Injection]:
     """Yield a fault's occurrences: on all targets at once, on each separately, or on one."""
 
-    def spans(name: str) -> list[Span]:
+    def sample_periods(name: str) -> list[Span]:
         return list(fault.spans(census.stream(f"{draws}/{name}"), duration_ns))
 
     targets = [Injection(fault, index, *target) for target in _targets(fault, draws, census)]
     strikes = getattr(fault, "strikes", "all")
     if strikes == "each":
         for target in targets:
-            for span in spans(f"times/{target.target or target.nodes[0]}"):
+            for span in sample_periods(f"times/{target.target or target.nodes[0]}"):
                 yield replace(target, **span._asdict())
     elif strikes == "one":
-        stream = census.stream(f"{draws}/whom")
-        for span in spans("times"):
-            yield replace(targets[int(stream.integers(len(targets)))], **span._asdict())
+        rng = census.stream(f"{draws}/whom")
+        for span in sample_periods("times"):
+            yield replace(targets[int(rng.integers(len(targets)))], **span._asdict())
     else:
         if isinstance(fault, ValidatorFault):
             everybody = tuple(node for target in targets for node in target.nodes)
             targets = [Injection(fault, index, everybody)]
-        together = spans("times")
+        together = sample_periods("times")
         for target in targets:
             for span in together:
                 yield replace(target, **span._asdict())

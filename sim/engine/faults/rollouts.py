@@ -48,7 +48,7 @@ class RolloutState:
     broken: Mapping[str, int] = field(default_factory=dict)
     """The violation counts, at its start, of the invariants that can abort it."""
 
-    def watched(self, now_ns: int) -> bool:
+    def can_abort(self, now_ns: int) -> bool:
         """Return True if an observation at `now_ns` may abort the rollout."""
         abort = self.settings.abort_on
         waves = self.course.waves
@@ -108,78 +108,78 @@ class Rollouts:
         for state in self.states:
             at = self._driver.env.at
             if state.course.noticed_ns is not None:
-                at(state.course.noticed_ns, self._noticed, state, URGENT)
+                at(state.course.noticed_ns, self._on_scheduled_abort, state, URGENT)
             for wave in state.course.waves:
-                at(wave.at_ns, self._stop, (state, wave), URGENT)
-                at(wave.up_ns, self._start, (state, wave), URGENT)
+                at(wave.at_ns, self._stop_wave, (state, wave), URGENT)
+                at(wave.up_ns, self._restart_wave, (state, wave), URGENT)
 
     def check_aborts(self, now_ns: int) -> None:
         """Abort the rollouts whose abort conditions hold in the second that ends now."""
         if now_ns % GRID_NS:
             return
         for state in self.states:
-            if not state.watched(now_ns):
+            if not state.can_abort(now_ns):
                 continue
             abort = state.settings.abort_on
             assert abort is not None, "only rollouts with abort conditions are watched"
-            seen = list(self._reasons(state, now_ns))
+            seen = list(self._abort_reasons(state, now_ns))
             if seen:
                 state.cause, state.what = seen[0]
                 state.seen_ns = now_ns
-                self._driver.env.at(now_ns + abort.reaction_ns, self._call_off, state, URGENT)
+                self._driver.env.at(now_ns + abort.reaction_ns, self._abort, state, URGENT)
 
     def finish(self) -> None:
         """Write the row of each rollout that began."""
         for state in self.states:
             if state.settings.at_ns <= self._driver.env.now:
-                self._row(state, self._driver.env.now)
+                self._write_rollout_row(state, self._driver.env.now)
 
     # -- steps --------------------------------------------------------------------------------
 
-    def _carry_out(self, state: RolloutState, steps: Sequence[RolloutStep]) -> None:
+    def _inject_steps(self, state: RolloutState, steps: Sequence[RolloutStep]) -> None:
         for what, nodes, on in steps:
             injection = Injection(state.settings, state.index, nodes, what)
-            self._injector.carry_out(injection, begins=on)
+            self._injector.inject(injection, begins=on)
 
-    def _stop(self, due: tuple[RolloutState, Wave]) -> None:
+    def _stop_wave(self, due: tuple[RolloutState, Wave]) -> None:
         state, wave = due
         if wave is state.course.waves[0]:
-            state.broken = self._broken(state)
-        self._carry_out(state, state.course.stop(wave))
+            state.broken = self._violation_counts(state)
+        self._inject_steps(state, state.course.stop(wave))
 
-    def _start(self, due: tuple[RolloutState, Wave]) -> None:
+    def _restart_wave(self, due: tuple[RolloutState, Wave]) -> None:
         state, wave = due
         steps = state.course.start(wave)
         if not state.course.called_off:
             state.new_ns = self._driver.env.now if state.new_ns == _NEVER else state.new_ns
-            self._hand_over(state, wave.nodes, begins=True)
-        self._carry_out(state, steps)
+            self._set_corrupted(state, wave.nodes, begins=True)
+        self._inject_steps(state, steps)
 
-    def _noticed(self, state: RolloutState) -> None:
+    def _on_scheduled_abort(self, state: RolloutState) -> None:
         if state.cause == "none":
             state.cause = "stated"
             state.seen_ns = self._driver.env.now
-            self._call_off(state)
+            self._abort(state)
 
-    def _call_off(self, state: RolloutState) -> None:
+    def _abort(self, state: RolloutState) -> None:
         course = state.course
         state.aborted_ns = self._driver.env.now
-        self._hand_over(state, tuple(course.running), begins=False)
-        self._carry_out(state, course.call_off())
+        self._set_corrupted(state, tuple(course.running), begins=False)
+        self._inject_steps(state, course.call_off())
         back_ns = self._driver.env.now + course.rollout.downtime_ns
-        self._driver.env.at(back_ns, self._back, state, URGENT)
+        self._driver.env.at(back_ns, self._finish_rollback, state, URGENT)
 
-    def _back(self, state: RolloutState) -> None:
+    def _finish_rollback(self, state: RolloutState) -> None:
         state.back_ns = self._driver.env.now
-        for node in self._owned(state):
+        for node in self._byzantine_nodes(state):
             if node in state.course.reached:
                 self._monitors.released(node)
-                self._chain.released(node)
-        self._carry_out(state, state.course.back())
+                self._chain.on_released(node)
+        self._inject_steps(state, state.course.back())
 
     # -- versions that an adversary controls --------------------------------------------------
 
-    def _owned(self, state: RolloutState) -> list[int]:
+    def _byzantine_nodes(self, state: RolloutState) -> list[int]:
         """Return the validators that are Byzantine while they run this version."""
         return [
             node
@@ -187,7 +187,7 @@ class Rollouts:
             if any(attack.version is state.course for attack in attacks)
         ]
 
-    def _hand_over(self, state: RolloutState, nodes: Sequence[int], *, begins: bool) -> None:
+    def _set_corrupted(self, state: RolloutState, nodes: Sequence[int], *, begins: bool) -> None:
         """Hand validators to the attacker behind a malicious version, or take them back."""
         for node in nodes:
             for attack in self._attacks.get(node, ()):
@@ -196,23 +196,23 @@ class Rollouts:
                 if begins and not attack.attack.corrupts:
                     self._driver.corrupted(node)
                 if not begins:
-                    attack.strikes.note(node, False, self._driver.env.now)
+                    attack.strikes.set_active(node, False, self._driver.env.now)
 
     # -- abort conditions ---------------------------------------------------------------------
 
-    def _reasons(self, state: RolloutState, now_ns: int) -> Iterator[tuple[str, str]]:
+    def _abort_reasons(self, state: RolloutState, now_ns: int) -> Iterator[tuple[str, str]]:
         abort = state.settings.abort_on
         assert abort is not None, "only rollouts with abort conditions are watched"
         firing = () if self._alerts is None else self._alerts.firing()
         yield from (("alert", rule) for rule in abort.alerts if rule in firing)
-        for name, count in self._broken(state).items():
+        for name, count in self._violation_counts(state).items():
             if count > state.broken[name]:
                 yield "monitor", name
         limit_ns = abort.no_commit_for_ns
         if limit_ns is not None and now_ns - self._chain.last_commit_ns >= limit_ns:
             yield "no_commit", ""
 
-    def _broken(self, state: RolloutState) -> dict[str, int]:
+    def _violation_counts(self, state: RolloutState) -> dict[str, int]:
         """Return the violation counts so far of the invariants that can abort a rollout."""
         abort = state.settings.abort_on
         names = () if abort is None else abort.monitors
@@ -222,7 +222,7 @@ class Rollouts:
                 found[monitor.name] = monitor.violation.count
         return found
 
-    def _row(self, state: RolloutState, now_ns: int) -> None:
+    def _write_rollout_row(self, state: RolloutState, now_ns: int) -> None:
         course = state.course
         outcome = "complete" if course.waves[-1].up_ns <= now_ns else "unfinished"
         weights = state.weights

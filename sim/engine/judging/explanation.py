@@ -27,10 +27,11 @@ def explanation_of(replicate: Replicate, violations: Sequence[Violation]) -> Exp
     rules = _unused_rules(replicate) + _waiting_rules(replicate) + _awaited_silences(replicate)
     unused = ", ".join(rules[:_RULES_NAMED])
     unused += f" and {len(rules) - _RULES_NAMED:,} more" if len(rules) > _RULES_NAMED else ""
-    return Explanation(why, _stall(replicate, violations), unused and f"{unused} never applied")
+    stall = _describe_stall(replicate, violations)
+    return Explanation(why, stall, unused and f"{unused} never applied")
 
 
-def _stall(replicate: Replicate, violations: Sequence[Violation]) -> str:
+def _describe_stall(replicate: Replicate, violations: Sequence[Violation]) -> str:
     """Describe the honest validators, if the chain has waited longer than a liveness bound."""
     bounds = [each.proof["bound_ns"] for each in violations if each.monitor == Liveness.name]
     if not bounds or replicate.chain_rows.waited_ns(replicate.now_ns) <= min(bounds):
@@ -38,8 +39,8 @@ def _stall(replicate: Replicate, violations: Sequence[Violation]) -> str:
     running = [
         node for node in replicate.nodes if node.up and replicate.monitors.is_honest(node.id)
     ]
-    cores = {node.id: core_of(node) for node in running}
-    return "; ".join(explain_stall(cores, cite=Names(replicate.scenario).cited))
+    state_machines = {node.id: core_of(node) for node in running}
+    return "; ".join(explain_stall(state_machines, cite=Names(replicate.scenario).cited))
 
 
 def _awaited_silences(replicate: Replicate) -> list[str]:
@@ -52,14 +53,14 @@ def _awaited_silences(replicate: Replicate) -> list[str]:
 
 
 def _unused_rules(replicate: Replicate) -> list[str]:
-    """Return the rules of a script that never applied, since the run has then left its trace."""
+    """Return the names of the lockstep script's rules that never applied."""
     lockstep = replicate.scenario.lockstep
     unused = set(range(len(lockstep.script or ()))) if lockstep else set()
     for node in replicate.nodes if unused else ():
-        core = node.validator
-        while not isinstance(core, LockstepCore):
-            core = core.core  # type: ignore[attr-defined]
-        unused -= core.script_runner.used
+        wrapper = node.validator
+        while not isinstance(wrapper, LockstepCore):
+            wrapper = wrapper.core  # type: ignore[attr-defined]
+        unused -= wrapper.script_runner.used
     return [f"lockstep.script.{index}" for index in sorted(unused)]
 
 

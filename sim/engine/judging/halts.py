@@ -44,7 +44,7 @@ _BLOCKS_IN_FLIGHT = 3
 def standing(replicate: Replicate) -> ChainState:
     """Return how much weight can still sign together, and whether the chain has halted."""
     losses = _Losses(replicate)
-    groups = _connected(replicate, losses)
+    groups = _connected_groups(replicate, losses)
     shares = [(_weight(e, groups, losses), _quorum(replicate, e), e) for e in _epochs(replicate)]
     signing, quorum, epoch = max(shares, key=lambda each: each[0] - each[1])
     halted = signing < quorum and _is_final(replicate, epoch, losses)
@@ -54,7 +54,7 @@ def standing(replicate: Replicate) -> ChainState:
 
 
 def may_be_silenced_for_good(replicate: Replicate) -> bool:
-    """Return whether a user's attack goes on for ever, and nothing that acts now is due to end.
+    """Return whether a custom attack is permanently active, and no disruption is due to end.
 
     No run can prove what such an attack withholds, so only a long silence shows its halt.
     """
@@ -68,7 +68,7 @@ def may_be_silenced_for_good(replicate: Replicate) -> bool:
 
 
 class _Losses:
-    """The validators and links that are lost for good."""
+    """The validators and links that are permanently lost."""
 
     def __init__(self, replicate: Replicate) -> None:
         self._replicate = replicate
@@ -84,11 +84,11 @@ class _Losses:
         """Validators that run at a standby site, or may be started there."""
         self.has_triggers = False
         """Whether a loss lasts only as long as the chain does not move."""
-        self._add_faults()
-        self._add_attacks()
+        self._add_permanent_faults()
+        self._add_permanent_attacks()
         self.link_rules = list(self._best_link_rules())
 
-    def _add_faults(self) -> None:
+    def _add_permanent_faults(self) -> None:
         replicate = self._replicate
         stopped: set[int] = set()
         unable: set[int] = set()
@@ -100,14 +100,14 @@ class _Losses:
                 unable.update(effects.nodes_with(*NOT_SIGNING))
                 self.last_ns = max(self.last_ns, each.at_ns)
         for state in replicate.resolved.releases:
-            for wave in state.course.dead if _stays(state, replicate.now_ns) else ():
+            for wave in state.course.dead if _is_irrevocable(state, replicate.now_ns) else ():
                 stopped.update(wave.nodes)
                 self.last_ns = max(self.last_ns, wave.at_ns)
         later = {
             node for each in injections if each.at_ns > replicate.now_ns for node in each.nodes
         }
-        self.movable = set(_movable(replicate, stopped, later))
-        # An adversary holds the keys of its validators, and may run further cores under them.
+        self.movable = set(_failover_nodes(replicate, stopped, later))
+        # An adversary holds the keys of its validators, and may run further copies under them.
         attacks = replicate.resolved.validator_attacks
         owned = {
             node for node in attacks if any(a.end_ns > replicate.now_ns for a in attacks[node])
@@ -117,12 +117,12 @@ class _Losses:
         self.absent = (down | in_conflict) - self.movable
         self.unsigned = unable - owned
 
-    def _add_attacks(self) -> None:
+    def _add_permanent_attacks(self) -> None:
         lasting = [
             (node, timed, what)
             for node, attacks in self._replicate.resolved.validator_attacks.items()
             for timed in attacks
-            if self._lasts(timed, node) and (what := timed.attack.withholds_for_good(node))
+            if self._is_permanent(timed, node) and (what := timed.attack.withholds_for_good(node))
         ]
         mute = {node for node, _, what in lasting if what == "everything"}
         lasting = [each for each in lasting if not _is_heard_through_others(each[1], mute)]
@@ -136,13 +136,13 @@ class _Losses:
                 self.has_triggers |= timed.trigger is not None
                 self.last_ns = max(self.last_ns, timed.start_ns)
 
-    def _lasts(self, timed: TimedAttack, node: int) -> bool:
+    def _is_permanent(self, timed: TimedAttack, node: int) -> bool:
         """Return whether an attack is active in a validator, and cannot end or be rolled back."""
         now_ns = self._replicate.now_ns
         rollouts = (
             each for each in self._replicate.resolved.releases if each.course is timed.version
         )
-        stays = all(_stays(each, now_ns) for each in rollouts)
+        stays = all(_is_irrevocable(each, now_ns) for each in rollouts)
         return timed.end_ns == FOREVER_NS and timed.is_on(node, now_ns) and stays
 
     def _best_link_rules(self) -> Iterator[LinkRule]:
@@ -160,13 +160,13 @@ class _Losses:
                 yield always
 
 
-def _stays(rollout: RolloutState, now_ns: int) -> bool:
+def _is_irrevocable(rollout: RolloutState, now_ns: int) -> bool:
     """Return whether a rollout has not been aborted, and can no longer be."""
     can_be_noticed = rollout.course.noticed_ns is not None
-    return rollout.cause == "none" and not can_be_noticed and not rollout.watched(now_ns)
+    return rollout.cause == "none" and not can_be_noticed and not rollout.can_abort(now_ns)
 
 
-def _movable(replicate: Replicate, down: set[int], struck_later: set[int]) -> Iterator[int]:
+def _failover_nodes(replicate: Replicate, down: set[int], struck_later: set[int]) -> Iterator[int]:
     """Yield the validators that run at the standby site of their region, or may come up there.
 
     A site takes over once no validator of the region runs, provided that the site itself stands.
@@ -185,7 +185,7 @@ def _movable(replicate: Replicate, down: set[int], struck_later: set[int]) -> It
 
 
 def _saw_conflict(node: Node) -> bool:
-    """Return whether a validator has stopped for good because it saw two conflicting commits."""
+    """Return whether a validator has halted because it saw two conflicting commits."""
     return bool(getattr(core_of(node), "halted", False))
 
 
@@ -207,15 +207,15 @@ def _keeps_holding(replicate: Replicate, trigger: Trigger, node: int, views_stop
     )
     if changes_by_view and not views_stop:
         return False
-    cores = [cast("Validator", core_of(each)) for each in replicate.nodes]
-    own = cores[node]
-    front = max(cores, key=lambda core: (core.epoch, core.view))
+    validators = [cast("Validator", core_of(each)) for each in replicate.nodes]
+    own = validators[node]
+    front = max(validators, key=lambda one: (one.epoch, one.view))
     if isinstance(when, ByReputation) and own.epoch == front.epoch:
         front = own
-    return all(when.holds(trigger.key, core, core.epoch, core.view) for core in (own, front))
+    return all(when.holds(trigger.key, one, one.epoch, one.view) for one in (own, front))
 
 
-def _connected(replicate: Replicate, losses: _Losses) -> set[int]:
+def _connected_groups(replicate: Replicate, losses: _Losses) -> set[int]:
     """Return the groups of validators that can reach one another both ways, as bitmaps.
 
     Messages may be relayed, so a group is a strongly connected component of the open links.
@@ -247,21 +247,21 @@ def _connected(replicate: Replicate, losses: _Losses) -> set[int]:
 def _weight(epoch: EpochParameters, groups: set[int], losses: _Losses) -> int:
     """Return the largest weight of the votes that one validator can still collect."""
 
-    def of(group: int) -> int:
+    def collectable_weight(group: int) -> int:
         weights = {n: w for n, w in enumerate(epoch.weights.weights) if group >> n & 1}
         signing = {n: w for n, w in weights.items() if n not in losses.unsigned}
         kept_back = [w for n, w in signing.items() if n in losses.withholding]
         return sum(signing.values()) - sum(kept_back) + max(kept_back, default=0)
 
-    return max(map(of, groups), default=0)
+    return max(map(collectable_weight, groups), default=0)
 
 
 def _epochs(replicate: Replicate) -> Sequence[EpochParameters]:
     """Return the newest epoch, and after a fork also the epochs of the other branches."""
     known = replicate.chain_rows.epochs()
     found = {known[-1].root: known[-1]}
-    cores = [core for core in map(core_of, replicate.nodes) if isinstance(core, Validator)]
-    for own in (core.chain.epoch for core in cores):
+    validators = [one for one in map(core_of, replicate.nodes) if isinstance(one, Validator)]
+    for own in (one.chain.epoch for one in validators):
         recorded = replicate.chain_rows.epoch_of(own.epoch)
         if recorded is not None and recorded.root != own.root:
             found[own.root] = own
@@ -272,16 +272,16 @@ def _quorum(replicate: Replicate, epoch: EpochParameters) -> int:
     """Return a certificate's weight; for a user-defined protocol, the lowest of any phase."""
     if not is_own(replicate.scenario.protocol.kind):
         return epoch.quorum
-    replicas = [core for core in map(core_of, replicate.nodes) if isinstance(core, Replica)]
-    used = [core.rules.quorum for core in replicas if core.heard.current.height > epoch.root_height]
-    for core in replicas:
-        for (_, _, height), tally in core.heard.slots.items():
-            if core.electorate.at(height).height == epoch.root_height + 1:
+    replicas = [one for one in map(core_of, replicate.nodes) if isinstance(one, Replica)]
+    used = [one.rules.quorum for one in replicas if one.heard.current.height > epoch.root_height]
+    for one in replicas:
+        for (_, _, height), tally in one.heard.slots.items():
+            if one.electorate.at(height).height == epoch.root_height + 1:
                 used.append(tally.quorum)
     return min([epoch.quorum, *filter(None, used)])
 
 
-def _ruled_delay_ns(replicate: Replicate, sent_ns: int) -> int:
+def _max_rule_delay_ns(replicate: Replicate, sent_ns: int) -> int:
     """Return the most that link rules add to the delay of a message that was sent by some time."""
     delaying = (rule for rule in replicate.transport.paths.rules if rule.verdict == DELAY)
     delays_ns = ((rule, rule.delay_ns + rule.jitter_ns) for rule in delaying)
@@ -298,7 +298,7 @@ def _is_final(replicate: Replicate, epoch: EpochParameters, losses: _Losses) -> 
     chain = replicate.chain_rows
     consensus = replicate.scenario.consensus
     quiet_ns = replicate.now_ns - max(losses.last_ns, chain.last_commit_ns)
-    if quiet_ns < _BLOCKS_IN_FLIGHT * _ruled_delay_ns(replicate, losses.last_ns):
+    if quiet_ns < _BLOCKS_IN_FLIGHT * _max_rule_delay_ns(replicate, losses.last_ns):
         return False
     is_quiet = quiet_ns >= consensus.timer_base_ns
     if is_foreign(replicate.scenario.protocol):

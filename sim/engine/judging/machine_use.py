@@ -1,11 +1,10 @@
-"""The one account of what each validator's machine uses, read from the tables of a replicate.
+"""Compute the resource usage of each validator's machine from a replicate's tables.
 
 A resource is a station (a queue with its servers) in one lane, or a whole part of a machine: its
 link in one direction, all its cores, its disk, its connections or its busiest edge in a graph of
-peers. A station shows what it did. A whole part shows what it was asked for, which can be more than
-it has. Users' work then waits for a link or for cores. The machine is overloaded if it cannot catch
-up, or if the work cannot wait.
-`sim/engine/machines/README.md` describes the account.
+peers. A station reports the work done. A whole part reports its demand, which can exceed its
+capacity. Users' work then queues for a link or for cores. The machine is overloaded if it cannot
+catch up, or if the work cannot wait. `sim/engine/machines/README.md` describes the accounting.
 """
 
 from __future__ import annotations
@@ -40,11 +39,11 @@ ON_CORES = ("cpu", "execution", "ingress", "egress", "shard", "relay")
 """The stations whose servers are the machine's processor cores."""
 _ON_EDGES = ("ingress", "egress")
 """The stations that a validator's edge gateways take over, if it has any."""
-_PATIENCE_NS = {"disk": SECOND_NS, "connections": 0}
-_USUAL_PATIENCE_NS = SECOND_NS // 10
+_MAX_LAG_NS = {"disk": SECOND_NS, "connections": 0}
+_DEFAULT_MAX_LAG_NS = SECOND_NS // 10
 """A machine is overloaded once a part of it has fallen this far behind. Buffers absorb a shorter
 burst, and a disk's cache a longer one (assumptions)."""
-_QUEUED_PATIENCE_NS = SECOND_NS
+_MAX_QUEUED_LAG_NS = SECOND_NS
 """How far a part at which work waits may be behind. A burst passes freely for one time step."""
 _KEYS = ("class", "lane", "station")
 
@@ -92,7 +91,7 @@ class MachineUse(NamedTuple):
 
 
 class MachineOverload(NamedTuple):
-    """A period in which a whole part of a machine was asked for more than it has."""
+    """A period in which demand exceeded the capacity of a machine-wide resource."""
 
     station: str
     node: int
@@ -175,7 +174,7 @@ class MachineAccount:
         blocks = self.tables("blocks").filter(status="committed")
         return blocks.group_by(second=second).agg(written=size.sum())
 
-    def _first_of(self, station: str, first: int | None, end: int | None = None) -> int:
+    def _start_of(self, station: str, first: int | None, end: int | None = None) -> int:
         """Return the first second of a period. A disk's warm-up lasts beyond the first commit."""
         first = self.first if first is None else first
         disk = self.scenario.validators.disk
@@ -187,11 +186,11 @@ class MachineAccount:
 
     @cached_property
     def _stations(self) -> pl.LazyFrame:
-        words = pl.col("class", "lane").cast(pl.String)
-        return self.tables("stations").select("second", words, "station", "busy_ns", "served")
+        labels = pl.col("class", "lane").cast(pl.String)
+        return self.tables("stations").select("second", labels, "station", "busy_ns", "served")
 
     @cached_property
-    def _cores(self) -> pl.LazyFrame:
+    def _cpu_time(self) -> pl.LazyFrame:
         has_edges = pl.col("station").is_in([node for node, n in enumerate(self._edges) if n])
         elsewhere = has_edges & pl.col("class").is_in(_ON_EDGES)
         on_cores = self._stations.filter(pl.col("class").is_in(ON_CORES), ~elsewhere)
@@ -210,12 +209,12 @@ class MachineAccount:
 
     @cached_property
     def queued(self) -> set[tuple[str, int]]:
-        """The whole parts at which work has waited, each with its validator."""
+        """The (resource, validator) pairs at which work has queued for a machine-wide resource."""
         return set(self._queues.select("part", "station").unique().collect().iter_rows())
 
-    def _asked_parts(self) -> pl.LazyFrame:
-        """Return the rows of the whole parts, with waiting work in the step in which it came."""
-        done = pl.concat(self._whole_parts())
+    def _demand_rows(self) -> pl.LazyFrame:
+        """Return the demand on machine-wide resources, counting queued work when it arrived."""
+        done = pl.concat(self._work_rows())
         if not self.queued:
             return done
         growth = _rows(self._queues, pl.col("part"), WHOLE, pl.col("growth_ns"))
@@ -223,14 +222,14 @@ class MachineAccount:
         # A crash takes work out of a queue that is never done.
         return steps.agg(pl.sum("busy_ns").clip(0), pl.sum("served"))
 
-    def _whole_parts(self) -> Iterator[pl.LazyFrame]:
+    def _work_rows(self) -> Iterator[pl.LazyFrame]:
         """Yield the work done by the links, and by the other parts that the scenario limits."""
         validators = self.scenario.validators
         capacity = pl.col("link_bytes")
         for way in ("uplink", "downlink"):
             yield _rows(self._machines, way, WHOLE, pl.col(way) / capacity * self._span_ns)
         if limited := [node for node, own in enumerate(self.servers.hardware) if own.cores]:
-            cores = self._cores.filter(pl.col("station").is_in(limited))
+            cores = self._cpu_time.filter(pl.col("station").is_in(limited))
             yield _rows(cores, "cpu", WHOLE, pl.col("busy_ns"))
         if most := validators.disk and validators.disk.write_per_second_bytes:
             disks = self._written.with_columns(station=0)
@@ -243,7 +242,7 @@ class MachineAccount:
 
     @cached_property
     def _overfull_edges(self) -> pl.LazyFrame:
-        """Each validator's busiest edge among those that were ever asked for more than they have.
+        """Each validator's busiest peer-graph edge among those whose demand exceeded capacity.
 
         An edge that is merely full is left out, because a flood also fills edges that nobody needs.
         """
@@ -259,7 +258,7 @@ class MachineAccount:
     def rows(self) -> pl.LazyFrame:
         """The busy time of every resource in every step, with the columns of `stations`."""
         leaders = self._table("leaders").rename({"node": "station"})
-        parts = [self._stations, self._asked_parts()]
+        parts = [self._stations, self._demand_rows()]
         parts.append(_rows(leaders, pl.col("class"), LEADER, pl.col("busy_ns")))
         if (process := self.scenario.validators.process) and process.cores:
             # A shared core is named after the first validator on it.
@@ -276,7 +275,7 @@ class MachineAccount:
     def uses(self, first: int | None = None, end: int | None = None) -> list[ResourceUse]:
         """Return the use of each resource that did anything in a period."""
         inside, whole_ns = self.seconds(first, end)
-        on_disk, disk_ns = self.seconds(self._first_of("disk", first, end), end)
+        on_disk, disk_ns = self.seconds(self._start_of("disk", first, end), end)
         rows = self.rows.filter(pl.when(pl.col("class") == "disk").then(on_disk).otherwise(inside))
         sums = rows.group_by(_KEYS).agg(pl.sum("busy_ns", "served"))
         found = []
@@ -304,9 +303,11 @@ class MachineAccount:
 
         Validators lead in turn, so the utilisation of the leader's resource is their sum.
         """
-        return self._series(self.rows, station, lane, node)
+        return self._utilisation_series(self.rows, station, lane, node)
 
-    def _series(self, rows: pl.LazyFrame, station: str, lane: str, node: int | None) -> list[float]:
+    def _utilisation_series(
+        self, rows: pl.LazyFrame, station: str, lane: str, node: int | None
+    ) -> list[float]:
         rows = rows.filter(pl.col("class") == station, lane=lane)
         rows = rows if node is None else rows.filter(station=node)
         busy = rows.select("second", "station", pl.col("busy_ns") / self._span_ns).collect()
@@ -318,7 +319,7 @@ class MachineAccount:
         return list(found.tolist())
 
     def machines(self, first: int | None = None) -> dict[int, MachineUse]:
-        """Return what each machine was asked for. Earlier releases have no bytes on links."""
+        """Return each machine's resource demand. Runs of earlier releases lack link bytes."""
         inside, span_ns = self.seconds(first)
         per_s = SECOND_NS / max(1, span_ns)
         users = pl.max_horizontal(pl.sum("to_users_bytes", "from_users_bytes"))
@@ -326,7 +327,7 @@ class MachineAccount:
         most = pl.max("connections", "agents")
         links = by_node.agg(pl.sum("uplink", "downlink"), users, most).collect()
         counts = {node: rest for node, *rest in links.iter_rows()}
-        busy = self._cores.filter(inside).group_by("station").agg(pl.sum("busy_ns")).collect()
+        busy = self._cpu_time.filter(inside).group_by("station").agg(pl.sum("busy_ns")).collect()
         cores = dict(busy.iter_rows())
         written = self._written.filter(inside).select(pl.sum("written")).collect().item()
         queues = self._queues.filter(inside).group_by("part", "station").agg(pl.sum("growth"))
@@ -369,7 +370,7 @@ class MachineAccount:
     @cached_property
     def overloads(self) -> list[MachineOverload]:
         """The first overload of each part of each machine, the earliest and worst first."""
-        done = pl.concat(self._whole_parts())
+        done = pl.concat(self._work_rows())
         # Only a part whose work exceeds one server's in some step can ever fall behind.
         peaks = done.group_by("class", "station").agg((pl.col("busy_ns") / self._span_ns).max())
         # A request that waits at one part of a machine is kept from its other parts too.
@@ -385,11 +386,11 @@ class MachineAccount:
     def _unqueued_overload(self, station: str, node: int) -> list[MachineOverload]:
         """Return the first overload of a part at which nothing has waited, if it has one.
 
-        A part that is asked for more than it has on average is overloaded however little it lags.
+        A part whose mean demand exceeds its capacity is overloaded however little it lags.
         """
         used = self.series(station, WHOLE, node)
-        bursts = self._behind(station, node, used, _PATIENCE_NS.get(station, _USUAL_PATIENCE_NS))
-        if not self._is_lasting(station, used, self._spans_ns):
+        bursts = self._behind(station, node, used, _MAX_LAG_NS.get(station, _DEFAULT_MAX_LAG_NS))
+        if not self._is_sustained(station, used, self._spans_ns):
             return bursts
         would_queue = station in MACHINE_PARTS and not bursts
         return [e._replace(is_queued=would_queue) for e in self._behind(station, node, used, 0)]
@@ -397,18 +398,18 @@ class MachineAccount:
     def _queued_overload(self, done: pl.LazyFrame, part: str, node: int) -> list[MachineOverload]:
         """Return the overload of a part of a machine at which work waits, if it has one.
 
-        Either the part is asked for too much on average, or the work that cannot wait is too much.
+        Either its mean demand or the work that cannot wait exceeds its capacity.
         """
         asked = self.series(part, WHOLE, node)
-        used = self._series(done, part, WHOLE, node)
-        if unslowed := self._behind(part, node, used, _QUEUED_PATIENCE_NS):
+        used = self._utilisation_series(done, part, WHOLE, node)
+        if unslowed := self._behind(part, node, used, _MAX_QUEUED_LAG_NS):
             return unslowed
         capacities = self._spans_ns
         if part != "cpu":
             links = self._machines.filter(station=node).select("second", "link_bytes").collect()
             capacities = np.zeros_like(capacities)
             capacities[links["second"].to_numpy() // self.step_s] = links["link_bytes"].to_numpy()
-        if not self._is_lasting(part, asked, capacities):
+        if not self._is_sustained(part, asked, capacities):
             return []
         # Bursts that were worked off before do not belong to it.
         lasting = self._behind(part, node, asked, 0, is_last=True)
@@ -420,24 +421,24 @@ class MachineAccount:
         step_ns = self.step_s * SECOND_NS
         return np.diff(np.append(np.arange(0, self.ended_ns, step_ns), self.ended_ns))
 
-    def _is_lasting(self, station: str, used: list[float], capacities: I64) -> bool:
-        """Return whether a part is asked for more than it has on average after the warm-up."""
+    def _is_sustained(self, station: str, used: list[float], capacities: I64) -> bool:
+        """Return whether a resource's mean demand after the warm-up exceeds its capacity."""
         excess = (np.array(used) - 1) * capacities
-        return bool(excess[self._first_of(station, None) // self.step_s :].sum() > 0)
+        return bool(excess[self._start_of(station, None) // self.step_s :].sum() > 0)
 
     def _behind(
-        self, station: str, node: int, used: list[float], patience_ns: int, *, is_last: bool = False
+        self, station: str, node: int, used: list[float], max_lag_ns: int, *, is_last: bool = False
     ) -> list[MachineOverload]:
-        """Return the first or last period in which a part falls behind by over `patience_ns`."""
+        """Return the first or last period in which a part falls behind by over `max_lag_ns`."""
         edges = np.concatenate(([0], np.cumsum(self._spans_ns)))
         lag_ns = np.concatenate(([0], np.cumsum((np.array(used) - 1) * self._spans_ns)))
         behind_ns = lag_ns - np.minimum.accumulate(lag_ns)
-        if not len(late := np.flatnonzero(behind_ns > patience_ns)):
+        if not len(late := np.flatnonzero(behind_ns > max_lag_ns)):
             return []
         within = late[-1] if is_last else late[0]
-        calm = np.flatnonzero(behind_ns == 0)
-        begin = calm[calm < within][-1]
-        over = min(calm[calm > within], default=len(edges))
+        caught_up = np.flatnonzero(behind_ns == 0)
+        begin = caught_up[caught_up < within][-1]
+        over = min(caught_up[caught_up > within], default=len(edges))
         worst = begin + int(behind_ns[begin:over].argmax())
         from_ns = int(edges[begin])
         to_ns = int(edges[worst])
@@ -446,7 +447,7 @@ class MachineAccount:
 
 
 def _rows(rows: pl.LazyFrame, station: str | pl.Expr, lane: str, busy_ns: pl.Expr) -> pl.LazyFrame:
-    """Return some work, which has the columns `second` and `station`, as rows of the account."""
+    """Convert rows with `second` and `station` to the schema of `MachineAccount.rows`."""
     name = pl.lit(station) if isinstance(station, str) else station.cast(pl.String)
     return rows.select(
         "second",

@@ -39,18 +39,18 @@ def without_effect(replicate: Replicate, tables: Tables) -> dict[str, str]:
     scenario = resolved.scenario
     found: dict[str, str] = {}
     for index, first in sorted(replicate.faults.impact.begun.items()):
-        if resolved.variation.keeps("faults", index) and (why := _of_fault(replicate, first)):
+        if resolved.variation.keeps("faults", index) and (why := _why_no_op(replicate, first)):
             found[f"faults.{index} ({scenario.faults[index].kind})"] = why
     for timed in timed_attacks(resolved):
-        found |= _of_validators(replicate, timed, tables)
+        found |= _no_op_attack_parts(replicate, timed, tables)
     for each in resolved.agent_attacks:
         is_kept = resolved.variation.keeps("adversaries", each.place)
-        if is_kept and (why := _of_agents(scenario, each, tables)):
+        if is_kept and (why := _why_agents_unaffected(scenario, each, tables)):
             found[f"adversaries.{each.place} ({each.attack.kind})"] = why
     return found
 
 
-def _of_fault(replicate: Replicate, first: Injection) -> str:
+def _why_no_op(replicate: Replicate, first: Injection) -> str:
     """Return why a fault had no effect, given its first occurrence, or an empty string."""
     scenario = replicate.scenario
     impact = replicate.faults.impact
@@ -72,12 +72,12 @@ def _of_fault(replicate: Replicate, first: Injection) -> str:
     return "it left its validators as they were"
 
 
-def _of_validators(
+def _no_op_attack_parts(
     replicate: Replicate, timed: TimedAttack, tables: Tables
 ) -> Iterator[tuple[str, str]]:
     """Yield an attack by validators if it had no effect, or those of its rules that had none."""
     attack = timed.attack
-    why = _why_unfelt(replicate, timed, tables)
+    why = _why_unobservable(replicate, timed, tables)
     if isinstance(attack, MessageRules):
         for name in idle_rules(timed.place, attack, attack.effective):
             yield name, "it never dropped, delayed or copied anything"
@@ -88,8 +88,8 @@ def _of_validators(
         yield f"adversaries.{timed.place} ({kind})", why
 
 
-def _why_unfelt(replicate: Replicate, timed: TimedAttack, tables: Tables) -> str:
-    """Return why nobody could feel an attack, whatever its validators did, or an empty string."""
+def _why_unobservable(replicate: Replicate, timed: TimedAttack, tables: Tables) -> str:
+    """Return why no honest validator could observe an attack, or an empty string."""
     attack = timed.attack
     if why := _why_without_seats(replicate, timed, tables):
         return why
@@ -112,7 +112,7 @@ def _was_cut_off(replicate: Replicate, timed: TimedAttack) -> bool:
 
 
 def _why_without_seats(replicate: Replicate, timed: TimedAttack, tables: Tables) -> str:
-    """Return why no identity of an attack that works through votes had one, or an empty string."""
+    """Return why the Sybils of a voting attack never got a vote, or an empty string."""
     attack = timed.attack
     # Without a seat, identities can still flood others, or fail to relay for them.
     if not isinstance(attack.nodes, Newcomers) or replicate.transport.paths.floods is not None:
@@ -129,7 +129,7 @@ def _why_without_seats(replicate: Replicate, timed: TimedAttack, tables: Tables)
     return ""
 
 
-def _of_agents(scenario: Scenario, timed: TimedAgentAttack, tables: Tables) -> str:
+def _why_agents_unaffected(scenario: Scenario, timed: TimedAgentAttack, tables: Tables) -> str:
     """Return why an attack on agents had no effect, or an empty string."""
     assert scenario.agents is not None
     step_ns = scenario.record.step_ns or SECOND_NS

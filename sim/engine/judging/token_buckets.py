@@ -1,4 +1,4 @@
-"""How much of its rate each token bucket of the gateways uses.
+"""Compute the utilisation of the gateways' token buckets.
 
 A bucket starts full, and may refuse nothing for longer than a run lasts. Its work is therefore the
 time in which it earns the tokens that it has spent, whatever it had saved.
@@ -43,19 +43,19 @@ class TokenBuckets:
         if (agents := self.scenario.agents) is None:
             return
         admission = agents.admission
-        yield ADMISSION, "agents", _earned(self.ingress, pl.col("served"), admission.rate_nhz)
+        yield ADMISSION, "agents", _refill(self.ingress, pl.col("served"), admission.rate_nhz)
         if admission.per_agent is not None:
             yield QUOTA, "agents", self._quotas(admission.per_agent)
         if admission.transactions is not None:
             yield BUDGET, "batches", self._budgets(admission.transactions)
         limits = agents.directory.registration_limits
         if limits and limits.gateway_rate_nhz:
-            yield GATEWAY_REGISTRATIONS, "agents", self._of_gateways(limits.gateway_rate_nhz)
+            yield GATEWAY_REGISTRATIONS, "agents", self._per_gateway(limits.gateway_rate_nhz)
         if limits and limits.rate_nhz:
             # The one bucket of the whole registry is listed at the first validator.
             steps = self._registrations().group_by("second").agg(pl.sum("lookups"))
             shared = steps.with_columns(station=0)
-            yield ALL_REGISTRATIONS, "agents", _earned(shared, pl.col("lookups"), limits.rate_nhz)
+            yield ALL_REGISTRATIONS, "agents", _refill(shared, pl.col("lookups"), limits.rate_nhz)
 
     def _registrations(self) -> pl.LazyFrame:
         """Return the registrations that passed the limits, by step and their gateway's region."""
@@ -63,14 +63,14 @@ class TokenBuckets:
         region = pl.col("source_region").cast(pl.String)
         return queries.group_by("second", region=region).agg(pl.sum("lookups"))
 
-    def _of_gateways(self, rate_nhz: int) -> pl.LazyFrame:
+    def _per_gateway(self, rate_nhz: int) -> pl.LazyFrame:
         """Split a region's registrations among its gateways, in proportion to their requests."""
         regions = dict(enumerate(self.regions))
         region = pl.col("station").replace_strict(regions, return_dtype=pl.String)
         gateways = self.ingress.filter(pl.col("served") > 0).with_columns(region=region)
         rows = gateways.join(self._registrations(), on=["second", "region"])
         share = pl.col("served") / pl.sum("served").over("second", "region")
-        return _earned(rows, share * pl.col("lookups"), rate_nhz)
+        return _refill(rows, share * pl.col("lookups"), rate_nhz)
 
     def _quotas(self, quota: AgentQuota) -> pl.LazyFrame:
         """Pool the quotas of each gateway's agents with its spare, as if all sent equally much."""
@@ -78,12 +78,12 @@ class TokenBuckets:
         rows = self.ingress.join(connected, on=["second", "station"])
         buckets = pl.col("agents").clip(upper_bound=QUOTA_BUCKETS) + quota.spare
         tokens = pl.col("served") * self._tokens_per_request(quota)
-        return _earned(rows, tokens / buckets, quota.rate_nhz)
+        return _refill(rows, tokens / buckets, quota.rate_nhz)
 
     def _tokens_per_request(self, quota: AgentQuota) -> float:
         """Return the mean cost of the workload's requests, in the mixture that was admitted."""
         traffic = self.tables("traffic").filter(lane="agents")
-        by_kind = traffic.group_by("kind").agg(_admitted(pl.col("bytes"))).collect()
+        by_kind = traffic.group_by("kind").agg(_sum_admitted(pl.col("bytes"))).collect()
         admitted_bytes = dict(by_kind.iter_rows())
         requests = tokens = 0.0
         for kind, (least, most) in request_sizes(self.scenario).items():
@@ -101,7 +101,7 @@ class TokenBuckets:
         """
         traffic = self.tables("traffic").filter(lane="agents", kind="transaction")
         size = pl.max_horizontal("bytes", pl.col("messages") * budget.least_size_bytes)
-        steps = traffic.group_by("second").agg(bits=8 * _admitted(size))
+        steps = traffic.group_by("second").agg(bits=8 * _sum_admitted(size))
         nodes = range(len(self.regions))
         copies = max(1, self.scenario.validators.count - 1)
         of_lane = budget.link_share_ppm / PPM / copies
@@ -112,7 +112,7 @@ class TokenBuckets:
         return gateways.with_columns(busy_ns=share * pl.col("bits") / bits_per_s * SECOND_NS)
 
 
-def _admitted(size: pl.Expr) -> pl.Expr:
+def _sum_admitted(size: pl.Expr) -> pl.Expr:
     """Sum a size over the offered requests of `traffic`, without those that a gateway refused."""
     reason = pl.col("reason").cast(pl.String)
     is_refused = (pl.col("outcome") == "dropped") & reason.is_in(_REFUSED_BY_HEADER)
@@ -120,6 +120,6 @@ def _admitted(size: pl.Expr) -> pl.Expr:
     return (offered - size.filter(is_refused).sum()).clip(0)
 
 
-def _earned(rows: pl.LazyFrame, tokens: pl.Expr, rate_nhz: int) -> pl.LazyFrame:
-    """Add to some rows the time in which a bucket earns their tokens."""
+def _refill(rows: pl.LazyFrame, tokens: pl.Expr, rate_nhz: int) -> pl.LazyFrame:
+    """Add the column `busy_ns`: the time that a bucket needs to refill each row's tokens."""
     return rows.with_columns(busy_ns=tokens / (rate_nhz / SECOND_NS) * SECOND_NS)

@@ -77,7 +77,7 @@ def rules_outside(
 
 
 def idle_rules(place: int, attack: MessageRules, used: Set[MessageRule]) -> list[str]:
-    """Return the names of the rules that should have been among `used`, and are not.
+    """Return the names of an attack's rules that were expected to apply but are not in `used`.
 
     If other rules of the attack did act, one that waits for an occasion may well have had none.
     """
@@ -103,12 +103,12 @@ def foreseen(scenario: Scenario) -> list[str]:
     for number, point in runs:
         where = f" at point {point.index}" if len(points) > 1 else ""
         where += f" in replicate {number}" if scenario.replicates > 1 else ""
-        for sentence in _foreseen(point.scenario, number):
+        for sentence in _replicate_warnings(point.scenario, number):
             found.setdefault(sentence, []).append(where)
     return [text if len(at) == len(runs) else f"{text}, first{at[0]}" for text, at in found.items()]
 
 
-def _foreseen(scenario: Scenario, replicate: int) -> Iterator[str]:
+def _replicate_warnings(scenario: Scenario, replicate: int) -> Iterator[str]:
     late = scenario.fallen_away()
     if late:
         yield f"the shortened run ends too early for {', '.join(late)}"
@@ -122,13 +122,13 @@ def _foreseen(scenario: Scenario, replicate: int) -> Iterator[str]:
 
 def _idle_faults(scenario: Scenario, census: Census) -> Iterator[str]:
     """Yield the names of the faults that never begin, or that affect no validator."""
-    struck = {
+    injected = {
         each.index
         for each in fault_injections(scenario, census)
         if each.nodes or not isinstance(each.fault, ValidatorFault)
     }
     for index, fault in enumerate(scenario.faults):
-        if isinstance(fault, TimedFault) and index not in struck:
+        if isinstance(fault, TimedFault) and index not in injected:
             yield f"faults.{index} ({fault.kind})"
 
 

@@ -98,7 +98,7 @@ class CheckpointKeeper:
         self._possible = True
 
     @property
-    def spent(self) -> TimeSpent:
+    def time_spent(self) -> TimeSpent:
         return TimeSpent(
             self._before.wall_ns + time.monotonic_ns() - self._began.wall_ns,
             self._before.cpu_ns + cpu_time_ns() - self._began.cpu_ns,
@@ -124,7 +124,7 @@ class CheckpointKeeper:
             try:
                 if why := obstacle(replicate.scenario):
                     raise pickle.PicklingError(why)
-                self._write(self._folder, replicate)
+                self._write_checkpoint(self._folder, replicate)
             except OSError as error:
                 log.warning("no checkpoint at %g s: %s", replicate.now_ns / 1e9, error)
                 early_s = max(0.0, EVERY_S - _RETRY_S)
@@ -133,7 +133,7 @@ class CheckpointKeeper:
                 log.warning("no checkpoint, so `resume` will repeat what was run: %s", error)
         self._saved_s = time.monotonic() - early_s
 
-    def _write(self, folder: Path, replicate: Replicate) -> None:
+    def _write_checkpoint(self, folder: Path, replicate: Replicate) -> None:
         try:
             folder.mkdir(parents=True, exist_ok=True)
         except FileNotFoundError:  # Another worker has just removed the empty parent folder.
@@ -144,7 +144,9 @@ class CheckpointKeeper:
         write_json(folder / "made_by.json", made_by)
         parts = self._recorder.share_parts(folder)
         own_state = state_of(modules)
-        write_image(folder / "world", (replicate, parts, self.spent, own_state), self._recorder)
+        write_image(
+            folder / "world", (replicate, parts, self.time_spent, own_state), self._recorder
+        )
         sign_checkpoint(folder / "world")
 
     def restore(self, scenario: Scenario) -> Replicate | None:
@@ -160,7 +162,7 @@ class CheckpointKeeper:
         forget_used_files()
         try:
             made_by = json.loads((folder / "made_by.json").read_bytes())
-            self._check(made_by)
+            self._check_compatible(made_by)
             modules = own_modules(
                 scenario, made_by.get("modules", ())
             )  # Pickles only name classes.
@@ -175,7 +177,7 @@ class CheckpointKeeper:
         log.warning("resuming from checkpoint %s at %g s", folder.name, replicate.now_ns / 1e9)
         return replicate
 
-    def _check(self, made_by: dict[str, Any]) -> None:
+    def _check_compatible(self, made_by: dict[str, Any]) -> None:
         if made_by.get("replicate") != self._made_by["replicate"]:
             raise ValueError("it belongs to another scenario or replicate")
         if (then := made_by.get("validators")) != core():

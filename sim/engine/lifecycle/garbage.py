@@ -32,7 +32,7 @@ class EarlierRunCollector:
     def __init__(self) -> None:
         self._due_ns: int | None = None
         """The CPU time of this process from which a collection is due; None before any run."""
-        self._frozen_for_good = False
+        self._imports_frozen = False
         self.frozen_for_a_run = False
 
     def can_freeze(self) -> bool:
@@ -43,8 +43,8 @@ class EarlierRunCollector:
         """
         if self.frozen_for_a_run:
             return False
-        self._frozen_for_good = self._frozen_for_good or gc.get_freeze_count() > 0
-        return not self._frozen_for_good
+        self._imports_frozen = self._imports_frozen or gc.get_freeze_count() > 0
+        return not self._imports_frozen
 
     def collect(self, *, large: bool) -> None:
         """Collect garbage before a run if that is due, as it is before and after a `large` one."""
@@ -59,7 +59,7 @@ class EarlierRunCollector:
             self._due_ns = 0
 
 
-_OLD_WORLDS = EarlierRunCollector()
+_COLLECTOR = EarlierRunCollector()
 
 
 @contextmanager
@@ -72,11 +72,11 @@ def rare_collections(*, large: bool = False) -> Iterator[None]:
     much memory, however short it is.
     """
     before = gc.get_threshold()
-    _OLD_WORLDS.collect(large=large)
-    alone = _OLD_WORLDS.can_freeze()
+    _COLLECTOR.collect(large=large)
+    alone = _COLLECTOR.can_freeze()
     if alone:
         gc.freeze()
-        _OLD_WORLDS.frozen_for_a_run = True
+        _COLLECTOR.frozen_for_a_run = True
     gc.set_threshold(_COLLECT_EVERY, 20, 20)
     switch_s = sys.getswitchinterval()
     sys.setswitchinterval(_SWITCH_EVERY_S)
@@ -89,4 +89,4 @@ def rare_collections(*, large: bool = False) -> Iterator[None]:
         gc.set_threshold(*before)
         if alone:
             gc.unfreeze()
-            _OLD_WORLDS.frozen_for_a_run = False
+            _COLLECTOR.frozen_for_a_run = False

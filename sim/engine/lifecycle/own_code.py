@@ -29,7 +29,7 @@ def own_modules(scenario: Scenario, wanted: Collection[str] = ()) -> list[Module
     return list(dict.fromkeys(each for kind in kinds for each in modules_of(kind, wanted)))
 
 
-def _copied(value: object) -> object:
+def _deep_copy(value: object) -> object:
     """Return a deep copy. `deepcopy` alone would not copy the object of a built-in method."""
     if isinstance(value, BuiltinMethodType | MethodWrapperType):
         return getattr(deepcopy(value.__self__), value.__name__)
@@ -49,7 +49,7 @@ def restored_modules(scenario: Scenario) -> Iterator[None]:
     copies = dict(before)
     for key, value in before.items():
         with suppress(Exception):  # What cannot be copied is kept as it is.
-            copies[key] = _copied(value)
+            copies[key] = _deep_copy(value)
     try:
         yield
     finally:

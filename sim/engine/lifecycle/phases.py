@@ -25,14 +25,14 @@ class PhaseReporter:
     def __call__(self, phase: Phase) -> None:
         """Begin a phase."""
         self._phase = phase
-        self._send()
+        self._report_phase()
 
-    def compiles(self, begins: bool) -> None:
+    def set_compiling(self, begins: bool) -> None:
         """Note that compiling begins or ends."""
         self._is_compiling = begins
-        self._send()
+        self._report_phase()
 
-    def _send(self) -> None:
+    def _report_phase(self) -> None:
         if self._report is not None:
             self._report("compiling" if self._is_compiling else self._phase)
 
@@ -41,7 +41,7 @@ class PhaseReporter:
 def phases(report: Callable[[Phase], None] | None) -> Iterator[PhaseReporter]:
     """Yield a reporter that passes a run's phases, including compilation, to `report`."""
     reporter = PhaseReporter(report)
-    before = WATCHER.set(reporter.compiles)
+    before = WATCHER.set(reporter.set_compiling)
     try:
         yield reporter
     finally:

@@ -29,7 +29,7 @@ from sim.world.pages import fresh_bytes
 _CHUNK = 1 << 18
 """Size of the chunks that are left out if they are all zero. Smaller arrays stay in the pickle."""
 _DIGEST_BYTES = hashlib.sha256().digest_size
-_held = attrgetter(*NODE_FIELDS)
+_node_fields = attrgetter(*NODE_FIELDS)
 
 
 class DamagedImage(Exception):
@@ -41,12 +41,12 @@ def _outside() -> Any:
     raise NotImplementedError
 
 
-def _fill(value: object, held: dict[str, Any]) -> None:
+def _set_attributes(value: object, held: dict[str, Any]) -> None:
     for name, each in held.items():
         object.__setattr__(value, name, each)
 
 
-def _view(kind: type[Any], writeable: bool, *layout: Any) -> Any:
+def _rebuild_array_view(kind: type[Any], writeable: bool, *layout: Any) -> Any:
     array = np.ndarray(*layout).view(kind)
     array.flags.writeable = writeable
     return array
@@ -66,7 +66,7 @@ class _Writer(cloudpickle.Pickler):  # type: ignore[misc]
         while self._nodes:
             nodes = self._nodes
             self._nodes = []
-            self.dump([(node, *_held(node)) for node in nodes])
+            self.dump([(node, *_node_fields(node)) for node in nodes])
         self.dump([])
 
     def reducer_override(self, value: Any) -> Any:
@@ -82,7 +82,7 @@ class _Writer(cloudpickle.Pickler):  # type: ignore[misc]
         if by_fields and hasattr(value, "__dict__"):
             # A user's subclass of a dataclass with slots: its pickle would lose the new fields.
             held = {each.name: getattr(value, each.name) for each in fields(value)} | vars(value)
-            return blank, (kind,), held, None, None, _fill
+            return blank, (kind,), held, None, None, _set_attributes
         if value is self._outside:
             return _outside, ()
         if kind is itertools.count:
@@ -101,7 +101,7 @@ class _Writer(cloudpickle.Pickler):  # type: ignore[misc]
         _, memory = self._memories.setdefault(id(root), (root, _Memory(root)))
         offset = value.ctypes.data - root.ctypes.data if value.size else 0
         layout = value.shape, value.dtype, memory, offset, value.strides
-        return _view, (type(value), value.flags.writeable, *layout)
+        return _rebuild_array_view, (type(value), value.flags.writeable, *layout)
 
 
 class _Memory:

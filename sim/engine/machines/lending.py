@@ -35,9 +35,9 @@ class Lending:
         self._reserved = [[link.agents.bits_per_s for link in way] for way in self._links]
         """The rates with which the agent model was built."""
         self._passed_bytes = [[(0, 0) for _ in way] for way in self._links]
-        env.at(GRID_NS, self._boundary, GRID_NS, URGENT)
+        env.at(GRID_NS, self._lend_capacity, GRID_NS, URGENT)
 
-    def _boundary(self, now_ns: int) -> None:
+    def _lend_capacity(self, now_ns: int) -> None:
         agents_bits = [[0] * len(way) for way in self._links]
         if self._agent_model is not None:
             self._agent_model.advance(now_ns)
@@ -50,11 +50,11 @@ class Lending:
                 consensus_bits = 8 * (passed[0] - before[0])
                 other_bits = 8 * (passed[1] - before[1]) + agents_bits[way][node]
                 link.lend(consensus_bits * _STEPS_PER_S, other_bits * _STEPS_PER_S)
-        self.renew()
-        self._env.at(now_ns + GRID_NS, self._boundary, now_ns + GRID_NS, URGENT)
+        self.update_agent_rates()
+        self._env.at(now_ns + GRID_NS, self._lend_capacity, now_ns + GRID_NS, URGENT)
 
-    def renew(self) -> None:
-        """Give the agent model, which must be at the present time, its rates."""
+    def update_agent_rates(self) -> None:
+        """Pass the current lane rates to the agent model, which must have advanced to now."""
         if self._agent_model is None:
             return
         up, down = (

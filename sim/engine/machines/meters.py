@@ -1,4 +1,4 @@
-"""Measure what the validators' own queues take of each machine: their lanes and their workers."""
+"""Measure how much of each machine's link and cores the validator's lanes and workers use."""
 
 from __future__ import annotations
 
@@ -53,13 +53,13 @@ class ValidatorMeter:
         self._cpu = Spread()
 
     def step_capacity(self) -> I64:
-        """Return what the parts can do in a time step, at the present rates of the links."""
+        """Return the capacity of each uplink, downlink and CPU for one step, at current rates."""
         rates = [node.links[0].bits_per_s for node in self._nodes]
         link = [max(1, rate * GRID_NS // (8 * SECOND_NS)) for rate in rates]
         return np.array((link, link, self._cores * GRID_NS), np.int64)
 
     def take_capacity(self, now_ns: int, span_ns: int) -> I64:
-        """Return what the parts could do since the last call, `span_ns` ago."""
+        """Return the capacity of each uplink, downlink and CPU since the call `span_ns` ago."""
         totals = [node.links[0].capacity_bytes(now_ns) for node in self._nodes]
         link = [total - before for total, before in zip(totals, self._link_bytes, strict=True)]
         self._link_bytes = totals

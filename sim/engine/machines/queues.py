@@ -1,7 +1,7 @@
-"""Settle, once per time step, how far each machine's link and cores are behind.
+"""Update the backlog of each machine's link and cores once per time step.
 
-The validators' lanes and workers have queues and reserved shares of their own, so they go first.
-The work of users gets what they leave, and waits once a part is more than one step behind. Work is
+The validators' lanes and workers have their own queues and reserved shares, so they go first. Users
+get the rest, and queue once a part (uplink, downlink or CPU) is more than one step behind. Work is
 in bytes for a link, and in nanoseconds of one core. `README.md` in this package has the rules.
 """
 
@@ -30,10 +30,10 @@ class Users(Protocol):
     """The agents or the clients. Arrays are indexed by [part, node]."""
 
     def take_step(self, now_ns: int) -> tuple[I64, bool]:
-        """Return their own work in the step that ends now, and whether steps must be settled."""
+        """Return the users' work in the past step, and whether backlogs need per-step updates."""
 
     def take_reserved(self, span_ns: int, is_up: Sequence[bool]) -> I64:
-        """Return what they caused in the validators' lanes and workers, unless `Node` counts it."""
+        """Return the users' work in validators' lanes and workers that `Node` does not count."""
 
     def backlog(self, now_ns: int) -> tuple[I64, I64]:
         """Return the work that is held, and the longest wait of any of it so far."""
@@ -43,7 +43,7 @@ class Users(Protocol):
 
 
 class MachineQueues:
-    """The queues at the whole parts of all machines, and their rows in `machine_queues`.
+    """The queues for each machine's whole link and cores, and their rows in `machine_queues`.
 
     Settling a step needs both the users and the validators to have reached its end. So that agents
     can run ahead while the machines have room, it begins only at `settled_from_ns`.
@@ -68,10 +68,10 @@ class MachineQueues:
         self._recorded = np.zeros_like(self._own)
         """The work that was held at the last boundary, and at the end of the last second."""
         self._waits_ns = np.zeros_like(self._own)
-        env.at(GRID_NS, self._boundary, GRID_NS, URGENT)
+        env.at(GRID_NS, self._update_backlogs, GRID_NS, URGENT)
 
-    def _boundary(self, now_ns: int) -> None:
-        self._env.at(now_ns + GRID_NS, self._boundary, now_ns + GRID_NS, URGENT)
+    def _update_backlogs(self, now_ns: int) -> None:
+        self._env.at(now_ns + GRID_NS, self._update_backlogs, now_ns + GRID_NS, URGENT)
         own, is_large = self._users.take_step(now_ns)
         self._own += own
         if is_large:
@@ -89,13 +89,13 @@ class MachineQueues:
             # Only the first settled step has a longer span, whose mean it takes.
             excess = own + (reserved - capacity) // (span_ns // GRID_NS)
             self._behind = np.maximum(self._behind + excess, 0) * (is_limited & is_up)
-            self._settle(now_ns)
+            self._release_queued_work(now_ns)
         elif (is_limited & (self._own + reserved > _NEARLY_FULL * capacity)).any():
             # The agents may have been simulated up to the end of the next second already.
             self.settled_from_ns = now_ns + SECOND_NS
         self._own[:] = 0
 
-    def _settle(self, now_ns: int) -> None:
+    def _release_queued_work(self, now_ns: int) -> None:
         capacity = self._meter.step_capacity()
         is_behind = bool((self._behind > capacity).any())
         if not (is_behind or self._is_holding):

@@ -31,14 +31,14 @@ class ProgramClients(ClientPayload):
     def start(self, driver: Driver) -> None:
         """Begin to submit batches to the validators of a driver."""
         self._driver = driver
-        self._schedule(0, 0)
+        self._schedule_batch(0, 0)
 
-    def _schedule(self, gateway: int, first: int) -> None:
-        ref = self._ref(gateway, first, self._ref_end(gateway, first))
-        due_ns = self._submitted_by_ns(self._among_all(gateway, ref.last) + 1)
-        self._driver.env.at(due_ns, self._full_batch, ref)
+    def _schedule_batch(self, gateway: int, first: int) -> None:
+        ref = self._make_ref(gateway, first, self._ref_end(gateway, first))
+        due_ns = self._submitted_by_ns(self._global_index(gateway, ref.last) + 1)
+        self._driver.env.at(due_ns, self._submit_full_batch, ref)
 
-    def _full_batch(self, ref: PayloadRef) -> None:
+    def _submit_full_batch(self, ref: PayloadRef) -> None:
         count = len(self._regions)
         # The two copies of a twin get every other batch, so that their proposals differ.
         copy = self._batches // count % 2
@@ -47,7 +47,7 @@ class ProgramClients(ClientPayload):
         self._unsent[ref.gateway].append((ref, copy * SECOND_COPY_OFFSET))
         self.submit(ref.gateway)
         gateway = (ref.gateway + 1) % count
-        self._schedule(gateway, ref.first if gateway else ref.last + 1)
+        self._schedule_batch(gateway, ref.first if gateway else ref.last + 1)
 
     def submit(self, gateway: int) -> None:
         """Hand a validator the batches that have crossed its link, unless it is down."""
@@ -55,7 +55,7 @@ class ProgramClients(ClientPayload):
         unsent = self._unsent[gateway]
         while node.up and unsent:
             ref, offset = unsent[0]
-            if self._received(gateway, ref.last + 1, self._driver.env.now) <= ref.last:
+            if self._received_count(gateway, ref.last + 1, self._driver.env.now) <= ref.last:
                 break
             unsent.popleft()
             self._driver.handle(node, PayloadReady((ref,), offset))
@@ -70,12 +70,12 @@ class ProgramClients(ClientPayload):
         for ref in block.payload:
             if ref in self._open:
                 del self._open[ref]
-                self._serve(ref.gateway, self.submissions(ref), now_ns)
+                self._record_latencies(ref.gateway, self.submissions(ref), now_ns)
 
     def uncommitted(self) -> list[tuple[int, Submissions]]:
         waiting = list(self._open)
         for gateway, offered in enumerate(self._offered):
             first = self._batch_at(offered)[0]
             if offered > first:
-                waiting.append(self._ref(gateway, first, offered))
+                waiting.append(self._make_ref(gateway, first, offered))
         return [(ref.gateway, each) for ref in waiting for each in self.submissions(ref)]

@@ -59,7 +59,7 @@ class ProgramHost:
         self._holders: dict[str, list[tuple[int, BlockId]]] = {}
         """The blocks in which a batch counts. There are several only after a fork."""
 
-    def core(self, me: int) -> ProgramCore:
+    def new_validator(self, me: int) -> ProgramCore:
         return ProgramCore(self, me, 0)
 
     def block_after(self, chain: list[BlockId], data: str, names: list[str]) -> BlockId:
@@ -147,25 +147,25 @@ class ProgramCore:
             if not isinstance(event, Restarted):
                 self._disk |= self._unwritten
             self._unwritten = {}
-        asked = self._asked(event, now_ns)
-        if asked is None:
+        request = self._encode_event(event, now_ns)
+        if request is None:
             return []
-        asked["node"] = self._node
-        asked["now"] = now_ns
+        request["node"] = self._node
+        request["now"] = now_ns
         self.host.answering = self.me
-        reply, effects = self._channel.ask(asked, self.name)
+        reply, effects = self._channel.ask(request, self.name)
         self.host.replies.setdefault(self.me, []).append(hashlib.sha256(reply).digest())
         try:
-            self.host.loops.count(asked, self.me)
+            self.host.loops.count(request, self.me)
             out = self._translated(effects)
         except ProgramFault as fault:
-            raise self._channel.error(str(fault), asked, self.name) from None
+            raise self._channel.error(str(fault), request, self.name) from None
         self.host.answering = None
         if self.host.listener is not None:
-            self.host.listener(self, asked, effects)
+            self.host.listener(self, request, effects)
         return out
 
-    def _asked(self, event: Event, now_ns: int) -> Json | None:
+    def _encode_event(self, event: Event, now_ns: int) -> Json | None:
         """Return an event as the program gets it, or None if it gets none."""
         if isinstance(event, MessageReceived):
             message: Any = event.message
@@ -199,17 +199,17 @@ class ProgramCore:
             elif does == "persist":
                 (self._unwritten if has_sent else self._disk)[effect["name"]] = effect["data"]
             elif does == "commit":
-                out += self._commit(effect)
+                out += self._apply_commit(effect)
             else:
                 self._disk |= self._unwritten
                 self._unwritten = {}
                 has_sent = True
-                out.append(self._sending(effect))
+                out.append(self._decode_send(effect))
         if self._unwritten:
             out.append(SetTimer(_WRITTEN, WRITE_NS))
         return out
 
-    def _sending(self, effect: Json) -> Effect:
+    def _decode_send(self, effect: Json) -> Effect:
         get = effect.get
         data = effect["data"]
         kinds = self.host.kinds
@@ -233,7 +233,7 @@ class ProgramCore:
             raise ProgramFault(f"sent a message to validator {effect['to']}, which does not exist")
         return Send(effect["to"], packet)
 
-    def _commit(self, effect: Json) -> list[Effect]:
+    def _apply_commit(self, effect: Json) -> list[Effect]:
         height = effect["height"]
         chain = self._chain
         if not 0 < height <= len(chain):

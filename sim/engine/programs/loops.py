@@ -1,4 +1,4 @@
-"""Notices that the validators of a program keep each other or themselves busy while no time passes.
+"""Detect livelock: a program's validators keep generating events while almost no time passes.
 
 Such a run would take hours or never end. The limits count events, not wall-clock time, so the same
 run always ends at the same event.
@@ -16,11 +16,11 @@ _PAUSE_NS = 10_000
 """A burst of events ends with a longer pause. Milliseconds that are given in place of nanoseconds
 make timers that are shorter than this."""
 _MOST_WAKEUPS = 20_000
-"""So many wake-ups in the bursts of all validators together are a loop. They take seconds."""
+"""This many wake-ups in all validators' bursts together count as a loop. They take seconds."""
 _WAKEUPS_PER_CAUSE = 10
-"""Each event from outside may lead to so many wake-ups, which do not count."""
+"""The number of wake-ups that each external event may cause without being counted."""
 _MOST_EVENTS = 50_000
-"""So many events of one validator within a millisecond are a loop, whoever causes them."""
+"""This many events of one validator within a millisecond count as a loop, whatever the cause."""
 
 
 @dataclass(slots=True)
@@ -56,12 +56,12 @@ class LoopWatch:
         burst.wakeups += 1 if is_wakeup else -_WAKEUPS_PER_CAUSE
         self._wakeups += max(0, burst.wakeups)
         if self._wakeups >= _MOST_WAKEUPS and is_wakeup and burst.wakeups > 1:
-            raise ProgramFault(_loop_text(event, burst.wakeups, pause_ns))
+            raise ProgramFault(_loop_error_text(event, burst.wakeups, pause_ns))
         if burst.events >= _MOST_EVENTS:
             raise ProgramFault(f"loops: a validator had {_MOST_EVENTS:,} events in a millisecond")
 
 
-def _loop_text(event: Json, wakeups: int, pause_ns: int) -> str:
+def _loop_error_text(event: Json, wakeups: int, pause_ns: int) -> str:
     pause = DURATION.approximate(pause_ns)
     text = f"loops: a validator woke itself {wakeups:,} times in a row, last after {pause}"
     if event["event"] != "timer":

@@ -28,7 +28,7 @@ _KEPT_BYTES = 1 << 16
 """How much of the end of standard error is kept."""
 _SHOWN_LINES = 20
 _SHOWN_COLUMNS = 200
-_OF_PYTHON = {"PYTHONHASHSEED": "0", "PYTHONSAFEPATH": ""}
+_PYTHON_ENV = {"PYTHONHASHSEED": "0", "PYTHONSAFEPATH": ""}
 """With these, sets keep their order from run to run, and a script can import its neighbours."""
 _EXIT_WITHIN_NS = 10_000_000_000
 """How long a process may take to exit after the end of its input, at most."""
@@ -44,17 +44,17 @@ class ProgramFault(Exception):
 class ProgramProcess:
     """A running command, in a temporary folder that holds copies of `files`."""
 
-    def __init__(self, command: Sequence[str], files: Sequence[str], patience_ns: int) -> None:
+    def __init__(self, command: Sequence[str], files: Sequence[str], timeout_ns: int) -> None:
         if sys.platform == "win32":
             raise ProgramFault("cannot be run on Windows: use WSL")
-        self._patience_ns = patience_ns
+        self._timeout_ns = timeout_ns
         self._errors = b""
         self._unread = bytearray()
         self.is_idle = False
         """Whether it has answered all that it was asked, and so waits for more input."""
         self._folder = folder = tempfile.mkdtemp(prefix="creto-sim-program-")
         children: list[subprocess.Popen[bytes]] = []
-        self.close = weakref.finalize(self, _end, children, folder)
+        self.close = weakref.finalize(self, _kill_and_clean_up, children, folder)
         """End the process with all that it has started, and remove its folder."""
         for file in files:
             copy = Path(folder, Path(file).name)
@@ -70,7 +70,7 @@ class ProgramProcess:
                 stdout=pipe,
                 stderr=pipe,
                 cwd=folder,
-                env={"GOMAXPROCS": "1", **os.environ, **_OF_PYTHON},
+                env={"GOMAXPROCS": "1", **os.environ, **_PYTHON_ENV},
                 process_group=guard.pid,
             )
         except (OSError, ValueError) as error:
@@ -96,7 +96,7 @@ class ProgramProcess:
             except BlockingIOError:
                 pass
             except BrokenPipeError:
-                raise self._ended() from None
+                raise self._exit_error() from None
             if not line:
                 return
             self._poll.register(self._in, select.POLLOUT)
@@ -125,7 +125,7 @@ class ProgramProcess:
         self.is_idle = False
         assert self._child.stdin
         self._child.stdin.close()
-        within_ns = min(self._patience_ns, _EXIT_WITHIN_NS)
+        within_ns = min(self._timeout_ns, _EXIT_WITHIN_NS)
         end_ns = time.monotonic_ns() + within_ns
         has_output = True
         while self._child.poll() is None:
@@ -134,11 +134,11 @@ class ProgramProcess:
             # Its output ends just before it does. A full pipe would keep it from exiting.
             ready = dict(self._poll.poll(_EXIT_POLL_MS if has_output else 1))
             if self._err in ready:
-                self._take_errors()
+                self._read_stderr()
             if self._out in ready and not os.read(self._out, _CHUNK_BYTES):
                 self._poll.unregister(self._out)
                 has_output = False
-        return str(self._ended()) if self._child.returncode else ""
+        return str(self._exit_error()) if self._child.returncode else ""
 
     @property
     def is_running(self) -> bool:
@@ -147,13 +147,13 @@ class ProgramProcess:
 
     def _wait(self, began_ns: int, failure: str) -> None:
         """Wait until a pipe is ready, and take what the process has written."""
-        left_ms = (began_ns + self._patience_ns - time.monotonic_ns()) // 1_000_000
+        left_ms = (began_ns + self._timeout_ns - time.monotonic_ns()) // 1_000_000
         ready = dict(self._poll.poll(max(0, left_ms)))
         if self._err in ready:
-            self._take_errors()
+            self._read_stderr()
         if self._out in ready:
             if not (chunk := os.read(self._out, _CHUNK_BYTES)):
-                raise self._ended()
+                raise self._exit_error()
             self._unread += chunk
             if len(self._unread) > MOST_LINE_BYTES:
                 raise ProgramFault(f"has written more than {MOST_LINE_BYTES >> 20} MiB at once")
@@ -161,19 +161,19 @@ class ProgramProcess:
                 return
         if left_ms <= 0 or not ready:
             if self._child.poll() is not None:
-                raise self._ended()
-            within = DURATION.format(self._patience_ns)
+                raise self._exit_error()
+            within = DURATION.format(self._timeout_ns)
             raise ProgramFault(f"{failure} within {within}, the limit `protocol.reply_within`")
 
-    def _take_errors(self) -> None:
+    def _read_stderr(self) -> None:
         if chunk := os.read(self._err, _CHUNK_BYTES):
             self._errors = (self._errors + chunk)[-_KEPT_BYTES:]
         else:
             self._poll.unregister(self._err)
 
-    def _ended(self) -> ProgramFault:
+    def _exit_error(self) -> ProgramFault:
         try:
-            code = self._child.wait(self._patience_ns / 1e9)
+            code = self._child.wait(self._timeout_ns / 1e9)
         except subprocess.TimeoutExpired:
             return ProgramFault("has closed its input or its output")
         how = f"exited with code {code}" if code >= 0 else f"was killed by signal {-code}"
@@ -182,14 +182,14 @@ class ProgramProcess:
     def last_lines(self) -> list[str]:
         """Return the last lines that the process has written to standard error."""
         if self._err in dict(self._poll.poll(0)):
-            self._take_errors()
+            self._read_stderr()
         lines = self._errors.decode(errors="replace").replace(f"{self._folder}/", "").splitlines()
         # The reason for a panic precedes its stack trace, which may be long.
         reasons = [line for line in lines[:-_SHOWN_LINES] if "panic" in line[:40]][:1]
         return [line[:_SHOWN_COLUMNS] for line in reasons + lines[-_SHOWN_LINES:]]
 
 
-def _end(children: list[subprocess.Popen[bytes]], folder: str) -> None:
+def _kill_and_clean_up(children: list[subprocess.Popen[bytes]], folder: str) -> None:
     for guard in children[:1]:
         with suppress(OSError):
             os.killpg(guard.pid, signal.SIGKILL)

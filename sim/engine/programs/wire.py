@@ -96,10 +96,10 @@ class Channel:
         self._step = event["step"] = self._step + 1
         line = _encode(event).encode() + b"\n"
         try:
-            process = self._process(0)
+            process = self._ensure_process(0)
             process.write(line)
             reply = process.read()
-            effects = _effects(reply, self._step)
+            effects = _parse_effects(reply, self._step)
         except ProgramFault as fault:
             raise self.error(str(fault), event, who) from None
         if self._program.run_twice:
@@ -110,24 +110,24 @@ class Channel:
         return reply, effects
 
     def compare(self) -> None:
-        """Have the second process catch up. Raises NotRepeatable at the first different reply."""
+        """Replay pending events to the second process. Raises NotRepeatable if a reply differs."""
         unchecked = self._unchecked
         self._unchecked = []
         self._unchecked_bytes = 0
         for place, (line, reply, who) in enumerate(unchecked):
             try:
                 if not place:
-                    self._process(1).write(b"".join(each[0] for each in unchecked))
-                other = self._process(1).read()
+                    self._ensure_process(1).write(b"".join(each[0] for each in unchecked))
+                other = self._ensure_process(1).read()
             except ProgramFault as fault:
                 what = f"is not repeatable: only the second of two processes {fault}"
                 raise NotRepeatable(self.error(what, json.loads(line), who)) from None
             if other != reply:
                 what = "is not repeatable: two processes answered the same events differently"
-                error = self.error(what, json.loads(line), who, _compared(reply, other))
+                error = self.error(what, json.loads(line), who, _diff_lines(reply, other))
                 raise NotRepeatable(error)
 
-    def _process(self, number: int) -> ProgramProcess:
+    def _ensure_process(self, number: int) -> ProgramProcess:
         if number == len(self._processes):
             self._add_process(None if number else self.kept)
         self._latest = self._processes[number]
@@ -147,7 +147,7 @@ class Channel:
         self._processes.append(process)
         if _can_be_reset(process.read()) and kept is not None:
             kept.by_channel[self._number] = process
-            kept.callback(self._end, [process])
+            kept.callback(self._stop_processes, [process])
 
     def error(self, what: str, event: Json, who: str, more: Sequence[str] = ()) -> AuthorError:
         """End the processes, and return the error for what the program did upon an event."""
@@ -158,27 +158,27 @@ class Channel:
             self.kept.by_channel.pop(self._number, None)
         self.close()
         when = DURATION.approximate(event["now"])
-        asked = _shown(_encode(event).encode())
+        asked = _excerpt(_encode(event).encode())
         lines = [f"`{shlex.join(self._command)}` {what}", f"{who} at {when}, upon {asked}", *more]
         return AuthorError(printable("\n  ".join(lines)))
 
     def close(self) -> None:
         """End the processes, except one that is kept for the next run."""
         kept = self.kept.by_channel.values() if self.kept is not None else ()
-        self._end([process for process in self._processes if process not in kept])
+        self._stop_processes([process for process in self._processes if process not in kept])
 
-    def _end(self, processes: list[ProgramProcess]) -> None:
+    def _stop_processes(self, processes: list[ProgramProcess]) -> None:
         """End some processes. An idle one may first exit by itself, and so write its logs."""
         try:
             # They take turns, the first one last, because both may write to the same file.
             for process in reversed(processes):
                 if process.is_idle and process.close.alive:
-                    self._let_exit(process)
+                    self._close_input_and_wait(process)
         finally:
             for process in processes:
                 process.close()
 
-    def _let_exit(self, process: ProgramProcess) -> None:
+    def _close_input_and_wait(self, process: ProgramProcess) -> None:
         command = shlex.join(self._command)
         contents = [as_input(file).content or b"" for file in self._program.files or ()]
         identity = hashlib.sha256(b"\0".join([os.fsencode(command), *contents])).digest()
@@ -193,12 +193,12 @@ class Channel:
 
 
 def _can_be_reset(greeting: bytes) -> bool:
-    """Return what the first line of a program declares. Raises ProgramFault."""
-    fields = _parsed(greeting)
+    """Return whether a program's greeting line declares `reset`. Raises ProgramFault."""
+    fields = _parse_json(greeting)
     declared = fields.pop("reset", False) if type(fields) is dict else None
     if fields != {"version": VERSION} or type(declared) is not bool:
         expected = f'{{"version": {VERSION}}} or {{"version": {VERSION}, "reset": true}}'
-        raise ProgramFault(f"must first print {expected}, not {_shown(greeting)}")
+        raise ProgramFault(f"must first print {expected}, not {_excerpt(greeting)}")
     return declared
 
 
@@ -206,37 +206,37 @@ def _reset(process: ProgramProcess) -> None:
     """Have a process forget its last run. Raises ProgramFault."""
     try:
         process.write(_RESET)
-        if _effects(process.read(), 0):
+        if _parse_effects(process.read(), 0):
             raise ProgramFault("gave effects")
     except ProgramFault as fault:
         raise ProgramFault(f"got the event `reset` before this one, and then {fault}") from None
 
 
-def _compared(one: bytes, other: bytes) -> list[str]:
+def _diff_lines(one: bytes, other: bytes) -> list[str]:
     """Return lines that show two replies around their first difference."""
     unequal = (at for at, (a, b) in enumerate(zip(one, other, strict=False)) if a != b)
     skipped = max(0, next(unequal, 0) - _SHOWN_COLUMNS // 2)
     ellipsis = "..." if skipped else ""
     return [
-        f"one reply: {ellipsis}{_shown(one[skipped:])}",
-        f"the other: {ellipsis}{_shown(other[skipped:])}",
+        f"one reply: {ellipsis}{_excerpt(one[skipped:])}",
+        f"the other: {ellipsis}{_excerpt(other[skipped:])}",
         "The usual causes are clocks, random numbers, the order of maps and uninitialised memory.",
     ]
 
 
-def _shown(line: bytes) -> str:
+def _excerpt(line: bytes) -> str:
     text = line[:_SHOWN_COLUMNS].decode(errors="replace") or "an empty line"
     return text + "..." * (len(line) > _SHOWN_COLUMNS)
 
 
-def _parsed(line: bytes) -> Any:
+def _parse_json(line: bytes) -> Any:
     try:
         return _decode(line.removeprefix(codecs.BOM_UTF8).decode())
     except (ValueError, RecursionError):
-        raise ProgramFault(_unreadable(line)) from None
+        raise ProgramFault(_why_unreadable(line)) from None
 
 
-def _unreadable(line: bytes) -> str:
+def _why_unreadable(line: bytes) -> str:
     """Say why a line is not JSON in UTF-8."""
     marked = [encoding for mark, encoding in MARKS if line.startswith(mark)]
     evident = [encoding for begin, encoding in UNMARKED if begin.match(line)]
@@ -249,26 +249,26 @@ def _unreadable(line: bytes) -> str:
         return (
             f"printed a line that is not UTF-8 (byte {error.start + 1} is 0x{line[error.start]:02X}"
             "); set the encoding of its standard output to UTF-8, and send binary data as base64 "
-            f"or hex: {_shown(line)}"
+            f"or hex: {_excerpt(line)}"
         )
-    shown = _shown(line).replace("\ufeff", "<byte-order mark>")
+    shown = _excerpt(line).replace("\ufeff", "<byte-order mark>")
     return f"printed a line that is not JSON (logs belong on standard error): {shown}"
 
 
-def _effects(line: bytes, step: int) -> list[Json]:
+def _parse_effects(line: bytes, step: int) -> list[Json]:
     """Return the effects in the reply to an event. Raises ProgramFault."""
-    reply = _parsed(line)
+    reply = _parse_json(line)
     effects = reply.get("effects") if type(reply) is dict and reply.get("step") == step else None
     if type(effects) is not list:
         expected = f'one line {{"step": {step}, "effects": [...]}}'
-        raise ProgramFault(f"must answer this event with {expected}, not {_shown(line)}")
+        raise ProgramFault(f"must answer this event with {expected}, not {_excerpt(line)}")
     for effect in effects:
-        if flaw := _flaw(effect):
-            raise ProgramFault(f"gave a wrong effect, {_shown(_encode(effect).encode())}: {flaw}")
+        if flaw := _effect_error(effect):
+            raise ProgramFault(f"gave a wrong effect, {_excerpt(_encode(effect).encode())}: {flaw}")
     return effects
 
 
-def _flaw(effect: Any) -> str:
+def _effect_error(effect: Any) -> str:
     """Return what is wrong with the form of an effect, or an empty string."""
     does = effect.get("do") if type(effect) is dict else None
     if type(does) is not str or does not in _EFFECTS:

@@ -88,7 +88,7 @@ class _BlockRecord:
         return sum([bitmap >> node & 1 for node, holds in enumerate(self.holders) if holds])
 
 
-class _Entered:
+class _ViewEntries:
     """How many validators have entered one view for one reason, and when."""
 
     def __init__(self, now_ns: int) -> None:
@@ -157,13 +157,13 @@ class ChainRows:
         """When a block that had been passed over was first certified."""
         self._once = Recent(_ONCE_KEPT)
         self._settled_ids = Recent(_ONCE_KEPT)
-        self._rounds: dict[ViewChanged, _Entered] = {}
+        self._rounds: dict[ViewChanged, _ViewEntries] = {}
         self.suspects = Counter[tuple[str, str]]()
         """The totals of the alert metrics that name a peer, by metric and peer."""
         self.heights = [0] * len(regions)
         """The height of each validator's latest commit."""
         self._counts: dict[tuple[int, str, str, str], int] = {}
-        self.rejoins = Rejoins(rows, self.block_of, self._front)
+        self.rejoins = Rejoins(rows, self.block_of, self._tip_height)
         self._absent = self.rejoins.absent
         self.handlers = handlers_of(self)
         """The handler of each type of observation. It takes (node, now_ns, observation)."""
@@ -197,9 +197,9 @@ class ChainRows:
         """Both counts include commits that a reconciliation later undoes. A transaction counts
         once, however many blocks hold it."""
         self._counted = FirstCommits(len(self._regions))
-        self._gave_up = (-1, -1)
+        self._timeout_view = (-1, -1)
         """The latest epoch and view in which any validator signed a timeout."""
-        self._giving_up = 0
+        self._timed_out = 0
         """Bitmap of the validators that signed a timeout in that view."""
         self._closed_ns = 0
         """When the last second was closed. After the run, this is its end."""
@@ -208,7 +208,7 @@ class ChainRows:
         """Stop counting the commits of `node`, which an adversary has corrupted."""
         self._honest &= ~(1 << node)
 
-    def released(self, node: int) -> None:
+    def on_released(self, node: int) -> None:
         """Count the commits of `node` again, since the adversary has released it."""
         self._honest |= 1 << node
 
@@ -216,7 +216,7 @@ class ChainRows:
         """Note that an idle period begins or ends."""
         self.is_idle = is_idle
         if is_idle:
-            self.pauses.committed(now_ns)
+            self.pauses.on_commit(now_ns)
         else:
             self._idle_until_ns = now_ns
             self.pauses.begin_wait(now_ns)
@@ -230,7 +230,7 @@ class ChainRows:
         return self._blocks[block.id].height
 
     def _is_known(self, block: Block) -> bool:
-        """Return whether a block is open or settled. A leader without its disk repeats old ones."""
+        """Return whether a block was seen before. A leader that lost its disk repeats blocks."""
         return block.id in self._blocks or self._settled_ids.has(block.id)
 
     def proposed(self, block: Block, now_ns: int, size_bytes: int) -> None:
@@ -264,7 +264,7 @@ class ChainRows:
         )
         return None if record is None else record.block
 
-    def _front(self) -> int:
+    def _tip_height(self) -> int:
         """Return the height of `tip` itself. In a DAG, `height` is its place among the commits."""
         block = self.block_of(self.tip)
         return 0 if block is None else block.height
@@ -301,7 +301,7 @@ class ChainRows:
         """The blocks that a round commits: one in a chain, and one per validator in a DAG."""
         return 1 if self._chained else len(self._regions)
 
-    def _new(self, *key: object) -> bool:
+    def _first_seen(self, *key: object) -> bool:
         return self._once.add(key)
 
     # -- chain --------------------------------------------------------------------------------
@@ -324,6 +324,7 @@ class ChainRows:
         return None
 
     def _certified(self, node: int, now_ns: int, seen: Certified) -> None:
+        """Record a quorum certificate and its block's certification time, if they are new."""
         qc = seen.qc
         record = self._record_of(qc.block)
         if record is not None and record.certified_ns < 0:
@@ -332,18 +333,18 @@ class ChainRows:
                 self.certificate_times.append(now_ns)
         elif record is None and self._passed_ids.has(qc.block):
             self._late_certificates.setdefault(qc.block, now_ns)
-        if self._new("qc", qc.epoch, qc.view, qc.block):
+        if self._first_seen("qc", qc.epoch, qc.view, qc.block):
             signers = qc.signers.bit_count()
-            self._certificate("quorum", node, now_ns, qc, qc.block.hex(), signers, seen.weight)
+            self._write_cert("quorum", node, now_ns, qc, qc.block.hex(), signers, seen.weight)
 
     def _timeout_certified(self, node: int, now_ns: int, seen: TimeoutCertified) -> None:
         tc = seen.tc
-        if self._new("tc", tc.epoch, tc.view):
-            self._certificate("timeout", node, now_ns, tc, NO_ID, len(tc.timeouts), seen.weight)
+        if self._first_seen("tc", tc.epoch, tc.view):
+            self._write_cert("timeout", node, now_ns, tc, NO_ID, len(tc.timeouts), seen.weight)
             if self._conduct is not None:
-                self._conduct.view_failed(node, now_ns, tc)
+                self._conduct.record_failed_view(node, now_ns, tc)
 
-    def _certificate(
+    def _write_cert(
         self, kind: str, node: int, now_ns: int, of: QC | TC, block: str, signers: int, weight: int
     ) -> None:
         parameters = self.epoch_of(of.epoch)
@@ -362,6 +363,7 @@ class ChainRows:
         )
 
     def _committed(self, node: int, now_ns: int, seen: Committed) -> None:
+        """Record a validator's commit, count it towards the block's quorum, and detect forks."""
         if self._keeps_commits:
             self._commits.append(
                 (now_ns, node, seen.epoch, seen.view, seen.height, seen.block, seen.state)
@@ -371,13 +373,13 @@ class ChainRows:
         if self._absent and node in self._absent:
             pinned = self.epoch_of(seen.epoch)
             has_weight = pinned is None or pinned.weights.weights[node] > 0
-            self.rejoins.committed(node, now_ns, seen.block, has_weight=has_weight)
+            self.rejoins.on_commit(node, now_ns, seen.block, has_weight=has_weight)
         is_honest = self._honest >> node & 1
         record = self._blocks.get(seen.block) or self._record_of(seen.block)
         if record is not None:
             if is_honest and record.committed_ns < 0:
                 record.height = seen.height
-                self._first_committed(record, now_ns)
+                self._on_first_commit(record, now_ns)
             elif is_honest and record.height != seen.height:
                 # The histories of a DAG may differ only in their order.
                 self._split = True
@@ -404,15 +406,15 @@ class ChainRows:
             return
         record.weight += epoch.weights.weights[node] if node < len(epoch.weights.weights) else 0
         if record.weight >= epoch.quorum and record.committed_ns >= 0:
-            self._quorum_committed(record, now_ns)
+            self._on_quorum_commit(record, now_ns)
 
-    def _first_committed(self, record: _BlockRecord, now_ns: int) -> None:
+    def _on_first_commit(self, record: _BlockRecord, now_ns: int) -> None:
         """Note a block that an honest validator is the first to commit."""
         block = record.block
         record.committed_ns = self.last_commit_ns = now_ns
         for listener in self.first_honest_commits:
             listener(block, now_ns)
-        self.pauses.committed(now_ns)
+        self.pauses.on_commit(now_ns)
         if self.commit_times is not None:
             self.commit_times.append(now_ns)
         if record.height > self.height:
@@ -422,20 +424,20 @@ class ChainRows:
             # Validators commit height after height, so another block already has this height.
             self._split = True
         if self._ledger is not None:
-            self._applied(block, self._ledger, now_ns)
+            self._record_stake_changes(block, self._ledger, now_ns)
         if self._conduct is not None:
-            self._conduct.committed(block, now_ns)
+            self._conduct.record_votes(block, now_ns)
         for each in self._later:
             if each.root_height == block.height:
                 self.epoch(replace(each, root=block.id), now_ns)
         if not self._split:
             self._write_below(block.height - _SETTLED_AFTER)
 
-    def _quorum_committed(self, record: _BlockRecord, now_ns: int) -> None:
+    def _on_quorum_commit(self, record: _BlockRecord, now_ns: int) -> None:
         """Count a block as committed by a quorum, and its ancestors too, whatever their weights."""
         parent = self._blocks.get(record.block.parent)
         if parent is not None and parent.quorum_ns < 0 <= parent.committed_ns:
-            self._quorum_committed(parent, now_ns)
+            self._on_quorum_commit(parent, now_ns)
         record.quorum_ns = now_ns
         block = record.block
         self.blocks_committed += 1
@@ -462,10 +464,10 @@ class ChainRows:
             record = self._blocks.pop(key)
             self._settled_ids.add(key)
             if record.committed_ns >= 0:
-                self._write(record, "committed")
+                self._write_block(record, "committed")
                 self._has_stragglers = record.held_by(self._honest) < self._honest.bit_count()
             else:
-                record.passed_as = self._status(record)
+                record.passed_as = self._block_status(record)
                 self._passed[key] = record
                 self._passed_ids.add(key)
         if self._passed:
@@ -480,9 +482,9 @@ class ChainRows:
         while len(self._passed) > kept:
             tails = [key for key, each in self._passed.items() if each.passed_as == "tail"]
             record = self._passed.pop(tails[0] if tails else next(iter(self._passed)))
-            self._write(record, record.passed_as)
+            self._write_block(record, record.passed_as)
 
-    def _after_fork(self, blocks: pl.DataFrame) -> pl.DataFrame:
+    def _revise_after_fork(self, blocks: pl.DataFrame) -> pl.DataFrame:
         """Return the final rows of `blocks`. A fork may commit or undo blocks of any depth."""
         if not self._chained:
             honest = [node for node in range(len(self._regions)) if self._honest >> node & 1]
@@ -490,10 +492,10 @@ class ChainRows:
             return with_final_order(blocks, logs)
         blocks = with_late_commits(blocks, self._late_commits, self._late_certificates)
         commits = enumerate(self._last_commits)
-        held = [block.hex() for node, block in commits if self._honest >> node & 1]
-        return with_final_status(blocks, held)
+        bonded_and_unbonding = [block.hex() for node, block in commits if self._honest >> node & 1]
+        return with_final_status(blocks, bonded_and_unbonding)
 
-    def _status(self, record: _BlockRecord) -> str:
+    def _block_status(self, record: _BlockRecord) -> str:
         block = record.block
         if record.committed_ns >= 0:
             return "committed"
@@ -502,7 +504,7 @@ class ChainRows:
             return "tail"
         return "orphaned" if block.height <= self.height and self._chained else "pending"
 
-    def _write(self, record: _BlockRecord, status: str) -> None:
+    def _write_block(self, record: _BlockRecord, status: str) -> None:
         block = record.block
         self._row(
             "blocks",
@@ -518,9 +520,9 @@ class ChainRows:
             certified_ns=record.certified_ns,
             committed_ns=record.committed_ns,
             quorum_committed_ns=record.quorum_ns,
-            transactions=_clamped(_transactions(block)),
+            transactions=_clamp(_transaction_count(block)),
             batches=len(block.payload),
-            payload_bytes=_clamped(sum(ref.size_bytes for ref in block.payload)),
+            payload_bytes=_clamp(sum(ref.size_bytes for ref in block.payload)),
             size_bytes=record.size_bytes,
             operations=len(block.operations),
             late_votes=len(block.attendance),
@@ -530,6 +532,7 @@ class ChainRows:
     # -- epochs and levels --------------------------------------------------------------------
 
     def _epoch_changed(self, node: int, now_ns: int, seen: EpochChanged) -> None:
+        """Record an epoch when the first validator enters it."""
         root = self.block_of(seen.root)
         if seen.epoch not in self._epochs and root is not None and self._ledger is not None:
             self.epoch(self._ledger.next_epoch(root).parameters, now_ns)
@@ -566,9 +569,9 @@ class ChainRows:
             missed_weight=signals.missed_weight if signals else 0,
         )
         if state is not None:
-            self._accounts(state, parameters)
+            self._write_accounts(state, parameters)
 
-    def _accounts(self, state: LedgerState, parameters: EpochParameters) -> None:
+    def _write_accounts(self, state: LedgerState, parameters: EpochParameters) -> None:
         books = state.books
         weights = parameters.weights.weights
         rows: list[tuple[object, ...]] = [
@@ -578,7 +581,7 @@ class ChainRows:
                 self._regions[validator],
                 int(weight > 0),
                 weight,
-                *held(state, validator),
+                *bonded_and_unbonding(state, validator),
                 books.reputation.scores[validator],
                 books.uptimes[validator],
                 int(books.stake.jailed_until[validator] > parameters.epoch),
@@ -589,13 +592,13 @@ class ChainRows:
 
     def _fell_behind(self, node: int, now_ns: int, seen: FellBehind) -> None:
         if self._honest >> node & 1:
-            self.rejoins.fell_behind(node, now_ns, seen)
+            self.rejoins.on_fell_behind(node, now_ns, seen)
 
     def _snapshot_installed(self, node: int, now_ns: int, seen: SnapshotInstalled) -> None:
-        self.rejoins.installed(node, now_ns, seen)
+        self.rejoins.on_snapshot_installed(node, now_ns, seen)
 
     def _level_changed(self, node: int, now_ns: int, seen: LevelChanged) -> None:
-        if self._new("level", seen.epoch):
+        if self._first_seen("level", seen.epoch):
             self._row(
                 "levels",
                 time_ns=now_ns,
@@ -606,55 +609,55 @@ class ChainRows:
             )
 
     def _view_changed(self, node: int, now_ns: int, seen: ViewChanged) -> None:
+        """Record a validator's entry into a view, for the `rounds` and `views` tables."""
         entered = self._rounds.get(seen)
         if entered is None:
-            entered = self._rounds[seen] = _Entered(now_ns)
+            entered = self._rounds[seen] = _ViewEntries(now_ns)
         entered.count += 1
         entered.last_ns = now_ns
         if self._keeps_views:
             self._views.append((now_ns, node, seen.epoch, seen.view, seen.reason))
 
     def _timeout(self, node: int, now_ns: int, message: TimeoutMessage) -> None:
-        """Note which validators time out in the latest view.
-
-        With too few, the chain stays there.
-        """
+        """Track who has timed out in the latest view, which the chain leaves only with a quorum."""
         view = (message.timeout.epoch, message.timeout.view)
-        if view > self._gave_up:
-            self._gave_up = view
-            self._giving_up = 0
-        if view == self._gave_up:
-            self._giving_up |= 1 << node
+        if view > self._timeout_view:
+            self._timeout_view = view
+            self._timed_out = 0
+        if view == self._timeout_view:
+            self._timed_out |= 1 << node
 
     # -- forks, offences, operations ----------------------------------------------------------
 
     def _forked(self, node: int, now_ns: int, seen: Forked) -> None:
         branches = sorted(seen.branches)
-        if self._new("fork", seen.kind, seen.parent, tuple(branches)):
-            self._fork("forked", node, now_ns, branches, kind=seen.kind, parent=seen.parent.hex())
+        if self._first_seen("fork", seen.kind, seen.parent, tuple(branches)):
+            self._write_fork(
+                "forked", node, now_ns, branches, kind=seen.kind, parent=seen.parent.hex()
+            )
 
     def _reconciled(self, node: int, now_ns: int, seen: Reconciled) -> None:
         returned = sum(ref.tx_count for ref in seen.returned)
         orphaned = sorted(seen.orphaned)
-        self._fork("reconciled", node, now_ns, orphaned, depth=seen.depth, returned=returned)
+        self._write_fork("reconciled", node, now_ns, orphaned, depth=seen.depth, returned=returned)
 
-    def _fork(
-        self, event: str, node: int, now_ns: int, blocks: list[BlockId], **said: object
+    def _write_fork(
+        self, event: str, node: int, now_ns: int, blocks: list[BlockId], **columns: object
     ) -> None:
         first, second = [*(block.hex() for block in blocks[:2]), NO_ID, NO_ID][:2]
-        row = {"kind": "none", "parent": NO_ID, "depth": 0, "returned": 0, **said}
+        row = {"kind": "none", "parent": NO_ID, "depth": 0, "returned": 0, **columns}
         row |= {"first": first, "second": second, "branches": len(blocks)}
         self._row("forks", time_ns=now_ns, node=node, event=event, **row)
 
     def _accused(self, node: int, now_ns: int, seen: Accused) -> None:
-        if self._new("accused", *seen.evidence.key()):
-            self._evidence(seen.evidence, node, now_ns, "accused")
+        if self._first_seen("accused", *seen.evidence.key()):
+            self._write_evidence(seen.evidence, node, now_ns, "accused")
 
-    def _applied(self, block: Block, ledger: Ledger, now_ns: int) -> None:
+    def _record_stake_changes(self, block: Block, ledger: Ledger, now_ns: int) -> None:
         """Record what a block that has just been committed did to stakes."""
         before = ledger.state(block.parent)
         after = ledger.state(block.id)
-        lost = _burned(before, after)
+        lost = _burned_stake(before, after)
         for validator, burned in lost.items():
             self._row(
                 "slashes",
@@ -669,7 +672,7 @@ class ChainRows:
             if ledger.check_accusation(block.parent, evidence) is not None:
                 continue  # It is too old, or its offence was punished before.
             burned = lost.pop(evidence.offender, 0)
-            self._evidence(evidence, block.proposer, now_ns, "punished", block.height, burned)
+            self._write_evidence(evidence, block.proposer, now_ns, "punished", block.height, burned)
         for operation in block.operations:
             who = operation.validator
             if after.books.nonces[who] > before.books.nonces[who]:
@@ -677,7 +680,7 @@ class ChainRows:
             else:
                 self.operation(operation, now_ns, "refused", block.height, "no_effect")
 
-    def _evidence(
+    def _write_evidence(
         self,
         evidence: Evidence,
         node: int,
@@ -695,7 +698,7 @@ class ChainRows:
             kind=evidence.kind,
             offender=evidence.offender,
             epoch=evidence.epoch,
-            view=_clamped(evidence.view),
+            view=_clamp(evidence.view),
             height=height,
             slashed=slashed,
         )
@@ -719,19 +722,19 @@ class ChainRows:
     # -- observations that are only counted ---------------------------------------------------
 
     def _no_vote(self, node: int, now_ns: int, seen: NoVote) -> None:
-        self._count(node, "no_vote", "proposal", seen.reason)
+        self._count_rejection(node, "no_vote", "proposal", seen.reason)
 
     def _rejected(self, node: int, now_ns: int, seen: Rejected) -> None:
-        self._count(node, "rejected", seen.what, seen.reason)
+        self._count_rejection(node, "rejected", seen.what, seen.reason)
         if seen.reason in PEER_METRICS:
             self.suspects[PEER_METRICS[seen.reason], str(seen.sender)] += 1
         if seen.reason == "invalid_signature" and self._conduct is not None:
-            self._conduct.invalid_signature(node, seen.sender)
+            self._conduct.count_invalid_signature(node, seen.sender)
 
     def _dropped(self, node: int, now_ns: int, seen: Dropped) -> None:
-        self._count(node, "dropped", seen.queue, seen.reason, seen.dropped)
+        self._count_rejection(node, "dropped", seen.queue, seen.reason, seen.dropped)
 
-    def _count(self, node: int, event: str, what: str, reason: str, n: int = 1) -> None:
+    def _count_rejection(self, node: int, event: str, what: str, reason: str, n: int = 1) -> None:
         key = (node, event, what, reason)
         self._counts[key] = self._counts.get(key, 0) + n
 
@@ -756,21 +759,21 @@ class ChainRows:
     def finish(self) -> None:
         """Write the blocks that are still open at the end. Of rival branches, one survives."""
         for record in self._blocks.values():
-            self._write(record, self._status(record))
+            self._write_block(record, self._block_status(record))
         self._blocks.clear()
         self._write_passed(0)
         if self._split or self._late_commits:
-            self._rows.revise("blocks", self._after_fork)
+            self._rows.revise("blocks", self._revise_after_fork)
         self.pauses.finish(self._closed_ns)
         self.rejoins.finish(self._closed_ns)
-        self._end()
+        self._write_ending()
 
-    def _end(self) -> None:
+    def _write_ending(self) -> None:
         """Write the final height, and the weight that has timed out in the latest view."""
-        epoch, view = self._gave_up
+        epoch, view = self._timeout_view
         pinned = self.epoch_of(epoch) if epoch >= 0 else None
         weights = () if pinned is None else pinned.weights.weights
-        signing = sum(weight for who, weight in enumerate(weights) if self._giving_up >> who & 1)
+        signing = sum(weight for who, weight in enumerate(weights) if self._timed_out >> who & 1)
         self._row(
             "ending",
             time_ns=self._closed_ns,
@@ -784,32 +787,32 @@ class ChainRows:
         )
 
 
-def _clamped(claimed: int) -> int:
+def _clamp(claimed: int) -> int:
     """Return the nearest number that a table holds. An attacker's block may claim any amount."""
     return max(-sys.maxsize, min(claimed, sys.maxsize))
 
 
-def _transactions(block: Block) -> int:
+def _transaction_count(block: Block) -> int:
     return sum(ref.tx_count for ref in block.payload)
 
 
-def _burned(before: LedgerState, after: LedgerState) -> dict[int, int]:
+def _burned_stake(before: LedgerState, after: LedgerState) -> dict[int, int]:
     """Return the stake that a block burned, by validator. Stake can vanish in no other way."""
     if after.books.stake.burned == before.books.stake.burned:
         return {}
 
-    def owned(state: LedgerState) -> list[int]:
+    def total_stakes(state: LedgerState) -> list[int]:
         stake = state.books.stake
         totals = [bonded + free for bonded, free in zip(stake.bonded, stake.free, strict=True)]
         for entry in stake.unbonding:
             totals[entry.validator] += entry.amount
         return totals
 
-    pairs = enumerate(zip(owned(before), owned(after), strict=True))
+    pairs = enumerate(zip(total_stakes(before), total_stakes(after), strict=True))
     return {who: had - has for who, (had, has) in pairs if had != has}
 
 
-def held(state: LedgerState, validator: int) -> tuple[int, int]:
+def bonded_and_unbonding(state: LedgerState, validator: int) -> tuple[int, int]:
     """Return a validator's bonded and unbonding stake."""
     stake = state.books.stake
     leaving = sum(entry.amount for entry in stake.unbonding if entry.validator == validator)

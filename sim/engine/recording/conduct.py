@@ -25,7 +25,7 @@ class ConductRows:
         self._invalid: dict[tuple[int, int], int] = {}
         """The messages with an invalid signature in this second, by receiver and sender."""
 
-    def committed(self, block: Block, now_ns: int) -> None:
+    def record_votes(self, block: Block, now_ns: int) -> None:
         """Write the votes that a block has put on the chain."""
         if not self._keeps_votes:
             return
@@ -35,20 +35,20 @@ class ConductRows:
         votes += [(now_ns, vote.epoch, vote.view, vote.voter, 1) for vote in block.attendance]
         self._rows.append_rows("votes", table_of("votes").names, votes)
 
-    def view_failed(self, node: int, now_ns: int, tc: TC) -> None:
-        """Write on whom a view depended, according to the validator that certified its timeout."""
-        core: Any = core_of(self._nodes[node])
-        knows_leaders = core.epoch == tc.epoch
+    def record_failed_view(self, node: int, now_ns: int, tc: TC) -> None:
+        """Record the leader and next leader of a timed-out view, as known to validator `node`."""
+        validator: Any = core_of(self._nodes[node])
+        knows_leaders = validator.epoch == tc.epoch
         self._rows.append_row(
             "failed_views",
             time_ns=now_ns,
             epoch=tc.epoch,
             view=tc.view,
-            leader=core.leader(tc.view) if knows_leaders else NOBODY,
-            next_leader=core.leader(tc.view + 1) if knows_leaders else NOBODY,
+            leader=validator.leader(tc.view) if knows_leaders else NOBODY,
+            next_leader=validator.leader(tc.view + 1) if knows_leaders else NOBODY,
         )
 
-    def invalid_signature(self, node: int, sender: int) -> None:
+    def count_invalid_signature(self, node: int, sender: int) -> None:
         """Count a message that `node` has rejected for its signature."""
         self._invalid[node, sender] = self._invalid.get((node, sender), 0) + 1
 

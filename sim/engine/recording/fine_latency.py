@@ -33,11 +33,11 @@ def record_client_latencies(rows: RowStream, payload: Payload, step_s: int) -> N
         gateways, latencies_ns, counts = map(np.concatenate, columns)
         regions = np.array(kept.regions, object)[gateways].tolist()
         places = {"source_region": regions, "destination_region": regions}
-        exact = _exact(seconds, latencies_ns, step_s)
+        exact = _exact_columns(seconds, latencies_ns, step_s)
         rows.append("fine_latency", {**_OF_CLIENTS, **places, **exact, "count": counts})
     elif kept.by_bucket:
         buckets, totals = np.array(list(kept.by_bucket.items())).T
-        rows.append("fine_latency", {**_OF_CLIENTS, **_in_buckets(buckets), "count": totals})
+        rows.append("fine_latency", {**_OF_CLIENTS, **_bucket_columns(buckets), "count": totals})
 
 
 def record_agent_latencies(rows: RowStream, agent_model: AgentModel, step_s: int) -> None:
@@ -47,21 +47,21 @@ def record_agent_latencies(rows: RowStream, agent_model: AgentModel, step_s: int
     for found in agent_model.fine_latencies():
         columns: dict[str, Any] = {"histogram": found.histogram, "kind": found.kind}
         if isinstance(found, FineCounts):
-            columns |= _in_buckets(found.bucket)
+            columns |= _bucket_columns(found.bucket)
             columns["count"] = found.counts
         else:
-            columns |= _exact(found.second, found.latency_ns, step_s)
+            columns |= _exact_columns(found.second, found.latency_ns, step_s)
             columns["source_region"] = found.source_region
             columns["destination_region"] = found.destination_region
             columns["count"] = 1
         rows.append("fine_latency", columns)
 
 
-def _exact(seconds: I64, latencies_ns: I64, step_s: int) -> dict[str, Any]:
+def _exact_columns(seconds: I64, latencies_ns: I64, step_s: int) -> dict[str, Any]:
     return {"second": seconds - seconds % step_s, "least_ns": latencies_ns, "most_ns": latencies_ns}
 
 
-def _in_buckets(buckets: I64) -> dict[str, Any]:
+def _bucket_columns(buckets: I64) -> dict[str, Any]:
     least_ns, most_ns = edges_of(buckets, FINE_BITS)
     whole_run = {"second": -1, "source_region": "", "destination_region": ""}
     return {**whole_run, "least_ns": least_ns, "most_ns": most_ns}

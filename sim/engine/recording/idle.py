@@ -21,7 +21,7 @@ from sim.world.payload import Payload
 
 
 class IdlePeriods:
-    """Looks at the validators after each commit and fault, and when a transaction may arrive."""
+    """Checks for idleness after each commit and fault, and when a transaction may arrive."""
 
     def __init__(
         self,
@@ -42,27 +42,27 @@ class IdlePeriods:
         """For each gateway, its first transaction that no honest validator has committed."""
         self._since_ns: int | None = None
         """When the present idle period began, or None while a commit is due."""
-        self._looks = 0
-        """The number of the latest scheduled look. It replaces all earlier ones."""
-        chain_rows.first_honest_commits.append(self._committed)
-        rows.on_row["faults"].append(self._disturbed)
-        self._look_at(0)
+        self._checks = 0
+        """The number of the latest scheduled check, which cancels all earlier ones."""
+        chain_rows.first_honest_commits.append(self._on_commit)
+        rows.on_row["faults"].append(self._recheck_after_fault)
+        self._schedule_check(0)
 
-    def _committed(self, block: Block, now_ns: int) -> None:
+    def _on_commit(self, block: Block, now_ns: int) -> None:
         for ref in block.payload:
             self._next_tx[ref.gateway] = max(self._next_tx[ref.gateway], ref.last + 1)
         self.end_period(now_ns)
-        self._look_at(now_ns)
+        self._schedule_check(now_ns)
 
-    def _disturbed(self, row: Mapping[str, Any]) -> None:
-        self._look_at(self._env.now)
+    def _recheck_after_fault(self, row: Mapping[str, Any]) -> None:
+        self._schedule_check(self._env.now)
 
-    def _look_at(self, when_ns: int) -> None:
-        self._looks += 1
-        self._env.at(when_ns, self._look, self._looks, LAST)
+    def _schedule_check(self, when_ns: int) -> None:
+        self._checks += 1
+        self._env.at(when_ns, self._check_idle, self._checks, LAST)
 
-    def _look(self, number: int) -> None:
-        if number != self._looks:
+    def _check_idle(self, number: int) -> None:
+        if number != self._checks:
             return
         now_ns = self._env.now
         until_ns = self._idle_until_ns(now_ns)
@@ -71,9 +71,9 @@ class IdlePeriods:
             return
         if self._since_ns is None:
             self._since_ns = now_ns
-            self._report(now_ns, is_idle=True)
+            self._report_idle_state(now_ns, is_idle=True)
         if until_ns < NEVER:
-            self._look_at(until_ns)
+            self._schedule_check(until_ns)
 
     def _idle_until_ns(self, now_ns: int) -> int:
         """Return a time before which the chain stays idle, or the present if it is not idle."""
@@ -102,8 +102,8 @@ class IdlePeriods:
         if now_ns > self._since_ns:
             self._rows.append_row("idle", from_ns=self._since_ns, to_ns=now_ns)
         self._since_ns = None
-        self._report(now_ns, is_idle=False)
+        self._report_idle_state(now_ns, is_idle=False)
 
-    def _report(self, now_ns: int, *, is_idle: bool) -> None:
+    def _report_idle_state(self, now_ns: int, *, is_idle: bool) -> None:
         self._chain_rows.set_idle(now_ns, is_idle)
         self._monitors.set_idle(now_ns, is_idle)

@@ -51,7 +51,7 @@ class MachineRows:
         self.leaders = LeaderRows(rows, nodes)
 
     def add_copies(self, links: Mapping[str, Any]) -> None:
-        """Take the agent model's rows for the copies of transaction batches."""
+        """Add the bytes of the agents' transaction batches to each validator's link totals."""
         columns = (links[name].tolist() for name in ("node", "sent_bytes", "received_bytes"))
         for node, sent, received in zip(*columns, strict=True):
             self._copied[node][0] += sent
@@ -122,7 +122,7 @@ class LeaderRows:
         """End the turn of the last leader, and begin that of the block's proposer."""
         if not 0 <= (node := block.proposer) < len(self._nodes):
             return
-        self._count_uplink(now_ns)
+        self._count_leader_uplink_time(now_ns)
         cpus = [done_ns(each.cpu, each.cpu.workers, now_ns) for each in self._nodes]
         downlinks = [each.downlink.busy_until(now_ns) for each in self._nodes]
         self._spread("cpu", node, cpus[node] - self._cpus_ns[node], now_ns)
@@ -133,7 +133,7 @@ class LeaderRows:
         self._proposed_ns = now_ns
         self._uplink_ns = self._leader.uplink.busy_until(now_ns)
 
-    def _count_uplink(self, now_ns: int) -> None:
+    def _count_leader_uplink_time(self, now_ns: int) -> None:
         if self._leader is not None:
             busy_ns = self._leader.uplink.busy_until(now_ns)
             key = (now_ns - 1) // SECOND_NS, "uplink", self._leader.id
@@ -152,7 +152,7 @@ class LeaderRows:
 
     def close_second(self, now_ns: int) -> None:
         """Write the work that is known by `now_ns`."""
-        self._count_uplink(now_ns)
+        self._count_leader_uplink_time(now_ns)
         rows = [(*key, busy_ns) for key, busy_ns in (+self._busy_ns).items()]
         self._rows.append_rows("leaders", table_of("leaders").names, rows)
         self._busy_ns.clear()

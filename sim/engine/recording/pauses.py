@@ -56,10 +56,10 @@ class PauseRows:
         self._gaps = 0
         self._longest_ns: list[int] = []
         self._newest_view = (-1, -1)
-        rows.on_row["faults"].append(self._disturbed)
+        rows.on_row["faults"].append(self._split_period_at_fault)
 
     def waited(self, node: int, what: str, wait_ns: int) -> None:
-        """Note that something of a validator has to wait. The longest wait of a period is kept."""
+        """Record a validator's wait for the resource `what`, keeping the longest of each period."""
         if wait_ns > self.shortest_wait_ns:
             key = (node, "waited", what)
             self._values[key] = max(wait_ns, self._values.get(key, 0))
@@ -78,28 +78,29 @@ class PauseRows:
         """Note a validator's queues and whom it has waited for, if commits are overdue."""
         if 2 * (now_ns - self._commit_ns) < self._timer_ns:
             return
-        self._note_queues(node, now_ns)
-        self._note_leaders(core_of(node), node.id)
+        self._record_backlogs(node, now_ns)
+        self._count_awaited_leaders(core_of(node), node.id)
 
-    def _note_leaders(self, core: Any, observer: int) -> None:
-        leaders = _leaders(core) if (core.epoch, core.view) > self._newest_view else []
+    def _count_awaited_leaders(self, validator: Any, observer: int) -> None:
+        view = (validator.epoch, validator.view)
+        leaders = _leaders(validator) if view > self._newest_view else []
         # A proposer's own timer may only pace its block.
         if leaders and leaders[0] != observer:
-            self._newest_view = (core.epoch, core.view)
+            self._newest_view = view
             for role, leader in zip(("proposer", "collector"), leaders, strict=False):
                 key = (leader, "led", role)
                 self._values[key] = self._values.get(key, 0) + 1
 
-    def committed(self, now_ns: int) -> None:
+    def on_commit(self, now_ns: int) -> None:
         """End the wait for a commit, and write its rows if it was one of the longest pauses."""
         gap_ns = now_ns - self._commit_ns
         longest = self._longest_ns
         if gap_ns > PAUSE_TIMERS * self._timer_ns:
             if len(longest) < _LONGEST_KEPT:
                 heappush(longest, gap_ns)
-                self._write(now_ns)
+                self._write_pause_rows(now_ns)
             elif heappushpop(longest, gap_ns) < gap_ns:
-                self._write(now_ns)
+                self._write_pause_rows(now_ns)
         self._gaps += int(gap_ns > 0)
         self.begin_wait(now_ns)
 
@@ -123,12 +124,11 @@ class PauseRows:
         """Write the rows of the wait that the end of the run interrupts, if it is unusual."""
         gap_ns = now_ns - self._commit_ns
         if gap_ns > self._timer_ns or gap_ns * max(1, self._gaps) > _OPEN_GAPS * self._commit_ns:
-            cores = [core_of(node) for node in self._nodes if node.up]
-            if cores:
-                self._note_leaders(max(cores, key=lambda core: (core.epoch, core.view)), -1)
-            self._write(now_ns)
+            if validators := [core_of(node) for node in self._nodes if node.up]:
+                self._count_awaited_leaders(max(validators, key=lambda v: (v.epoch, v.view)), -1)
+            self._write_pause_rows(now_ns)
 
-    def _disturbed(self, row: Mapping[str, Any]) -> None:
+    def _split_period_at_fault(self, row: Mapping[str, Any]) -> None:
         now_ns: int = row["time_ns"]
         least_ns = self._timer_ns // 2
         if len(self._periods) >= _FREE_PERIODS:
@@ -140,7 +140,7 @@ class PauseRows:
             self.sent.clear()
             self._period_ns = now_ns
 
-    def _note_queues(self, node: Node, now_ns: int) -> None:
+    def _record_backlogs(self, node: Node, now_ns: int) -> None:
         self.waited(node.id, "uplink", node.uplink.backlog_ns(now_ns))
         self.waited(node.id, "downlink", node.downlink.backlog_ns(now_ns))
         self.waited(node.id, "cpu", node.cpu.backlog_ns(now_ns))
@@ -149,7 +149,7 @@ class PauseRows:
         labels: dict[type, tuple[str, str]] = {}
         for (node, kind, to), count in Counter(self.sent).items():
             if kind not in labels:
-                labels[kind] = (_event_of(kind), kind_of(kind))
+                labels[kind] = (_message_category(kind), kind_of(kind))
             if to != node:
                 key = (node, labels[kind][0], labels[kind][1])
                 copies = count * (len(self._nodes) - 1 if to == EVERYONE else 1)
@@ -159,7 +159,7 @@ class PauseRows:
     def _close_period(self, now_ns: int) -> None:
         self._count_messages()
         for node in self._nodes:
-            self._note_queues(node, now_ns)
+            self._record_backlogs(node, now_ns)
         span = (self._period_ns, now_ns)
         # The first row shows that the period was watched, even if nobody did anything.
         rows: list[tuple[object, ...]] = [(*span, -1, "watched", "", 0)]
@@ -168,32 +168,32 @@ class PauseRows:
         self._values.clear()
         self._period_ns = now_ns
 
-    def _write(self, now_ns: int) -> None:
+    def _write_pause_rows(self, now_ns: int) -> None:
         if now_ns > self._period_ns:
             self._close_period(now_ns)
         for rows in self._periods:
             self._rows.append_rows("pauses", table_of("pauses").names, rows)
 
 
-def _event_of(kind: type) -> str:
+def _message_category(kind: type) -> str:
     if kind is Proposal or issubclass(kind, BlockWord):
         return "proposed"
     is_signed = kind is VoteMessage or kind is TimeoutMessage or issubclass(kind, Word)
     return "signed" if is_signed else "sent"
 
 
-def _leaders(core: Any) -> list[int]:
+def _leaders(validator: Any) -> list[int]:
     """Return who proposes in a validator's view, and who collects the votes if one validator does.
 
     The list is empty for a DAG, and for a user's protocol, which may choose its leaders in any way.
     """
-    if hasattr(core, "leaders"):
-        return list(core.leaders())
+    if hasattr(validator, "leaders"):
+        return list(validator.leaders())
     # An experiment may wrap a validator of the main protocol.
-    if not isinstance(core, Replica):
-        return [core.leader(core.view), core.leader(core.view + 1)]
-    rules = core.rules
+    if not isinstance(validator, Replica):
+        return [validator.leader(validator.view), validator.leader(validator.view + 1)]
+    rules = validator.rules
     if not rules.chained or not type(rules).__module__.startswith("sim.protocol."):
         return []
-    views = (core.view, core.view + 1) if isinstance(rules, HotStuff) else (core.view,)
-    return [rules.leader(rules.turn(view, core.epoch)) for view in views]
+    views = range(validator.view, validator.view + (2 if isinstance(rules, HotStuff) else 1))
+    return [rules.leader(rules.turn(view, validator.epoch)) for view in views]

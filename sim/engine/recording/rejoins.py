@@ -54,12 +54,12 @@ class Rejoins:
         if node not in self.absent or self.absent[node].from_height < 0:
             self.absent[node] = _Absence(now_ns, self._front())
 
-    def fell_behind(self, node: int, now_ns: int, seen: FellBehind) -> None:
+    def on_fell_behind(self, node: int, now_ns: int, seen: FellBehind) -> None:
         absence = self.absent.setdefault(node, _Absence(now_ns - seen.since_ns, self._front()))
         if absence.from_height < 0:
             absence.from_height = seen.height
 
-    def installed(self, node: int, now_ns: int, seen: SnapshotInstalled) -> None:
+    def on_snapshot_installed(self, node: int, now_ns: int, seen: SnapshotInstalled) -> None:
         absence = self.absent.get(node)
         if absence is not None:
             absence.installed_ns = now_ns
@@ -70,7 +70,7 @@ class Rejoins:
             absence.size_bytes += seen.size_bytes
 
     def signed(self, node: int, now_ns: int, message: Message) -> None:
-        """Note a vote. In protocols written as `Rules`, a block also votes for its parents."""
+        """End an absence at a vote for a new block. With `Rules`, a block votes for its parents."""
         absence = self.absent[node]
         if absence.from_height >= 0 > absence.installed_ns:
             # Some protocols sign for a block without holding it. That is not yet a return.
@@ -82,26 +82,26 @@ class Rejoins:
             value = message.value
         for block in value.parents if isinstance(value, Block) else (value,):
             if isinstance(block, bytes) and node in self.absent:
-                self._took_part(node, now_ns, block)
+                self._rejoin_if_new(node, now_ns, block)
 
-    def committed(self, node: int, now_ns: int, block: BlockId, *, has_weight: bool) -> None:
+    def on_commit(self, node: int, now_ns: int, block: BlockId, *, has_weight: bool) -> None:
         """Note a commit. It also ends an absence if blocks have made a snapshot unnecessary."""
         if not has_weight or self.absent[node].installed_ns < 0:
-            self._took_part(node, now_ns, block)
+            self._rejoin_if_new(node, now_ns, block)
 
-    def _took_part(self, node: int, now_ns: int, block_id: BlockId) -> None:
+    def _rejoin_if_new(self, node: int, now_ns: int, block_id: BlockId) -> None:
         """End a validator's absence if the block that it voted for or committed is a new one."""
         block = self._block_of(block_id)
         if block is not None and block.height > self.absent[node].front:
-            self._write(node, self.absent.pop(node), now_ns, "rejoined")
+            self._write_rejoin_row(node, self.absent.pop(node), now_ns, "rejoined")
 
     def finish(self, now_ns: int) -> None:
         """Write the rows of the validators that are still behind when the run ends."""
         for node, absence in self.absent.items():
-            self._write(node, absence, now_ns, "behind")
+            self._write_rejoin_row(node, absence, now_ns, "behind")
         self.absent.clear()
 
-    def _write(self, node: int, absence: _Absence, now_ns: int, outcome: str) -> None:
+    def _write_rejoin_row(self, node: int, absence: _Absence, now_ns: int, outcome: str) -> None:
         if absence.from_height >= 0:
             self._rows.append_row(
                 "rejoins",

@@ -17,11 +17,11 @@ def with_late_commits(
     committed = {block.hex(): time_ns for block, time_ns in commits_ns.items()}
     certified = {block.hex(): certificates_ns.get(block, -1) for block in commits_ns}
 
-    def filled(column: str, times_ns: dict[str, int]) -> pl.Expr:
+    def fill(column: str, times_ns: dict[str, int]) -> pl.Expr:
         late_ns = pl.col("block").replace_strict(times_ns, default=-1, return_dtype=pl.Int64)
         return pl.when(pl.col(column) >= 0).then(column).otherwise(late_ns)
 
-    return blocks.with_columns(filled("committed_ns", committed), filled("certified_ns", certified))
+    return blocks.with_columns(fill("committed_ns", committed), fill("certified_ns", certified))
 
 
 def with_final_status(blocks: pl.DataFrame, last_commits: Iterable[str]) -> pl.DataFrame:

@@ -32,20 +32,20 @@ def record_waiting_clients(
         names = list(dict.fromkeys(regions))
         # A part counts as old as its newest transaction, so that no age is overstated.
         found = [(TRANSACTION, names.index(regions[g]), 0, now_ns - p.last_ns) for g, p in parts]
-        _write(rows, np.array(found), np.array([part.transactions for _, part in parts]), names)
+        _write_ages(rows, np.array(found), np.array([p.transactions for _, p in parts]), names)
 
 
 def record_waiting_agents(rows: RowStream, agent_model: AgentModel, regions: Sequence[str]) -> None:
     """Write the agents' waiting requests. `regions` are the names of the network's regions."""
     found = agent_model.waiting()
-    _write(rows, found, np.ones(len(found), np.int64), regions)
+    _write_ages(rows, found, np.ones(len(found), np.int64), regions)
     setbacks = agent_model.last_setbacks()
     if len(setbacks["count"]):
         rows.append("setbacks", setbacks)
 
 
-def _write(rows: RowStream, found: I64, counts: I64, regions: Sequence[str]) -> None:
-    """Sum the counts of requests, given as rows of kind, region, flood flag and age."""
+def _write_ages(rows: RowStream, found: I64, counts: I64, regions: Sequence[str]) -> None:
+    """Write the `waiting` table: request counts by kind, region, flood flag and age bucket."""
     buckets = buckets_of(found[:, 3].clip(min=0))
     shape = (len(KINDS), len(regions), len(_ORIGINS), BUCKETS)
     places = np.ravel_multi_index((*found[:, :3].T, buckets), shape)

@@ -53,38 +53,39 @@ class AttemptsReference:
         try:
             yield from self.model.attempt(m)
         except Lost as loss:
-            self._lose(m, loss.reason)
+            self._queue_loss(m, loss.reason)
         del self.under_way[m]
 
     def release(self, request: Request) -> None:
-        """Note that a request has one attempt fewer. Drop it if that was its last hope."""
+        """End one of a request's attempts, and drop the request if it is open and has no other."""
         request.attempts -= 1
         if request.attempts == 0 and request.is_open:
             assert request.first is not None
             dropped = replace(request.first, attempt=request.latest)
-            self.model.finish(dropped, kinds.WITHDRAWN if dropped.refuge >= 0 else request.reason)
+            reason = kinds.WITHDRAWN if dropped.refuge >= 0 else request.reason
+            self.model.record_outcome(dropped, reason)
 
     # -- losses -------------------------------------------------------------------------------
 
-    def _lose(self, m: Message, reason: int) -> None:
+    def _queue_loss(self, m: Message, reason: int) -> None:
         if not self.lost:
-            at_priority(self.env, SETTLE).callbacks.append(lambda _: self._settle_instant())
+            at_priority(self.env, SETTLE).callbacks.append(lambda _: self._retry_or_drop())
         self.lost.append((m, reason))
 
-    def _settle_instant(self) -> None:
+    def _retry_or_drop(self) -> None:
         lost = self.lost
         self.lost = []
         for m, reason in sorted(lost, key=lambda each: (each[0].ident, each[0].attempt)):
-            self._blame(m, reason)
-            is_final = reason in kinds.FINAL_REASONS or m.refuge >= 0
-            if not (is_final or m.is_abandoned) and self._awaits_answer(m) and self._pay(m):
+            self._blame_network(m, reason)
+            is_final = reason in kinds.FINAL_REASONS or m.refuge >= 0 or m.is_abandoned
+            if not is_final and self._awaits_answer(m) and self._charge_retry(m):
                 due_ns = 0 if m.is_acknowledged else self._due_ns(m)
-                self._retry(m, reason, max(due_ns, self.env.now + GRID_NS))
+                self._schedule_retry(m, reason, max(due_ns, self.env.now + GRID_NS))
             m.request.reason = reason
             self.release(m.request)
 
-    def _blame(self, m: Message, reason: int) -> None:
-        """Note that an honest agent is wronged if the network loses its registration or renewal."""
+    def _blame_network(self, m: Message, reason: int) -> None:
+        """Blame the network for an honest agent's lost registration or renewal."""
         is_needed = m.kind in kinds.WRITING and not self._is_answered(m.request)
         if is_needed and reason not in kinds.FINAL_REASONS and not m.is_flooded:
             self.model.registry.wronged_ns.setdefault(m.source, self.env.now)
@@ -96,7 +97,7 @@ class AttemptsReference:
         for agent, earned_ppm in self.earned_ppm.items():
             self.spent_ppm[agent] = max(0, self.spent_ppm[agent] - earned_ppm)
         self.earned_ppm.clear()
-        expired = self._unanswered(boundary_ns) + self._uncommitted(boundary_ns)
+        expired = self._expire_attempts(boundary_ns) + self._overdue_commits(boundary_ns)
         expired.sort(key=lambda each: (each[0], each[1].ident, each[1].attempt))
         for due_ns, m in expired:
             request = m.request
@@ -105,16 +106,16 @@ class AttemptsReference:
                 is_awaited = request.is_open and request.answered_ns == closed_ns
             else:
                 is_awaited = self._awaits_answer(m)
-            if is_awaited and self._pay(m):
+            if is_awaited and self._charge_retry(m):
                 self.model.ledgers.note("resubmitted" if m.is_acknowledged else "overlapped")
                 if m.is_acknowledged:
                     request.answered_ns = kinds.NEVER
-                self._retry(m, kinds.TIMED_OUT, due_ns + GRID_NS)
+                self._schedule_retry(m, kinds.TIMED_OUT, due_ns + GRID_NS)
         if self.rules.deadline_propagation:
             for station in (*self.model.stations.ingress, *self.model.stations.egress):
                 station.drop_abandoned()
 
-    def _unanswered(self, boundary_ns: int) -> list[tuple[int, Message]]:
+    def _expire_attempts(self, boundary_ns: int) -> list[tuple[int, Message]]:
         """Abandon the attempts that have had no answer in time; return them with their times."""
         expired = []
         for m in self.under_way:
@@ -124,7 +125,7 @@ class AttemptsReference:
                 expired.append((self._due_ns(m), m))
         return expired
 
-    def _uncommitted(self, boundary_ns: int) -> list[tuple[int, Message]]:
+    def _overdue_commits(self, boundary_ns: int) -> list[tuple[int, Message]]:
         """Return the transactions whose commits became overdue in the last step, with the times."""
         expired = []
         for batch in self.model.payload.batches:
@@ -152,7 +153,7 @@ class AttemptsReference:
     def _awaits_answer(self, m: Message) -> bool:
         return m.attempt == m.request.latest and not self._is_answered(m.request)
 
-    def _pay(self, m: Message) -> bool:
+    def _charge_retry(self, m: Message) -> bool:
         """Return whether the limit and the sender's budget allow a retry, and charge the budget."""
         if m.request.latest >= self.rules.limit:
             return False
@@ -164,7 +165,7 @@ class AttemptsReference:
         self.spent_ppm[m.source] += PPM
         return True
 
-    def _retry(self, m: Message, reason: int, due_ns: int) -> None:
+    def _schedule_retry(self, m: Message, reason: int, due_ns: int) -> None:
         request = m.request
         self.model.ledgers.count(m, self.env.now, RETRIED, reason)
         request.latest += 1
@@ -172,14 +173,14 @@ class AttemptsReference:
         retry = replace(
             m, attempt=request.latest, reason=reason, is_abandoned=False, is_acknowledged=False
         )
-        self.env.process(self._later(retry, due_ns))
+        self.env.process(self._retry_when_due(retry, due_ns))
 
-    def _later(self, m: Message, due_ns: int) -> Steps:
+    def _retry_when_due(self, m: Message, due_ns: int) -> Steps:
         yield self.env.timeout(due_ns - self.env.now)
         if self._is_answered(m.request):
             self.model.ledgers.note("retry_cancelled")
-            self._lose(m, kinds.TIMED_OUT)
+            self._queue_loss(m, kinds.TIMED_OUT)
         elif self.model.online(m.source):
             yield from self.run(m)
         else:
-            self._lose(m, kinds.SENDER_OFFLINE)
+            self._queue_loss(m, kinds.SENDER_OFFLINE)

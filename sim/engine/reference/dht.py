@@ -35,10 +35,10 @@ class DhtReference:
         self.iterative = dht.routing.style == ITERATIVE
         self.request_bytes = dht.routing.rpc_bytes
         self.gateways_route = dht.nodes == DHT_GATEWAYS
-        self.nodes = DhtNodes(model.p, model.network, model.population, model.keys, model.chance)
+        self.nodes = DhtNodes(model.p, model.network, model.population, model.keys, model.streams)
         self.paths = Paths(self.nodes.bundle)
 
-    def attack(self, on: Collection[int]) -> None:
+    def set_attacks(self, on: Collection[int]) -> None:
         """Make the attackers' nodes misbehave according to the active attacks `on`."""
         self.nodes.attack(on)
         self.paths = Paths(self.nodes.bundle)
@@ -52,7 +52,7 @@ class DhtReference:
         pair = (region[gateway], region[host if host >= 0 else gateway])
         counts = (found.depth, found.rounds, found.rpcs, found.messages, found.bytes)
         sums = (*counts, found.crossings, found.timeouts)
-        model.ledgers.lookup(query, self.env.now, found.outcome, pair, sums)
+        model.ledgers.count_lookup(query, self.env.now, found.outcome, pair, sums)
         model.ledgers.note(f"dht_{OUTCOMES[found.outcome]}")
         model.ledgers.note("dht_far" if found.depth > 1 else "dht_near")
         if self.gateways_route:
@@ -76,11 +76,11 @@ class DhtReference:
 
     def _count_on_links(self, query: Query, found: Lookup, gateway: int, host: int) -> None:
         """Count a lookup's bytes on the links. One drawn gateway stands for all on its way."""
-        bundle = self.nodes.bundle
+        arrays = self.nodes.bundle
         member = mix(self.model.keys["query_loss"], query.ident, query.attempt) % len(
-            bundle.node_of
+            arrays.node_of
         )
-        other = int(bundle.node["host"][bundle.node_of[member]])
+        other = int(arrays.node["host"][arrays.node_of[member]])
         if self.model.down[other]:
             other = gateway
         asked = min(found.bytes, self.request_bytes * (found.rpcs if self.iterative else 1))
@@ -109,7 +109,7 @@ class DhtReference:
             home = int(nodes.askers.home_region[int(self.model.population.region[query.key])])
         return paths.route(source, key, home, now, query.ident, query.attempt)
 
-    def look(self, boundary_ns: int) -> None:
+    def update_liveness(self, boundary_ns: int) -> None:
         """Update which nodes are up, at the boundary between two time steps."""
         rows = self.nodes.bundle.node
         nodes = self.nodes

@@ -44,7 +44,7 @@ class FailuresReference(NamedTuple):
 
 
 class FailoverReference:
-    """Judges the gateways at each step boundary, and runs the searches of the agents they fail."""
+    """Checks the gateways' health at each step boundary, and fails their agents over."""
 
     def __init__(self, model: Reference) -> None:
         self.model = model
@@ -56,7 +56,7 @@ class FailoverReference:
         """The (region, online, cut off) of the last time step."""
         self.nodes = range(len(self.p.node_region))
         self.commit_waits_ns = [0 for _ in self.nodes]
-        self.unbearable = FailuresReference(set(), set(), falls_back=True)
+        self.unhealthy = FailuresReference(set(), set(), falls_back=True)
         """The gateways that agents want to leave."""
         self.failed_ns = [0 for _ in self.nodes]
         """The last step boundary at which each node was among those."""
@@ -86,14 +86,14 @@ class FailoverReference:
             since_ns += [each.since_ns for each in self.model.gates.waiting.get((gate, node), ())]
         return self.model.env.now - min(since_ns, default=self.model.env.now)
 
-    def _judge(self) -> FailuresReference:
+    def _unhealthy_gateways(self) -> FailuresReference:
         """Return the gateways that do not answer before a retry is due, and the useless ones."""
         retries = self.p.retries
         commit_ns = retries.commit_timeout_ns or kinds.NEVER
         slow = {node for node in self.nodes if self._longest_wait_ns(node) > retries.timeout_ns}
         stalled = {node for node in self.nodes if self.commit_waits_ns[node] >= commit_ns}
         lying = {node for node in self.nodes if self.model.registry.lies[node]}
-        unreachable = self._unreachable()
+        unreachable = self._unreachable_gateways()
         for cause, nodes in (("slow", slow), ("stalled", stalled), ("lying", lying)):
             if nodes:
                 self.model.ledgers.note(f"{cause}_gateway")
@@ -102,7 +102,7 @@ class FailoverReference:
             unreachable.silent | slow, unreachable.useless | stalled | lying, falls_back
         )
 
-    def _unreachable(self) -> FailuresReference:
+    def _unreachable_gateways(self) -> FailuresReference:
         down = {node for node in self.nodes if self.model.down[node]}
         return FailuresReference(down, set(filter(self._is_isolated, self.nodes)), falls_back=True)
 
@@ -113,16 +113,16 @@ class FailoverReference:
             gateway = int(self.population.secondary[agent])
         return gateway in failures.silent | failures.useless and self.model.online(agent)
 
-    def count(self, boundary_ns: int) -> None:
-        """Judge the gateways and count the agents for the step that ends now, before any moves."""
+    def check_gateways(self, boundary_ns: int) -> None:
+        """Update the gateways' health and record cut-off agents, before any agent moves."""
         self.model.ledgers.availability += self._cut_off_rows(boundary_ns)
-        self.unbearable = self._judge()
-        for node in self.unbearable.silent | self.unbearable.useless:
+        self.unhealthy = self._unhealthy_gateways()
+        for node in self.unhealthy.silent | self.unhealthy.useless:
             self.failed_ns[node] = boundary_ns
 
     def _cut_off_rows(self, boundary_ns: int) -> list[tuple[int, ...]]:
         """Return the rows for the step that ends now, if the counts of an outage change."""
-        failures = self._unreachable()
+        failures = self._unreachable_gateways()
         before = self.counts
         counts = self.counts = []
         first = 0
@@ -157,21 +157,21 @@ class FailoverReference:
             self.model.ledgers.registry(now_ns, gateway, tables.FAILED_OVER)
         population.home[agent] = gateway
 
-    def _wants_back(self, agent: int) -> bool:
+    def _may_fail_back(self, agent: int) -> bool:
         """Return whether an online agent's first home has worked long enough for it to return."""
         home = self.first_gateways[agent][0]
         worked_ns = self.model.env.now - self.failed_ns[home]
         is_away = self.population.home[agent] != home and self.model.online(agent)
         return is_away and worked_ns >= (self.p.failback_ns or kinds.NEVER)
 
-    def look(self, boundary_ns: int) -> None:
-        """Start and end searches, and send the registrations of the time step that starts now."""
+    def update_searches(self, boundary_ns: int) -> None:
+        """Start and end agents' searches for a new gateway, and send this step's registrations."""
         rules = self.p.failover
         step = boundary_ns // GRID_NS
         if rules is None:
             return
         for agent in range(self.p.agents):
-            if not (self._is_failed(agent, self.unbearable) or self._wants_back(agent)):
+            if not (self._is_failed(agent, self.unhealthy) or self._may_fail_back(agent)):
                 if agent in self.searches:
                     self.model.attempts.release(self.searches.pop(agent).request)
                 continue
@@ -198,7 +198,7 @@ class FailoverReference:
         size = self.p.registration_bytes
         message = Message(ident, kinds.REGISTRATION, agent, -1, size, search.due_ns)
         message.refuge = group[mix(self.model.keys["failover_gateway"], agent, step) % len(group)]
-        if self._wants_back(agent):
+        if self._may_fail_back(agent):
             message.refuge = self.first_gateways[agent][0]
         rounds, place = divmod(search.sent, len(groups))
         message.attempt = (rounds + max(place - 1, 0)) % kinds.HOST_TURNS
@@ -206,7 +206,7 @@ class FailoverReference:
         message.reason = search.request.reason
         search.request.attempts += 1
         search.ident = search.ident or ident
-        self.model.address(message)
+        self.model.set_regions(message)
         self.model.env.process(self._send(message, search.ident))
 
     def _send(self, m: Message, first_ident: int) -> Generator[simpy.Event, Any, None]:

@@ -13,7 +13,7 @@ class FlowsReference:
         self._free_ns: defaultdict[tuple[str, int, int], int] = defaultdict(int)
 
     def late_ns(self, flow: tuple[str, int, int], size_bytes: int, span: tuple[int, int]) -> int:
-        """Return how much later a batch passes its flow than its uplink, which took `span`."""
+        """Queue a batch on a rate-limited flow; return its delay beyond the uplink's `span`."""
         if not self._bits_per_s:
             return 0
         _, source, target = flow

@@ -38,7 +38,7 @@ class GatesReference:
         self.leaving: list[tuple[int, QueuedJob]] = []
         """The jobs whose turn on an uplink comes later in this time step, with their nodes."""
 
-    def holds(self, gate: int, node: int, job: QueuedJob) -> bool:
+    def hold_if_closed(self, gate: int, node: int, job: QueuedJob) -> bool:
         """Make a job wait if the gate is closed, and return whether it is."""
         if (gate, node) not in self.closed:
             return False
@@ -49,10 +49,10 @@ class GatesReference:
     def wait_for_uplink(self, m: Message, node: int) -> simpy.Event | None:
         """Return the event of a message's turn on the uplink, or None if it may leave at once."""
         job = QueuedJob(m.ident, m.attempt, 0, m, done=self.env.event())
-        return job.done if self.holds(kinds.UPLINK_GATE, node, job) else None
+        return job.done if self.hold_if_closed(kinds.UPLINK_GATE, node, job) else None
 
-    def _weigh(self) -> None:
-        """Find what the jobs that have come since the last call need of their parts."""
+    def _size_new_jobs(self) -> None:
+        """Compute the bytes or CPU time that each newly queued job needs."""
         for (gate, node), queue in self.waiting.items():
             factor_ppm = self.stations.ingress[node].factor_ppm
             for waiter in (each for each in queue if each.work is None):
@@ -63,7 +63,7 @@ class GatesReference:
 
     def release(self, change: MachineBacklogs) -> None:
         """Give a time to the jobs whose turn comes in the next time step, and set the gates."""
-        self._weigh()
+        self._size_new_jobs()
         self.closed = set()
         for part, gates in enumerate(kinds.GATES_OF_PARTS):
             for node, capacity in enumerate(change.capacity[part]):
@@ -74,33 +74,33 @@ class GatesReference:
                     while queue and ahead < capacity:
                         waiter = queue.pop(0)
                         turn = self.env.timeout(1 + ahead * kinds.GRID_NS // capacity)
-                        turn.callbacks.append(self._going_on(gate, node, waiter.job))
+                        turn.callbacks.append(self._resume_callback(gate, node, waiter.job))
                         ahead += waiter.work or 0
                     if queue or ahead > capacity:
                         self.closed.add((gate, node))
 
-    def _going_on(self, gate: int, node: int, job: QueuedJob) -> Callable[[Any], None]:
+    def _resume_callback(self, gate: int, node: int, job: QueuedJob) -> Callable[[Any], None]:
         """Return what happens at the turn of a job that a gate has released."""
         job.passed_gate = gate
         if gate == kinds.UPLINK_GATE:
             self.leaving.append((node, job))
-            return partial(self._leave, node, job)
+            return partial(self._leave_uplink, node, job)
         stations = self.stations.egress if gate == kinds.EGRESS_GATE else self.stations.ingress
         return lambda _: stations[node].arrive(job)
 
-    def _leave(self, node: int, job: QueuedJob, _: Any) -> None:
+    def _leave_uplink(self, node: int, job: QueuedJob, _: Any) -> None:
         if (node, job) in self.leaving:
             self.leaving.remove((node, job))
             job.done.succeed()
 
     def crash(self, node: int) -> None:
         """Lose the jobs that wait at a node, and those that were about to leave its uplink."""
-        self._weigh()
+        self._size_new_jobs()
         for gate in range(kinds.GATES):
             for waiter in self.waiting.pop((gate, node), ()):
                 self.ledgers.note("crash_with_held")
                 waiter.job.done.fail(Lost(kinds.CRASH))
         for job in [job for at, job in self.leaving if at == node]:
             self.leaving.remove((node, job))
-            self.ledgers.station(self.stations.egress[node], dropped=1)
+            self.ledgers.count_load(self.stations.egress[node], dropped=1)
             job.done.fail(Lost(kinds.CRASH))

@@ -27,18 +27,18 @@ class MeteredTransmission:
     last_cell: int = NEVER
     cut_ns: int = NEVER
 
-    def part(self, cell: int) -> int:
+    def bits_in(self, cell: int) -> int:
         """Return the bits that are sent in a time step, rounded up."""
         begin_ns = cell * GRID_NS
         end_ns = (cell + 1) * GRID_NS
         if begin_ns >= self.cut_ns or cell > self.last_cell:
             return 0
         if cell == self.last_cell:
-            booked = sum(self._within(c) for c in range(self.start_ns // GRID_NS, cell))
+            booked = sum(self._prorated_bits(c) for c in range(self.start_ns // GRID_NS, cell))
             return max(0, self.bits - booked)
-        return self._within(cell, min(end_ns, self.cut_ns))
+        return self._prorated_bits(cell, min(end_ns, self.cut_ns))
 
-    def _within(self, cell: int, until_ns: int = NEVER) -> int:
+    def _prorated_bits(self, cell: int, until_ns: int = NEVER) -> int:
         begin_ns = max(self.start_ns, cell * GRID_NS)
         end_ns = min(self.end_ns, (cell + 1) * GRID_NS, until_ns)
         return max(0, -(-self.bits * (end_ns - begin_ns) // (self.end_ns - self.start_ns)))
@@ -49,25 +49,25 @@ class MeterReference:
 
     def __init__(self, nodes: int) -> None:
         self.nodes = nodes
-        self.sendings: list[MeteredTransmission] = []
+        self.transmissions: list[MeteredTransmission] = []
 
-    def sends(self, sending: MeteredTransmission) -> None:
-        self.sendings.append(sending)
+    def add(self, each: MeteredTransmission) -> None:
+        self.transmissions.append(each)
 
     def crash(self, node: int, now_ns: int) -> None:
         """End a node's transmissions. Those reserved ahead count until the end of the step."""
         edge_ns = -(-now_ns // GRID_NS) * GRID_NS
-        for sending in self.sendings:
-            if sending.node == node:
-                cut_ns = now_ns if sending.last_cell == NEVER else edge_ns
-                sending.cut_ns = min(sending.cut_ns, cut_ns)
+        for each in self.transmissions:
+            if each.node == node:
+                cut_ns = now_ns if each.last_cell == NEVER else edge_ns
+                each.cut_ns = min(each.cut_ns, cut_ns)
 
     def take(self, now_ns: int) -> list[list[int]]:
         """Return the bits per direction and node in the time step that ends now."""
         cell = now_ns // GRID_NS - 1
         found = [[0] * self.nodes, [0] * self.nodes]
-        for sending in self.sendings:
-            found[sending.way][sending.node] += sending.part(cell)
+        for each in self.transmissions:
+            found[each.way][each.node] += each.bits_in(cell)
         # Keep the transmissions that end later, whether or not they have a `last_cell`.
-        self.sendings = [sending for sending in self.sendings if sending.end_ns > now_ns]
+        self.transmissions = [each for each in self.transmissions if each.end_ns > now_ns]
         return found

@@ -93,14 +93,16 @@ def _asks_secondary(m: Message) -> bool:
 class Reference:
     """Simulates agents message by message, with the interface and results of `AgentModel`."""
 
-    def __init__(self, parameters: AgentParameters, network: NetworkTables, chance: Chance) -> None:
+    def __init__(
+        self, parameters: AgentParameters, network: NetworkTables, streams: Chance
+    ) -> None:
         self.p = parameters
         self.env = Clock()
         self.network = network
-        self.chance = chance
-        self.keys = keys = draws.keys_of(chance)
+        self.streams = streams
+        self.keys = keys = draws.keys_of(streams)
         self.population = draw_population(parameters, network, keys)
-        self.workload = WorkloadDraws(parameters, self.population, keys, chance)
+        self.workload = WorkloadDraws(parameters, self.population, keys, streams)
         nodes = range(len(parameters.node_region))
         self.links = ReferenceLinks(parameters, network)
         self.flows = FlowsReference(flow_limits(parameters, network).tolist())
@@ -118,7 +120,7 @@ class Reference:
         self.full_ns: dict[tuple[int, int | None], int] = {}
         self.budget_ns: dict[tuple[int, int | None], int] = {}
         """When each gateway's bucket of an agent is full again. None is the spare bucket."""
-        self.caches = [Cache(self.env, CACHE, self._resolve_instant) for _ in nodes]
+        self.caches = [Cache(self.env, CACHE, self._resolve_from_cache) for _ in nodes]
         self.storing: list[tuple[Message, int | None, simpy.Event]] = []
         self.stored: dict[int, list[tuple[Message, int, int, simpy.Event]]] = {}
         self.service = ServiceReference(self)
@@ -130,7 +132,7 @@ class Reference:
         self.payload = PayloadReference(self, (PAYLOAD, PAYLOAD_TIMER))
         self.next_cell = self.counted_ns = 0
         self.sessions = SessionsReference(self)
-        self._start_loops()
+        self._start_closed_loop_agents()
 
     # -- the engine's calls -------------------------------------------------------------------
 
@@ -151,7 +153,7 @@ class Reference:
             for ident, (time_ns, kind, source, target, size) in enumerate(rows, first):
                 message = Message(ident, kind, source, target, size, time_ns)
                 message.is_flooded = ident >= first_flooded
-                self.env.process(self.drawn(message))
+                self.env.process(self.send_when_due(message))
             self.next_cell += 1
         self._run_to(now_ns)
         if now_ns % GRID_NS == 0:
@@ -172,7 +174,7 @@ class Reference:
                 self.stations.set_rates(change.uplink_ppm, change.downlink_ppm)
             case LinkChange():
                 self.links.change(change)
-                self.registry.links_changed(change)
+                self.registry.on_link_change(change)
             case TunnelWaits(waits_ns):
                 self.links.waits_ns = waits_ns
             case MachineBacklogs():
@@ -185,8 +187,8 @@ class Reference:
                 self.registry.lose_shards(change)
             case Attack(place, on):
                 self.workload.attack(place, on)
-                self.registry.attack(place, on)
-                self.payload.attack(place, on)
+                self.registry.switch_attack(place, on)
+                self.payload.switch_attack(place, on)
         # Resume the processes that lost something, so that they notice the loss.
         self._run_to(self.env.now)
 
@@ -209,7 +211,7 @@ class Reference:
         for ref in refs:
             for message in self.payload.commit(ref, now_ns):
                 if self._conclude(message):
-                    self.finish(message, kinds.DELIVERED)
+                    self.record_outcome(message, kinds.DELIVERED)
 
     def take_use(self) -> list[list[int]]:
         assert self.meter is not None
@@ -244,7 +246,7 @@ class Reference:
 
     def _end_step(self, now_ns: int) -> None:
         """Do what is due at a step boundary. Calling this again at that boundary is harmless."""
-        self._expire(now_ns)
+        self._expire_stored_messages(now_ns)
         self.service.end_step()
         self.registry.publish(now_ns)
         if now_ns % SECOND_NS == 0 and now_ns > self.counted_ns:
@@ -268,20 +270,20 @@ class Reference:
     def online(self, agent: int) -> bool:
         return bool(self.population.session[agent] & 1)
 
-    def _number(self, agent: int) -> int:
+    def _take_sequence_number(self, agent: int) -> int:
         number = int(self.population.sequence[agent])
         self.population.sequence[agent] += 1
         return number
 
     # -- workload -----------------------------------------------------------------------------
 
-    def drawn(self, message: Message) -> Steps:
+    def send_when_due(self, message: Message) -> Steps:
         yield self.env.timeout(message.created_ns - self.env.now)
         if self.online(message.source):
-            self.address(message)
+            self.set_regions(message)
             self.attempts.begin(message)
 
-    def _start_loops(self) -> None:
+    def _start_closed_loop_agents(self) -> None:
         traffic = self.traffic.get(kinds.TRANSACTION)
         if traffic is None or not isinstance(traffic.arrivals, ClosedLoop):
             return
@@ -290,25 +292,25 @@ class Reference:
         loops = self.p.agents * traffic.arrivals.share_ppm // PPM
         for place in range(loops):
             agent = (place - order.offset) * order.inverse % order.modulus
-            self.env.process(self._loop(agent, traffic.size_bytes))
+            self.env.process(self._run_closed_loop(agent, traffic.size_bytes))
 
-    def _loop(self, agent: int, size: int) -> Steps:
+    def _run_closed_loop(self, agent: int, size: int) -> Steps:
         """Repeat for ever: think, submit a transaction, and wait for its commit or failure."""
         key = self.keys["think"]
         while True:
-            number = self._number(agent)
+            number = self._take_sequence_number(agent)
             yield self.env.timeout(draws.think_ns(self.think_table, key, agent, number))
             if self.online(agent):
                 ident = kinds.LOOP_ID_BIT | agent << kinds.ID_INDEX_BITS | number
                 message = Message(ident, kinds.TRANSACTION, agent, -1, size, self.env.now)
                 message.over = self.env.event()
-                self.address(message)
+                self.set_regions(message)
                 self.attempts.begin(message)
                 yield message.over
 
     # -- one message --------------------------------------------------------------------------
 
-    def address(self, m: Message) -> None:
+    def set_regions(self, m: Message) -> None:
         """Fill in the regions under which a message is counted."""
         m.source_region = m.target_region = int(self.population.region[m.source])
         if m.kind in (MESSAGE, kinds.LOOKUP_ID):
@@ -319,14 +321,14 @@ class Reference:
         request = m.request
         is_first = request.is_open
         if not is_first:
-            self.ledgers.duplicate(m, self.env.now)
+            self.ledgers.count_duplicate(m, self.env.now)
         request.is_open = False
-        request.answer(self.env.now)
+        request.mark_answered(self.env.now)
         self.attempts.release(request)
         return is_first
 
-    def finish(self, m: Message, outcome: int) -> None:
-        self.ledgers.finish(m, self.env.now, outcome)
+    def record_outcome(self, m: Message, outcome: int) -> None:
+        self.ledgers.count_outcome(m, self.env.now, outcome)
         if not m.is_flooded:
             is_wrong = self._is_wrongly_refused(m, outcome)
             if is_wrong:
@@ -340,7 +342,7 @@ class Reference:
         if reason not in (kinds.NOT_REGISTERED, kinds.UNKNOWN_TARGET):
             return False
         agent = m.source if reason == kinds.NOT_REGISTERED else m.target
-        is_denied = reason == kinds.UNKNOWN_TARGET and self._registered(agent)
+        is_denied = reason == kinds.UNKNOWN_TARGET and self._is_registered(agent)
         step_began_ns = (self.env.now - 1) // GRID_NS * GRID_NS
         return is_denied or self.registry.wronged_ns.get(agent, kinds.NEVER) <= step_began_ns
 
@@ -348,9 +350,9 @@ class Reference:
         """Take an attempt through all stages. Raises Lost."""
         second = self.population.secondary if m.attempt % 2 else self.population.home
         gateway = m.refuge if m.refuge >= 0 else int(second[m.source])
-        yield from self._access(m, "access", m.source, gateway)
+        yield from self._cross_last_mile(m, "access", m.source, gateway)
         yield self.stations.ingress[gateway].serve(job(m, self.p.ingress))
-        if self.registry.watched:
+        if self.registry.has_desk:
             yield self.registry.pass_desk(m, gateway)
         if m.kind == kinds.TRANSACTION:
             yield self.payload.join(gateway, m)
@@ -364,13 +366,13 @@ class Reference:
                     # The answer is stale: the agent was at this gateway, which knows that it moved.
                     raise Lost(kinds.MOVED)
                 hop = self.transit.next_hop(gateway, host, m.attempt)
-                yield self.transit.join(m, gateway, hop)
+                yield self.transit.join_batch(m, gateway, hop)
                 if hop != host:
                     self.ledgers.note("relayed")
                     assert self.p.relay is not None
                     yield self.stations.relay[hop].serve(job(m, self.p.relay.station))
-                    yield self.onward.join(m, hop, host)
-            elif not self._registered(m.target):
+                    yield self.onward.join_batch(m, hop, host)
+            elif not self._is_registered(m.target):
                 raise Lost(kinds.UNKNOWN_TARGET)
             yield from self._deliver(m, host)
         else:
@@ -381,7 +383,7 @@ class Reference:
                 yield turn
             if not self.online(m.source):
                 raise Lost(kinds.REQUESTER_OFFLINE)
-            yield from self._access(m, "last", m.source, gateway)
+            yield from self._cross_last_mile(m, "last", m.source, gateway)
             yield self._arrive(m, None)
 
     def _deliver(self, m: Message, host: int) -> Steps:
@@ -394,7 +396,7 @@ class Reference:
             if not (yield self._arrive(m, host)):
                 return
             yield self.env.timeout(self.p.store.release_delay_ns)
-        yield from self._access(m, "last", m.target, host)
+        yield from self._cross_last_mile(m, "last", m.target, host)
         yield self._arrive(m, None)
 
     def _meets_receiver(self, m: Message, host: int) -> bool:
@@ -404,7 +406,7 @@ class Reference:
             raise Lost(kinds.MOVED)
         return self.online(m.target)
 
-    def _access(self, m: Message, way: str, agent: int, gateway: int) -> Steps:
+    def _cross_last_mile(self, m: Message, way: str, agent: int, gateway: int) -> Steps:
         if way == "last":
             self.ledgers.machine(self.env.now, gateway, tables.TO_USERS_BYTES, m.carried_bytes)
         last_mile = self.p.access[int(self.population.access[agent])]
@@ -423,7 +425,7 @@ class Reference:
         body = m.size - t.signature_bytes
         return -(-body * t.ratio_ppm // PPM) + t.signature_bytes
 
-    def _registered(self, agent: int) -> bool:
+    def _is_registered(self, agent: int) -> bool:
         return self.env.now < int(self.population.lease_until_ns[agent])
 
     def _admit(self, job: QueuedJob, node: int) -> int | None:
@@ -433,7 +435,7 @@ class Reference:
             return None
         reason = self._refusal_by_header(m, node) if job.passed_gate is None else None
         is_new = reason is None and job.passed_gate is None
-        if is_new and self.gates.holds(kinds.DOWNLINK_GATE, node, job):
+        if is_new and self.gates.hold_if_closed(kinds.DOWNLINK_GATE, node, job):
             return HELD
         self.ledgers.machine(self.env.now, node, tables.FROM_USERS_BYTES, m.size)
         if reason is not None:
@@ -443,14 +445,14 @@ class Reference:
         if credit - self.env.now > step * (self.p.admission.burst - 1):
             return kinds.RATE_LIMITED
         self.credit_ns[node] = credit + step
-        return HELD if self.gates.holds(kinds.INGRESS_GATE, node, job) else None
+        return HELD if self.gates.hold_if_closed(kinds.INGRESS_GATE, node, job) else None
 
     def _refusal_by_header(self, m: Message, node: int) -> int | None:
         if m.kind != kinds.REGISTRATION and self.env.now >= m.lease_ns:
             return kinds.NOT_REGISTERED
         quota = self.p.admission.per_agent
         budget = self.p.admission.transactions if m.kind == kinds.TRANSACTION else None
-        is_paid = quota is None or self._pay(quota, m, node)
+        is_paid = quota is None or self._charge_quota(quota, m, node)
         if is_paid and (budget is None or self._spend_budget(budget, m, node)):
             return None
         unread = max(0, m.size - kinds.WINDOW_BYTES)
@@ -459,9 +461,9 @@ class Reference:
 
     def _admit_to_egress(self, job: QueuedJob, node: int) -> int | None:
         is_new = job.passed_gate is None
-        return HELD if is_new and self.gates.holds(kinds.EGRESS_GATE, node, job) else None
+        return HELD if is_new and self.gates.hold_if_closed(kinds.EGRESS_GATE, node, job) else None
 
-    def _pay(self, quota: AgentQuota, m: Message, node: int) -> bool:
+    def _charge_quota(self, quota: AgentQuota, m: Message, node: int) -> bool:
         """Charge a request to the first of its sender's bucket and the spare that can pay."""
         tokens = max(1, -(-m.size // quota.token_size_bytes))
         tokens *= quota.transaction_factor if m.kind == kinds.TRANSACTION else 1
@@ -514,13 +516,13 @@ class Reference:
         if m.kind != kinds.LOOKUP_ID:
             return False
         if not answer.found:
-            return self._registered(m.target)
+            return self._is_registered(m.target)
         return answer.home not in (
             self.population.home[m.target],
             self.population.secondary[m.target],
         )
 
-    def _resolve_instant(self, asked: list[tuple[Message, int, simpy.Event]]) -> None:
+    def _resolve_from_cache(self, asked: list[tuple[Message, int, simpy.Event]]) -> None:
         directory = self.p.directory
         now = self.env.now
         for m, gateway, event in asked:
@@ -570,17 +572,17 @@ class Reference:
         """
         event = self.env.event()
         if not self.storing:
-            at_priority(self.env, STORE).callbacks.append(lambda _: self._store_instant())
+            at_priority(self.env, STORE).callbacks.append(lambda _: self._deliver_or_store())
         self.storing.append((m, host, event))
         return event
 
-    def _store_instant(self) -> None:
+    def _deliver_or_store(self) -> None:
         storing = self.storing
         self.storing = []
         for m, host, event in sorted(storing, key=lambda j: (j[0].ident, j[0].attempt)):
             if host is None or not m.request.is_open:
                 if self._conclude(m):
-                    self.finish(m, kinds.DELIVERED)
+                    self.record_outcome(m, kinds.DELIVERED)
                 event.succeed(False)
             elif len(self.stored.get(m.target, ())) >= self.p.store.messages_per_agent:
                 event.fail(Lost(kinds.STORE_FULL))
@@ -593,7 +595,7 @@ class Reference:
                 self.stored.setdefault(m.target, []).append((m, host, self.env.now, event))
                 self.ledgers.count(m, self.env.now, STORED)
 
-    def _expire(self, now_ns: int) -> None:
+    def _expire_stored_messages(self, now_ns: int) -> None:
         if self.p.expires_at(now_ns):
             for rows in self.stored.values():
                 while rows and now_ns - rows[0][2] > self.p.store.ttl_ns:

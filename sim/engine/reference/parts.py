@@ -66,7 +66,7 @@ class Request:
     """Why an attempt was last lost."""
     answered_ns: int = NEVER
 
-    def answer(self, now_ns: int) -> None:
+    def mark_answered(self, now_ns: int) -> None:
         self.answered_ns = min(self.answered_ns, now_ns)
 
 
@@ -173,7 +173,7 @@ class ReferenceStation:
         self.arriving: list[QueuedJob] = []
         self.waiting: deque[QueuedJob] = deque()
         self.serving: list[QueuedJob] = []
-        self.called = False
+        self.is_scheduled = False
         self.free_ns = 0
         """When a downlink has done all the work that it has started."""
 
@@ -184,38 +184,38 @@ class ReferenceStation:
         return job.done
 
     def arrive(self, job: QueuedJob) -> None:
-        """Take a job that has its `done` already."""
+        """Queue a job whose `done` event already exists."""
         job.arrived_ns = self.env.now
         self.arriving.append(job)
-        self._call()
+        self._schedule_dispatch()
 
-    def _call(self) -> None:
-        if not self.called:
-            self.called = True
-            at_priority(self.env, self.priority).callbacks.append(lambda _: self._instant())
+    def _schedule_dispatch(self) -> None:
+        if not self.is_scheduled:
+            self.is_scheduled = True
+            at_priority(self.env, self.priority).callbacks.append(lambda _: self._dispatch_jobs())
 
-    def _instant(self) -> None:
-        self.called = False
+    def _dispatch_jobs(self) -> None:
+        self.is_scheduled = False
         while self.waiting and len(self.serving) < self.servers:
-            self._start(self.waiting.popleft())
+            self._start_service(self.waiting.popleft())
         arriving = self.arriving
         self.arriving = []
         for job in sorted(arriving, key=lambda j: (j.ident, j.attempt)):
-            reason = self._refusal(job)
+            reason = self._refusal_reason(job)
             if reason == HELD:
                 continue
             if reason is not None:
-                self.ledgers.station(self, dropped=job.copies)
+                self.ledgers.count_load(self, dropped=job.copies)
                 job.done.fail(Lost(reason))
             elif not self.waiting and len(self.serving) < self.servers:
-                self._start(job)
+                self._start_service(job)
             else:
-                self.ledgers.station(self, queue=len(self.waiting))
+                self.ledgers.count_load(self, queue=len(self.waiting))
                 self.waiting.append(job)
         if len(arriving) > 1:
             self.ledgers.note("simultaneous_arrivals")
 
-    def _refusal(self, job: QueuedJob) -> int | None:
+    def _refusal_reason(self, job: QueuedJob) -> int | None:
         if self.down[self.node]:
             return GATEWAY_DOWN
         reason = self.admit(job, self.node) if self.admit else None
@@ -223,30 +223,30 @@ class ReferenceStation:
             return reason
         full = len(self.serving) >= self.servers or self.waiting
         if full and len(self.waiting) >= self.limit:
-            self.ledgers.station(self, queue=len(self.waiting))
+            self.ledgers.count_load(self, queue=len(self.waiting))
             return self.full
         return None
 
-    def _start(self, job: QueuedJob) -> None:
+    def _start_service(self, job: QueuedJob) -> None:
         now = self.env.now
         each_ns = max(1, job.work_ns * self.factor_ppm // PPM)
         job.service_ns = service_ns = job.copies * each_ns
         waited_ns = job.copies * (now - job.arrived_ns + service_ns - each_ns)
-        self.ledgers.station(self, served=job.copies, busy=service_ns, waited=waited_ns)
+        self.ledgers.count_load(self, served=job.copies, busy=service_ns, waited=waited_ns)
         start_ns = max(self.free_ns, now - job.lead_ns) if job.lead_ns else now
         self.free_ns = start_ns + service_ns
         end_ns = max(now, self.free_ns)
         if self.factor_ppm != PPM:
             self.ledgers.note("throttled")
         if self.meter is not None:
-            self._measure(self.meter, job, end_ns)
+            self._meter_transmission(self.meter, job, end_ns)
         self.serving.append(job)
         if end_ns == now:
-            self._end(job)
+            self._finish_service(job)
         else:
-            self.env.timeout(end_ns - now).callbacks.append(lambda _: self._end(job))
+            self.env.timeout(end_ns - now).callbacks.append(lambda _: self._finish_service(job))
 
-    def _measure(self, meter: MeterReference, job: QueuedJob, end_ns: int) -> None:
+    def _meter_transmission(self, meter: MeterReference, job: QueuedJob, end_ns: int) -> None:
         now = self.env.now
         if job.service_ns < job.copies * max(1, job.work_ns * self.reserved_ppm // PPM):
             self.ledgers.note("borrowed")
@@ -254,15 +254,13 @@ class ReferenceStation:
         if self.of_copies:
             # A copy's bits are counted when it starts, up to the last time step that is kept.
             last = (now - 1) // kinds.GRID_NS + CELLS - 2
-            meter.sends(
+            meter.add(
                 MeteredTransmission(self.way, self.node, now, now + job.service_ns, bits, last)
             )
         else:
-            meter.sends(
-                MeteredTransmission(self.way, self.node, min(now, end_ns - 1), end_ns, bits)
-            )
+            meter.add(MeteredTransmission(self.way, self.node, min(now, end_ns - 1), end_ns, bits))
 
-    def _end(self, job: QueuedJob) -> None:
+    def _finish_service(self, job: QueuedJob) -> None:
         if job in self.serving:
             self.serving.remove(job)
             if self.link_column is not None:
@@ -270,13 +268,13 @@ class ReferenceStation:
                 size_bytes = job.copies * job.owner.size_bytes
                 rows[second_of(self.env.now), self.node][self.link_column] += size_bytes
             job.done.succeed(job)
-            self._call()
+            self._schedule_dispatch()
 
     def drop_abandoned(self) -> None:
         """Drop the waiting attempts whose senders have given up."""
         for job in [job for job in self.waiting if job.owner.is_abandoned]:
             self.waiting.remove(job)
-            self.ledgers.station(self, dropped=1)
+            self.ledgers.count_load(self, dropped=1)
             self.ledgers.note("abandoned_in_a_queue")
             job.done.fail(Lost(kinds.TIMED_OUT))
 
@@ -287,7 +285,7 @@ class ReferenceStation:
             lane = "copy_" if self.of_copies else ""
             self.ledgers.note(f"crash_with_queue_at_{lane}{kinds.STATION_CLASSES[self.place]}")
         for job in [*self.serving, *self.waiting]:
-            self.ledgers.station(self, dropped=job.copies)
+            self.ledgers.count_load(self, dropped=job.copies)
             job.done.fail(Lost(kinds.CRASH))
         self.free_ns = self.env.now
         self.serving = []
@@ -312,7 +310,7 @@ class Query:
         self.gateway = self.host = self.home = self.secondary = -1
         """The gateway that asks, the host that answers, and the agent's gateways in the answer."""
 
-    def wake(self, failure: Lost | None) -> None:
+    def resume_waiters(self, failure: Lost | None) -> None:
         waiting = self.waiting
         self.waiting = []
         self.answered = failure is None
@@ -471,7 +469,7 @@ class Ledgers:
         m.request.is_open = True
         self.count(m, now_ns, tables.OFFERED)
 
-    def duplicate(self, m: Message, now_ns: int) -> None:
+    def count_duplicate(self, m: Message, now_ns: int) -> None:
         """Count an attempt that was completed after another attempt of its request."""
         self.duplicates[second_of(now_ns), m.kind, m.source_region] += 1
         self.note(f"duplicate_{kinds.KINDS[m.kind]}")
@@ -487,7 +485,7 @@ class Ledgers:
         if reason:
             self.note(kinds.REASONS[reason - 1])
 
-    def finish(self, m: Message, now_ns: int, outcome: int) -> None:
+    def count_outcome(self, m: Message, now_ns: int, outcome: int) -> None:
         if outcome == DELIVERED:
             self.count(m, now_ns, tables.DELIVERED)
             bucket = capped_bucket(now_ns - m.created_ns)
@@ -513,7 +511,9 @@ class Ledgers:
         if amount:
             self.machines[second_of(now_ns), node][column] += amount
 
-    def batch(self, batch: OpenBatch, now_ns: int, second: bool, ends: tuple[int, int]) -> None:
+    def count_batch(
+        self, batch: OpenBatch, now_ns: int, second: bool, ends: tuple[int, int]
+    ) -> None:
         """Count a batch of messages that its uplink has sent."""
         source, target = (self.parameters.node_region[node] for node in ends)
         row = self.batches.setdefault((second_of(now_ns), int(second), source, target), [0, 0, 0])
@@ -524,17 +524,17 @@ class Ledgers:
     def records(self, now_ns: int, source: int, target: int, count: int) -> None:
         """Count records of the directory that one node sends to another."""
         if count:
-            self._moved(now_ns, source, target)[0] += count
+            self._directory_traffic_row(now_ns, source, target)[0] += count
 
-    def answer_sent(self, now_ns: int, source: int, target: int) -> None:
+    def count_answer(self, now_ns: int, source: int, target: int) -> None:
         """Count an answer of the directory that one node sends to another."""
-        self._moved(now_ns, source, target)[1] += 1
+        self._directory_traffic_row(now_ns, source, target)[1] += 1
 
-    def _moved(self, now_ns: int, source: int, target: int) -> list[int]:
+    def _directory_traffic_row(self, now_ns: int, source: int, target: int) -> list[int]:
         region = self.parameters.node_region
         return self.moved.setdefault((second_of(now_ns), region[source], region[target]), [0, 0])
 
-    def copy(
+    def count_copy(
         self,
         now_ns: int,
         flow: tuple[int, int, int],
@@ -550,7 +550,7 @@ class Ledgers:
         row[0] += 1
         row[1] += size_bytes
 
-    def station(
+    def count_load(
         self,
         at: ReferenceStation,
         *,
@@ -571,7 +571,7 @@ class Ledgers:
         row[3] = max(row[3], queue)
         row[4] += dropped
 
-    def lookup(
+    def count_lookup(
         self, q: Query, now_ns: int, outcome: int, pair: tuple[int, int], sums: tuple[int, ...]
     ) -> None:
         """Count a query by the regions of its gateway and host; `sums` starts at `depth`."""
@@ -579,7 +579,7 @@ class Ledgers:
         for i, value in enumerate((1, *sums)):
             row[i] += value
 
-    def answer(self, q: Query, left_ns: int, pair: tuple[int, int], took_ns: int) -> None:
+    def count_latency(self, q: Query, left_ns: int, pair: tuple[int, int], took_ns: int) -> None:
         self.answers[(second_of(left_ns), q.kind, *pair, capped_bucket(took_ns))] += 1
 
     def registry(self, now_ns: int, node: int, event: int, count: int = 1, size: int = 0) -> None:
@@ -614,40 +614,41 @@ class Ledgers:
     def drain(self, before_second: int | None) -> DrainedTables:
         """Return and remove the rows of the seconds before `before_second`, or all for None."""
 
-        def due(second: int) -> bool:
+        def is_due(second: int) -> bool:
             return before_second is None or second < before_second
 
-        def taken(sums: dict[Any, list[int]]) -> list[tuple[int, ...]]:
-            return [(*place, *sums.pop(place)) for place in sorted(sums) if due(place[0])]
+        def pop_sums(sums: dict[Any, list[int]]) -> list[tuple[int, ...]]:
+            return [(*place, *sums.pop(place)) for place in sorted(sums) if is_due(place[0])]
 
-        def counted(counts: Counter[Any]) -> list[tuple[int, ...]]:
-            return [(*place, counts.pop(place)) for place in sorted(counts) if due(place[0])]
+        def pop_counts(counts: Counter[Any]) -> list[tuple[int, ...]]:
+            return [(*place, counts.pop(place)) for place in sorted(counts) if is_due(place[0])]
 
-        def timed(table: list[tuple[int, ...]]) -> list[tuple[int, ...]]:
-            rows = [row for row in table if due(row[0] // SECOND_NS)]
+        def pop_rows(table: list[tuple[int, ...]]) -> list[tuple[int, ...]]:
+            rows = [row for row in table if is_due(row[0] // SECOND_NS)]
             del table[: len(rows)]
             return rows
 
-        places = sorted({place[:-1] for place in self.traffic if due(place[0])})
+        places = sorted({place[:-1] for place in self.traffic if is_due(place[0])})
         traffic = [(*p, self.traffic.pop((*p, 0)), self.traffic.pop((*p, 1))) for p in places]
-        met = sorted(place for place in self.stations if due(place[0]))
+        met = sorted(place for place in self.stations if is_due(place[0]))
         loads = [(place, self.stations.pop(place)) for place in met]
         # Leave out rows of zeros, which arise if a job only joined an empty queue.
         stations = [(*place, *load) for place, load in loads if any(load)]
-        samples = sorted(row for row in self.samples if due(second_of(row[7])))
-        self.samples = [row for row in self.samples if not due(second_of(row[7]))]
-        loads = [(p, self.copy_stations.pop(p)) for p in sorted(self.copy_stations) if due(p[0])]
+        samples = sorted(row for row in self.samples if is_due(second_of(row[7])))
+        self.samples = [row for row in self.samples if not is_due(second_of(row[7]))]
+        loads = [(p, self.copy_stations.pop(p)) for p in sorted(self.copy_stations) if is_due(p[0])]
         queues = [
             (*place, served, busy, waited, tables.NOT_MEASURED, dropped)
             for place, (served, busy, waited, _, dropped) in loads
             if served or dropped
         ]
-        rows: list[Any] = [traffic, counted(self.latency), stations, samples, taken(self.lookups)]
-        rows += [counted(self.answers), taken(self.events), taken(self.batches)]
-        rows += [taken(self.moved), taken(self.copies), queues, timed(self.availability)]
-        rows += [taken(self.machines), taken(self.copy_links)]
-        rows += [taken(self.attack_traffic), counted(self.attack_latency), taken(self.blame)]
-        rows += [timed(self.demand), counted(self.duplicates), counted(self.setbacks)]
+        rows: list[Any] = [traffic, pop_counts(self.latency), stations, samples]
+        rows += [pop_sums(self.lookups), pop_counts(self.answers)]
+        rows += map(pop_sums, (self.events, self.batches, self.moved, self.copies))
+        rows += [queues, pop_rows(self.availability)]
+        rows += map(pop_sums, (self.machines, self.copy_links, self.attack_traffic))
+        rows += [pop_counts(self.attack_latency), pop_sums(self.blame), pop_rows(self.demand)]
+        rows += [pop_counts(self.duplicates), pop_counts(self.setbacks)]
         return DrainedTables(*map(_columns, tables.COLUMNS, rows))
 
 

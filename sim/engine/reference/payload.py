@@ -101,15 +101,14 @@ class PayloadReference:
     # -- collecting ---------------------------------------------------------------------------
 
     def join(self, gateway: int, m: Message) -> simpy.Event:
-        """Return an event that succeeds when the batch closes, or fails if the gateway crashes
-        first."""
+        """Add a transaction to a batch; the event succeeds at its close, or fails in a crash."""
         event = self.env.event()
         if not self.joining:
-            at_priority(self.env, self.adding).callbacks.append(lambda _: self._instant())
+            at_priority(self.env, self.adding).callbacks.append(lambda _: self._add_to_batch())
         self.joining.append((m, gateway, event))
         return event
 
-    def _instant(self) -> None:
+    def _add_to_batch(self) -> None:
         joining = self.joining
         self.joining = []
         limits = self.p.batch
@@ -118,13 +117,13 @@ class PayloadReference:
             if batch is None:
                 batch = self.open[gateway] = TransactionBatch(gateway, self.p.header_bytes)
                 timer = at_priority(self.env, self.timing, limits.age_ns)
-                timer.callbacks.append(lambda _, b=batch: self._close(b))
+                timer.callbacks.append(lambda _, b=batch: self._close_batch(b))
             batch.members.append((m, event))
             batch.size_bytes += self.model.wire_bytes(m)
             if len(batch.members) >= limits.count or batch.size_bytes >= limits.size_bytes:
-                self._close(batch)
+                self._close_batch(batch)
 
-    def _close(self, batch: TransactionBatch) -> None:
+    def _close_batch(self, batch: TransactionBatch) -> None:
         gateway = batch.gateway
         if self.open.get(gateway) is not batch:
             return
@@ -136,7 +135,7 @@ class PayloadReference:
         self.next_number[gateway] += len(batch.members)
         for m, event in batch.members:
             m.is_acknowledged = True
-            m.request.answer(self.env.now)
+            m.request.mark_answered(self.env.now)
             event.succeed()
         batch.before = self.newest.get(gateway)
         self.newest[gateway] = batch
@@ -159,7 +158,7 @@ class PayloadReference:
         for _, event in batch.members if batch else ():
             event.fail(Lost(CRASH))
 
-    def attack(self, place: int, on: bool) -> None:
+    def switch_attack(self, place: int, on: bool) -> None:
         """Start or stop the attack with the index `place`."""
         self._attacks = self._attacks | {place} if on else self._attacks - {place}
         self.withholding = self.model.p.withholding(self._attacks)
@@ -202,14 +201,14 @@ class PayloadReference:
         uplink.
         """
         try:
-            if left := self._pass_on(batch, batch.gateway):
+            if left := self._send_to_children(batch, batch.gateway):
                 yield left[-1]
-            yield self._check(batch, batch.gateway)
+            yield self._verify(batch, batch.gateway)
         except Lost:
             self.model.ledgers.note("kept_through_a_crash")
         batch.settle(batch.gateway, self.env.now)
 
-    def _pass_on(self, batch: TransactionBatch, sender: int) -> list[simpy.Event]:
+    def _send_to_children(self, batch: TransactionBatch, sender: int) -> list[simpy.Event]:
         """Hand the copies for a validator's children to its uplink; return when each has left."""
         if self.p.zones:
             self._choose_zone_relays(batch, sender)
@@ -220,7 +219,7 @@ class PayloadReference:
             events = [self._send(batch, sender, 0, len(children))] if children else []
             events *= len(children)
         for child, left in zip(children, events, strict=True):
-            self.env.process(self._follow(batch, sender, child, left))
+            self.env.process(self._deliver(batch, sender, child, left))
         return events
 
     def _choose_zone_relays(self, batch: TransactionBatch, sender: int) -> None:
@@ -235,7 +234,7 @@ class PayloadReference:
                 batch.children[relays[zones[child]]].append(child)
         batch.children[sender] = direct
 
-    def _follow(
+    def _deliver(
         self, batch: TransactionBatch, sender: int, node: int, left: simpy.Event, failures: int = 0
     ) -> Steps:
         """Carry a copy to `node`, which relays it before it verifies it.
@@ -258,8 +257,8 @@ class PayloadReference:
             self.model.ledgers.note("withheld")
             self._abandon_children(batch, node, left_ns, failures + 1)
         else:
-            self._pass_on(batch, node)
-        yield from self._keep(batch, node)
+            self._send_to_children(batch, node)
+        yield from self._verify_and_store(batch, node)
 
     def _abandon_children(
         self, batch: TransactionBatch, node: int, left_ns: int, failures: int
@@ -290,7 +289,7 @@ class PayloadReference:
             return
         self.model.ledgers.note("relay_replaced")
         relay, *batch.children[relay] = batch.children[failed]
-        yield from self._follow(batch, gateway, relay, self._send(batch, gateway, relay), failures)
+        yield from self._deliver(batch, gateway, relay, self._send(batch, gateway, relay), failures)
 
     def _round_trip_ns(self, node: int, other: int) -> int:
         links = self.model.links
@@ -326,7 +325,7 @@ class PayloadReference:
         flow = (kind, sender, receiver)
 
         def count(outcome: int, reason: int = 0) -> None:
-            self.model.ledgers.copy(self.env.now, flow, batch.size_bytes, outcome, reason)
+            self.model.ledgers.count_copy(self.env.now, flow, batch.size_bytes, outcome, reason)
 
         down_ns = -(-batch.size_bytes * 8 * 10**9 // self.downlink_bps[receiver])
         count(OFFERED)
@@ -344,16 +343,16 @@ class PayloadReference:
             raise
         count(DELIVERED)
 
-    def _check(self, batch: TransactionBatch, node: int) -> simpy.Event:
+    def _verify(self, batch: TransactionBatch, node: int) -> simpy.Event:
         """Have a validator's workers verify a batch, sharing its signatures among them."""
         work_ns = -(-len(batch.members) // self.workers[node]) * self.p.verify_ns
         work_ns += -(-self.p.added_ns // self.workers[node])
         return self.model.stations.copy_cpu[node].serve(QueuedJob(batch.uid, 0, work_ns, batch))
 
-    def _keep(self, batch: TransactionBatch, node: int) -> Steps:
+    def _verify_and_store(self, batch: TransactionBatch, node: int) -> Steps:
         """Verify the signatures of a received batch, after which the validator holds it."""
         try:
-            yield self._check(batch, node)
+            yield self._verify(batch, node)
         except Lost:
             batch.settle(node, NEVER)
         else:
@@ -362,15 +361,15 @@ class PayloadReference:
     # -- pulls --------------------------------------------------------------------------------
 
     def pull(self, validator: int, refs: tuple[PayloadRef, ...], overdue: int) -> None:
-        for batch in map(self._find, refs):
+        for batch in map(self._find_batch, refs):
             if batch.held_ns[validator] >= (UNDER_WAY if overdue else NEVER):
-                self._want(Pull(batch, validator, from_anywhere=overdue > 1))
+                self._queue_pull(Pull(batch, validator, from_anywhere=overdue > 1))
 
     def fetch(self, refs: Sequence[PayloadRef], validators: I64, signers: I64) -> None:
         for ref, node, signer in zip(refs, validators.tolist(), signers.tolist(), strict=True):
-            batch = self._find(ref)
+            batch = self._find_batch(ref)
             if batch.held_ns[node] >= UNDER_WAY:
-                self._want(Pull(batch, node, sender=signer))
+                self._queue_pull(Pull(batch, node, sender=signer))
 
     def resend(self, closed_by_ns: int) -> None:
         for batch in self.batches:
@@ -378,9 +377,9 @@ class PayloadReference:
                 continue
             for node, held_ns in enumerate(batch.held_ns):
                 if held_ns == NEVER and self._are_connected(node, batch.gateway):
-                    self._want(Pull(batch, node, sender=batch.gateway, kind=RESENT))
+                    self._queue_pull(Pull(batch, node, sender=batch.gateway, kind=RESENT))
 
-    def _want(self, pull: Pull) -> None:
+    def _queue_pull(self, pull: Pull) -> None:
         pull.batch.held_ns[pull.node] = UNDER_WAY
         self.wanted.append(pull)
 
@@ -396,7 +395,7 @@ class PayloadReference:
         self.wanted = []
         for pull in wanted:
             if holders := self._holders(pull):
-                self.env.process(self._request(pull, holders))
+                self.env.process(self._pull_from_holder(pull, holders))
             else:
                 pull.batch.settle(pull.node, NEVER)
 
@@ -412,7 +411,7 @@ class PayloadReference:
                 trips[other] = 0 if pull.from_anywhere else self._round_trip_ns(pull.node, other)
         return [other for other, trip_ns in trips.items() if trip_ns == min(trips.values())]
 
-    def _request(self, pull: Pull, holders: list[int]) -> Steps:
+    def _pull_from_holder(self, pull: Pull, holders: list[int]) -> Steps:
         batch = pull.batch
         node = pull.node
         keys = self.model.keys
@@ -427,7 +426,7 @@ class PayloadReference:
             batch.settle(node, NEVER)
         else:
             self.model.ledgers.note("pulled" if pull.kind == PULLED else "resent")
-            yield from self._keep(batch, node)
+            yield from self._verify_and_store(batch, node)
 
     # -- queries of validators ----------------------------------------------------------------
 
@@ -444,17 +443,17 @@ class PayloadReference:
         return tuple(refs)
 
     def held_by_all(self, refs: tuple[PayloadRef, ...]) -> list[int]:
-        batches = [self._find(ref) for ref in refs]
+        batches = [self._find_batch(ref) for ref in refs]
         return [max((b.held_ns[v] for b in batches), default=0) for v in range(self.nodes)]
 
     def commit(self, ref: PayloadRef, now_ns: int) -> list[Message]:
-        batch = self._find(ref)
+        batch = self._find_batch(ref)
         if batch.committed_ns != NEVER:
             raise ValueError(f"{ref} was committed before, at {batch.committed_ns} ns")
         batch.committed_ns = now_ns
         return [m for m, _ in reversed(batch.members)]
 
-    def _find(self, ref: PayloadRef) -> TransactionBatch:
+    def _find_batch(self, ref: PayloadRef) -> TransactionBatch:
         batch = self.by_first.get((ref.gateway, ref.first))
         if batch is None or batch.ref != ref:
             raise ValueError(f"{ref} is no batch of this run")

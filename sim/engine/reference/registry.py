@@ -93,18 +93,19 @@ class RegistryReference:
     # -- the desk -----------------------------------------------------------------------------
 
     @property
-    def watched(self) -> bool:
+    def has_desk(self) -> bool:
+        """Whether messages must pass the stage that limits registrations and re-homes agents."""
         return self.d.re_home or self.d.registration_limits is not None
 
     def pass_desk(self, m: Message, gateway: int) -> simpy.Event:
         """Return an event that succeeds if a message passes the registration limits."""
         event = self.env.event()
         if not self.arriving:
-            at_priority(self.env, self.priority).callbacks.append(lambda _: self._desk_instant())
+            at_priority(self.env, self.priority).callbacks.append(lambda _: self._admit_at_desk())
         self.arriving.append((m, gateway, event))
         return event
 
-    def _desk_instant(self) -> None:
+    def _admit_at_desk(self) -> None:
         arriving = self.arriving
         self.arriving = []
         for m, gateway, event in sorted(arriving, key=lambda a: (a[0].ident, a[0].attempt)):
@@ -149,33 +150,35 @@ class RegistryReference:
         asked_ns = self.env.now
         try:
             if self.dht is None:
-                yield from self._hop(query, gateway)
+                yield from self._send_to_coordinator(query, gateway)
             else:
                 yield from self.dht.find(query, gateway)
             host = query.host
             yield model.stations.shard[host].serve(
-                QueuedJob(ident, attempt, self._work_ns(), query)
+                QueuedJob(ident, attempt, self._query_cpu_ns(), query)
             )
-            yield from self._act(query, host)
+            yield from self._execute(query, host)
             back_ns = 0
             if host != gateway:
                 self._count_answer(query, host)
                 back_ns = model.crossing_ns(host, gateway, ident, attempt, "answer")
             pair = (self.p.node_region[gateway], self.p.node_region[host])
-            model.ledgers.answer(query, self.env.now, pair, self.env.now + back_ns - asked_ns)
+            model.ledgers.count_latency(
+                query, self.env.now, pair, self.env.now + back_ns - asked_ns
+            )
             yield self.env.timeout(back_ns)
         except Lost:
             query.failed_ns = max(query.asked_ns + self.d.timeout_ns, self.env.now + GRID_NS)
             yield self.env.timeout(query.failed_ns - self.env.now)
             if query.kind == RE_HOME:
                 self.moving.pop(query.key, None)
-            query.wake(Lost(kinds.LOOKUP_FAILED))
+            query.resume_waiters(Lost(kinds.LOOKUP_FAILED))
         else:
-            query.wake(None)
+            query.resume_waiters(None)
         if query in model.caches[gateway].live:
             model.caches[gateway].live.remove(query)
 
-    def _hop(self, query: Query, gateway: int) -> Steps:
+    def _send_to_coordinator(self, query: Query, gateway: int) -> Steps:
         """Send a query directly to its coordinator."""
         host = self._coordinator(query.key, gateway, query.attempt)
         if query.fails_over and self.known_down[host]:
@@ -186,7 +189,7 @@ class RegistryReference:
         away = int(host != gateway)
         pair = (region[gateway], region[host])
         sums = (away, away, away, away, away * self.d.query_bytes, pair[0] != pair[1], 0)
-        self.model.ledgers.lookup(query, self.env.now, tables.ROUTE_FOUND, pair, sums)
+        self.model.ledgers.count_lookup(query, self.env.now, tables.ROUTE_FOUND, pair, sums)
         if away:
             bits = mix(self.model.keys["query_loss"], query.ident, query.attempt)
             passes = self.model.links.verdict(gateway, host, bits) is None
@@ -199,9 +202,9 @@ class RegistryReference:
         bits = mix(self.model.keys["answer_loss"], query.ident, query.attempt)
         passes = self.model.links.verdict(host, query.gateway, bits) is None
         self.model.count_unqueued(host, query.gateway, self.d.answer_bytes, passes=passes)
-        self.model.ledgers.answer_sent(self.env.now, host, query.gateway)
+        self.model.ledgers.count_answer(self.env.now, host, query.gateway)
 
-    def _work_ns(self) -> int:
+    def _query_cpu_ns(self) -> int:
         return work_ns(self.d, self.d.query_bytes)
 
     def shard_of(self, key: int) -> int:
@@ -214,16 +217,16 @@ class RegistryReference:
         away = [links.median[here][self.p.node_region[host]] for host in row]
         return coordinator(row, away, [self.known_down[host] for host in row], attempt)
 
-    def _act(self, query: Query, host: int) -> Steps:
+    def _execute(self, query: Query, host: int) -> Steps:
         """Perform a query's read or write at its coordinator, and wait for a quorum of replicas."""
         ledgers = self.model.ledgers
         writes = query.kind in WRITING
         ledgers.registry(self.env.now, host, tables.WRITE if writes else tables.READ)
-        others = self._others(query.key, host)
+        others = self._other_replicas(query.key, host)
         witnesses = [host]
         wait_ns = 0
         if (self.d.writes if writes else self.d.reads) == "quorum":
-            trips = [self._trip_ns(query, host, rank, node) for rank, node in others]
+            trips = [self._round_trip_ns(query, host, rank, node) for rank, node in others]
             waited = quorum_wait_ns(trips, self.d.replicas)
             if waited is None:
                 ledgers.registry(self.env.now, host, tables.FAILED_QUORUM)
@@ -236,11 +239,11 @@ class RegistryReference:
             self._read(query, host, witnesses)
         if wait_ns:
             ledgers.note("quorum")
-            yield self._confirmed(host, wait_ns)
+            yield self._await_quorum(host, wait_ns)
         if writes:
             # A takeover may have replaced hosts while the write waited for its quorum.
             links = self.model.links
-            others = self._others(query.key, host)
+            others = self._other_replicas(query.key, host)
             missed = [rank for rank, node in others if links.blocked(host, node)]
             held_back = sum(1 << rank for rank in missed)
             for source, target in ((query.gateway, host), *((host, node) for _, node in others)):
@@ -249,14 +252,14 @@ class RegistryReference:
                 self.model.count_unqueued(source, target, self.d.record_bytes, passes=passes)
             self.written.append(Write(self.env.now, query, host, held_back, confirmed))
 
-    def _others(self, key: int, node: int) -> list[tuple[int, int]]:
+    def _other_replicas(self, key: int, node: int) -> list[tuple[int, int]]:
         """Return (position, host) of a record's other copies, outside the node's own region."""
         region = self.p.node_region
         row = enumerate(self.hosts[self.shard_of(key)])
         away = [(rank, host) for rank, host in row if region[host] != region[node]]
         return away[: self.d.replicas - 1]
 
-    def _trip_ns(self, query: Query, host: int, rank: int, node: int) -> int:
+    def _round_trip_ns(self, query: Query, host: int, rank: int, node: int) -> int:
         links = self.model.links
         key = self.model.keys["replica_trip"]
         blocked = links.blocked(host, node) or links.blocked(node, host)
@@ -267,19 +270,19 @@ class RegistryReference:
         wire = [
             links.delay_ns(a, b, mix(key, query.ident, place + i)) for i, (a, b) in enumerate(ways)
         ]
-        return sum(wire) + self._work_ns()
+        return sum(wire) + self._query_cpu_ns()
 
-    def _confirmed(self, host: int, wait_ns: int) -> simpy.Event:
+    def _await_quorum(self, host: int, wait_ns: int) -> simpy.Event:
         event = self.env.event()
         entry = (host, event)
         self.confirming.append(entry)
 
-        def over(_: Any) -> None:
+        def confirm(_: Any) -> None:
             if entry in self.confirming:
                 self.confirming.remove(entry)
                 event.succeed()
 
-        self.env.timeout(wait_ns).callbacks.append(over)
+        self.env.timeout(wait_ns).callbacks.append(confirm)
         return event
 
     def _read(self, query: Query, host: int, witnesses: list[int]) -> None:
@@ -297,7 +300,7 @@ class RegistryReference:
         )
         lie = self.lies[host]
         if self.p.recorded:
-            newest = any(self._vouches(agent, node) for node in witnesses)
+            newest = any(self._serves_newest(agent, node) for node in witnesses)
             # A host cannot give a stale answer if there is no older version.
             if not newest and not (lie == STALE_LIE and self.records[agent].version == 0):
                 lease, home, second = self.records[agent].before
@@ -311,7 +314,7 @@ class RegistryReference:
         query.home = home
         query.secondary = second
 
-    def _vouches(self, agent: int, node: int) -> bool:
+    def _serves_newest(self, agent: int, node: int) -> bool:
         return not self.lies[node] and self._has_newest(agent, node)
 
     def _has_newest(self, agent: int, node: int) -> bool:
@@ -337,17 +340,17 @@ class RegistryReference:
         if boundary_ns <= self.viewed_ns:
             return
         self.viewed_ns = boundary_ns
-        self.model.failover.count(boundary_ns)
+        self.model.failover.check_gateways(boundary_ns)
         writes = self.written
         self.written = []
         for write in sorted(writes, key=lambda w: (w.time_ns, w.query.ident, w.query.attempt)):
-            self._apply(write)
-        self._view(boundary_ns)
+            self._apply_write(write)
+        self._detect_failures(boundary_ns)
         if self.dht is not None:
-            self.dht.look(boundary_ns)
-        self.model.failover.look(boundary_ns)
+            self.dht.update_liveness(boundary_ns)
+        self.model.failover.update_searches(boundary_ns)
 
-    def _apply(self, write: Write) -> None:
+    def _apply_write(self, write: Write) -> None:
         query = write.query
         population = self.model.population
         agent = write.query.key
@@ -378,7 +381,7 @@ class RegistryReference:
         if query.fails_over:
             self.model.failover.move(agent, query.gateway)
 
-    def _view(self, boundary_ns: int) -> None:
+    def _detect_failures(self, boundary_ns: int) -> None:
         """Mark the nodes that have been down for the timeout, and reassign their shards."""
         model = self.model
         timeout = self.d.timeout_ns
@@ -417,17 +420,17 @@ class RegistryReference:
             entry[1].fail(Lost(kinds.CRASH))
         if self.d.replicas == 1:
             return
-        gone = [w for w in self.written if w.node == node and self._alone(w, w.query.key)]
+        gone = [w for w in self.written if w.node == node and self._is_only_copy(w, w.query.key)]
         for write in gone:
             self.written.remove(write)
             self.model.ledgers.registry(self.env.now, node, tables.LOST_WRITE)
             if write.query.kind == RE_HOME:
                 self.moving.pop(write.query.key, None)
         for agent, record in enumerate(self.records):
-            if record.coordinator == node and self._alone(record, agent):
-                self._roll_back(agent)
+            if record.coordinator == node and self._is_only_copy(record, agent):
+                self._roll_back_record(agent)
 
-    def _alone(self, written: Write | RecordVersions, agent: int) -> bool:
+    def _is_only_copy(self, written: Write | RecordVersions, agent: int) -> bool:
         """Return whether a write to an agent's record exists only at the node that accepted it.
 
         That is so if the record has other replicas, but the replication lag has not yet passed or
@@ -439,17 +442,17 @@ class RegistryReference:
         else:
             node = written.coordinator
             time_ns = written.written_ns
-        others = [rank for rank, _ in self._others(agent, node)]
+        others = [rank for rank, _ in self._other_replicas(agent, node)]
         waits = time_ns + self.d.replication_lag_ns > self.env.now
         return bool(others) and (waits or all(written.missed >> rank & 1 for rank in others))
 
-    def attack(self, place: int, on: bool) -> None:
+    def switch_attack(self, place: int, on: bool) -> None:
         """Begin the attack with the index `place` if `on` is True, or else end it."""
         self.attacks.pop(place, None)
         if on:
             self.attacks[place] = None
         if self.dht is not None:
-            self.dht.attack(self.attacks)
+            self.dht.set_attacks(self.attacks)
         self.lies = self.p.lies(self.attacks)
 
     def lose_shards(self, change: CopiesLost) -> None:
@@ -478,8 +481,8 @@ class RegistryReference:
                     self.records[agent].coordinator = EVERYONE
                     self.records[agent].missed = 0
             elif self.records and self._lost_with(self.records[agent], agent, left, change):
-                self._roll_back(agent)
-        self._make_anew(left, change)
+                self._roll_back_record(agent)
+        self._restore_replicas(left, change)
 
     def _lost_with(
         self,
@@ -493,9 +496,9 @@ class RegistryReference:
         if not copies:
             return copies is not None
         node = written.node if isinstance(written, Write) else written.coordinator
-        return node in change.nodes and self._alone(written, agent)
+        return node in change.nodes and self._is_only_copy(written, agent)
 
-    def _make_anew(self, left: dict[int, list[int]], change: CopiesLost) -> None:
+    def _restore_replicas(self, left: dict[int, list[int]], change: CopiesLost) -> None:
         records = [0] * len(self.hosts)
         for agent, lease in enumerate(self.model.population.lease_until_ns.tolist()):
             records[self.shard_of(agent)] += self.env.now < lease
@@ -509,7 +512,7 @@ class RegistryReference:
                     self.model.ledgers.records(self.env.now, copies[0], host, records[shard])
                     self.model.ledgers.note("copied_anew")
 
-    def _roll_back(self, agent: int) -> None:
+    def _roll_back_record(self, agent: int) -> None:
         record = self.records[agent]
         population = self.model.population
         self.model.ledgers.registry(self.env.now, record.coordinator, tables.LOST_WRITE)
@@ -522,21 +525,19 @@ class RegistryReference:
         population.home[agent] = home
         population.secondary[agent] = second
 
-    def links_changed(self, change: LinkChange) -> None:
+    def on_link_change(self, change: LinkChange) -> None:
         """Replicate the writes that a blocked link has delayed, if that link is open again."""
         if self.dht is not None:
             self.dht.nodes.cut(change, self.env.now)
-        links = self.model.links
         for write in self.written:
-            write.missed = self._still_missed(write.missed, write.node, write.query.key, links)
+            write.missed = self._unreachable_replicas(write.missed, write.node, write.query.key)
         for agent, record in enumerate(self.records):
             if record.missed:
-                node = record.coordinator
-                record.missed = self._still_missed(record.missed, node, agent, links)
+                record.missed = self._unreachable_replicas(record.missed, record.coordinator, agent)
 
-    def _still_missed(self, missed: int, node: int, agent: int, links: Any) -> int:
-        row = self.hosts[self.shard_of(agent)]
-        for rank, host in enumerate(row):
-            if missed >> rank & 1 and not links.blocked(node, host):
+    def _unreachable_replicas(self, missed: int, node: int, agent: int) -> int:
+        """Return the bitmap `missed` without the replicas that `node` can reach again."""
+        for rank, host in enumerate(self.hosts[self.shard_of(agent)]):
+            if missed >> rank & 1 and not self.model.links.blocked(node, host):
                 missed &= ~(1 << rank)
         return missed

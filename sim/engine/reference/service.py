@@ -1,4 +1,4 @@
-"""The reference model's account of service: the honest requests, and those that went badly."""
+"""The reference model's service accounting: honest requests, and their failures and delays."""
 
 from __future__ import annotations
 
@@ -90,14 +90,14 @@ class ServiceReference:
         return Counter(region for agent, region in enumerate(regions) if self.model.online(agent))
 
     def finish(self, m: Message, reason: int, *, is_wrongly_refused: bool) -> None:
-        """Keep an honest request that ends now, unless all went well."""
+        """Keep an honest request for classification, unless its first attempt succeeded in time."""
         now_ns = self.model.env.now
         is_in_time = reason == kinds.DELIVERED and now_ns - m.created_ns <= self.p.deadline_ns
         if not is_in_time or m.attempt > 0 or m.refuge >= 0:
             self.ended.append(EndedRequest(m, now_ns, reason, is_wrongly_refused))
 
     def end_second(self) -> None:
-        """Judge the requests that have ended since the last call."""
+        """Classify the requests that have ended since the last call, and count their setbacks."""
         for request in self.ended:
             m = request.last_attempt
             outcome = self._outcome(request)

@@ -32,15 +32,15 @@ class SessionsReference:
         self.version = [0] * self.p.agents
         self.tables = session_tables(self.p.sessions).whole.tolist() if self.p.sessions else None
         for agent in range(self.p.agents if self.p.sessions else 0):
-            self.watch(agent)
+            self.schedule_toggle(agent)
 
-    def watch(self, agent: int) -> None:
+    def schedule_toggle(self, agent: int) -> None:
         toggle_ns = int(self.population.session[agent]) >> 1
         version = self.version[agent]
         event = at_priority(self.env, 0, toggle_ns - self.env.now)
-        event.callbacks.append(lambda _: self._toggle(agent, version))
+        event.callbacks.append(lambda _: self._toggle_online(agent, version))
 
-    def _toggle(self, agent: int, version: int) -> None:
+    def _toggle_online(self, agent: int, version: int) -> None:
         if version != self.version[agent]:
             return
         online = not self.model.online(agent)
@@ -52,13 +52,13 @@ class SessionsReference:
             table = self.tables[online]
             length = draws.duration_ns(table, mix(self.model.keys["session"], agent, number))
             self.population.session[agent] = (self.env.now + length) << 1 | online
-            self.watch(agent)
+            self.schedule_toggle(agent)
         if online:
-            self._returned(agent)
+            self._on_reconnect(agent)
         else:
             self.model.service.note_departure(agent)
 
-    def _returned(self, agent: int) -> None:
+    def _on_reconnect(self, agent: int) -> None:
         """Release what is stored for an agent that came back, and renew its lease."""
         now = self.env.now
         self.model.service.note_return(agent)
@@ -71,7 +71,7 @@ class SessionsReference:
             send_ns = now + GRID_NS + wait
             size = sessions.renew_size_bytes
             message = Message(ident, kinds.RENEWAL, agent, -1, size, send_ns)
-            self.env.process(self.model.drawn(message))
+            self.env.process(self.model.send_when_due(message))
 
     def release(self, agent: int) -> None:
         """Release the messages that running gateways store for an agent that is online."""
@@ -104,15 +104,15 @@ class SessionsReference:
                 self.population.session[agent] = (change.back_ns + spread) << 1
                 self.model.service.note_departure(agent)
                 self.version[agent] += 1
-                self.watch(agent)
+                self.schedule_toggle(agent)
                 if change.register_bytes:
-                    self._forget(agent, change.back_ns + spread, change.register_bytes)
+                    self._deregister(agent, change.back_ns + spread, change.register_bytes)
 
-    def _forget(self, agent: int, back_ns: int, size: int) -> None:
+    def _deregister(self, agent: int, back_ns: int, size: int) -> None:
         """Cancel an agent's registration. It registers again once it is back."""
         self.population.lease_until_ns[agent] = 0
         number = int(self.population.toggles[agent])
         ident = kinds.RECONNECT_ID_BIT | agent << kinds.ID_INDEX_BITS | number
         message = Message(ident, kinds.REGISTRATION, agent, -1, size, back_ns + GRID_NS)
-        self.env.process(self.model.drawn(message))
+        self.env.process(self.model.send_when_due(message))
         self.model.ledgers.note("forgotten")

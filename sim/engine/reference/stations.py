@@ -33,7 +33,7 @@ class StationsReference:
         self._p = p
         self._built = (env, ledgers, down)
         self._nodes = range(len(p.node_region))
-        make = self._class
+        make = self._station_per_node
         self.ingress = make("ingress", INGRESS, p.ingress, kinds.INGRESS_FULL)
         self.shard = make("shard", SHARD, p.directory, kinds.LOOKUP_FAILED)
         self.uplink = make("uplink", UPLINK, p.uplink, kinds.UPLINK_FULL)
@@ -64,7 +64,7 @@ class StationsReference:
                 station.way = way
                 station.link_column = column
 
-    def _class(
+    def _station_per_node(
         self, name: str, priority: int, what: Workers | Link, full: int
     ) -> list[ReferenceStation]:
         env, ledgers, down = self._built

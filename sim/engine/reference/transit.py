@@ -43,15 +43,15 @@ class TransitReference:
         self.open: dict[tuple[int, int], OpenBatch] = {}
         self.joining: list[tuple[Message, int, simpy.Event]] = []
 
-    def join(self, m: Message, gateway: int, host: int) -> simpy.Event:
+    def join_batch(self, m: Message, gateway: int, host: int) -> simpy.Event:
         event = self.env.event()
         if not self.joining:
-            at_priority(self.env, self.adding).callbacks.append(lambda _: self._instant())
+            at_priority(self.env, self.adding).callbacks.append(lambda _: self._add_to_batch())
         m.gateway = gateway
         self.joining.append((m, host, event))
         return event
 
-    def _instant(self) -> None:
+    def _add_to_batch(self) -> None:
         joining = self.joining
         self.joining = []
         limits = self.p.batch
@@ -61,17 +61,17 @@ class TransitReference:
             if batch is None:
                 batch = self.open[pair] = OpenBatch(m, self.p.batch_header_bytes)
                 timer = at_priority(self.env, self.timing, limits.age_ns)
-                timer.callbacks.append(lambda _, b=batch, w=pair: self._close(w, b))
+                timer.callbacks.append(lambda _, b=batch, w=pair: self._close_batch(w, b))
             batch.add(event, self.model.wire_bytes(m))
             if len(batch.members) >= limits.count or batch.size_bytes >= limits.size_bytes:
-                self._close(pair, batch)
+                self._close_batch(pair, batch)
 
-    def _close(self, pair: tuple[int, int], batch: OpenBatch) -> None:
+    def _close_batch(self, pair: tuple[int, int], batch: OpenBatch) -> None:
         if self.open.get(pair) is batch:
             del self.open[pair]
-            self.env.process(self._carry(pair, batch))
+            self.env.process(self._transmit_batch(pair, batch))
 
-    def _carry(self, pair: tuple[int, int], batch: OpenBatch) -> Steps:
+    def _transmit_batch(self, pair: tuple[int, int], batch: OpenBatch) -> Steps:
         gateway, host = pair
         m = batch.first.ident
         attempt = batch.attempt
@@ -79,7 +79,7 @@ class TransitReference:
         try:
             up = -(-bits // self.bps[0][gateway])
             yield self.uplink[gateway].serve(QueuedJob(m, attempt, up, batch))
-            self.model.ledgers.batch(batch, self.env.now, self.second, (gateway, host))
+            self.model.ledgers.count_batch(batch, self.env.now, self.second, (gateway, host))
             span = (self.env.now - up, self.env.now)
             late_ns = self.model.flows.late_ns((self.way, gateway, host), batch.size_bytes, span)
             crossing_ns = self.model.crossing_ns(gateway, host, m, attempt, self.way)

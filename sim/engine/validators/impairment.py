@@ -1,9 +1,8 @@
 """Run a validator on a machine whose clock, disk and keys faults can impair.
 
-A core is a validator's protocol state machine. The machine sits between a core and its caller,
-which is the driver or an attack. It determines the time that the core sees, and whether and when
-the core's signed messages leave. Messages that an adversary creates itself do not pass through it,
-because the adversary holds the keys.
+The machine sits between a validator's state machine and its caller, which is the driver or an
+attack. It determines the time that the validator sees, and whether and when its signed messages
+leave. Messages that an adversary creates itself bypass it, because the adversary holds the keys.
 """
 
 from __future__ import annotations
@@ -29,17 +28,17 @@ if TYPE_CHECKING:
 
 
 class ImpairedValidator:
-    """A validator's state machine (core) with its clock, disk and keys, used in the core's place.
+    """Wraps a validator's state machine with its clock, disk and keys.
 
-    `owes(me, message)` returns True if a message still needs a signature of `me`.
+    `must_sign(me, message)` returns True if a message still needs a signature of `me`.
     """
 
     def __init__(
-        self, core: Core, me: int, disk: FaultyDisk, owes: Callable[[int, Message], bool]
+        self, validator: Core, me: int, disk: FaultyDisk, must_sign: Callable[[int, Message], bool]
     ) -> None:
-        self._core = core
+        self._validator = validator
         self._me = me
-        self._owes = owes
+        self._must_sign = must_sign
         self.clock = LocalClock()
         self.disk = disk
         self.unsigned = 0
@@ -56,16 +55,16 @@ class ImpairedValidator:
 
     @property
     def chain(self) -> Chain:
-        return cast("Chained", self._core).chain
+        return cast("Chained", self._validator).chain
 
     @property
     def core(self) -> Core:
         """The protocol state machine that runs on this machine."""
-        return self._core
+        return self._validator
 
-    def replace(self, core: Core) -> None:
+    def replace(self, validator: Core) -> None:
         """Run another protocol state machine on this machine from now on."""
-        self._core = core
+        self._validator = validator
 
     def handle(self, event: Event, now_ns: int) -> list[Any]:
         """Pass `event` to the validator at its local time, and return the delayed effects."""
@@ -75,45 +74,45 @@ class ImpairedValidator:
             self._last_ns = now_ns
             self.disk.crash(now_ns)
         elif self.disk.full:
-            lost = _blocks_in(event)
+            lost = _disk_full_rejection(event)
             if lost is not None:
                 return [lost]
-        effects: list[Any] = self._core.handle(event, self.clock.local_ns(now_ns))
+        effects: list[Any] = self._validator.handle(event, self.clock.local_ns(now_ns))
         if not self.clock.true:
-            effects = [self._timed(effect, now_ns) for effect in effects]
-        if self._unimpaired(now_ns):
+            effects = [self._to_true_time(effect, now_ns) for effect in effects]
+        if self._is_unimpaired(now_ns):
             return effects
-        return self._delayed(effects, now_ns)
+        return self._delay_signed(effects, now_ns)
 
-    def _timed(self, effect: Any, now_ns: int) -> Any:
+    def _to_true_time(self, effect: Any, now_ns: int) -> Any:
         """Convert a timer's delay from the validator's local clock to true time."""
         if type(effect) is not SetTimer:
             return effect
         due_ns = self.clock.true_ns(self.clock.local_ns(now_ns) + effect.delay_ns)
         return SetTimer(effect.timer_id, max(0, due_ns - now_ns))
 
-    def _unimpaired(self, now_ns: int) -> bool:
+    def _is_unimpaired(self, now_ns: int) -> bool:
         """Return True if no fault or key service delays or blocks the validator's messages."""
         if self.unsigned or self.services or self._unwritten is not None:
             return False
         return self.disk.sound and self.disk.durable_ns(now_ns) == now_ns >= self._last_ns
 
-    def _delayed(self, effects: list[Any], now_ns: int) -> list[Any]:
+    def _delay_signed(self, effects: list[Any], now_ns: int) -> list[Any]:
         """Delay signed messages until the state is persisted and the signature is granted.
 
         A message that cannot leave is replaced by an observation that says why.
         """
         out: list[Any] = []
         if self._unwritten is not None:
-            self._write(self._unwritten, now_ns, out)
+            self._persist(self._unwritten, now_ns, out)
         signed: tuple[Any, int | None] = (None, None)
         for effect in effects:
             if type(effect) is Persist:
-                self._write(effect, now_ns, out)
-            elif isinstance(effect, Send | Broadcast) and self._owes(self._me, effect.message):
+                self._persist(effect, now_ns, out)
+            elif isinstance(effect, Send | Broadcast) and self._must_sign(self._me, effect.message):
                 if self._unwritten is not None or self.unsigned:
                     why = "not_signed" if self._unwritten is None else "not_persisted"
-                    refusal = _refused(effect.message, why)
+                    refusal = _send_failure(effect.message, why)
                     # Under leader reputation, one vote goes to two validators.
                     if type(refusal) is not NoVote or out[-1:] != [refusal]:
                         out.append(refusal)
@@ -121,9 +120,9 @@ class ImpairedValidator:
                 if signed[0] is not effect.message:
                     signed = (effect.message, self._stored_and_signed_ns(effect.message, now_ns))
                 if signed[1] is None:
-                    out.append(_refused(effect.message, "not_persisted"))
+                    out.append(_send_failure(effect.message, "not_persisted"))
                 else:
-                    out.append(_later(effect, signed[1] - now_ns))
+                    out.append(_with_delay(effect, signed[1] - now_ns))
             else:
                 out.append(effect)
         return out
@@ -148,22 +147,22 @@ class ImpairedValidator:
             self.signed += 1
             self.signing_ns += took_ns
             if self.account is not None:
-                self.account.signed(took_ns)
+                self.account.count_signature(took_ns)
         self._last_ns = max([self.disk.durable_ns(now_ns), self._last_ns, *granted])
         return self._last_ns
 
-    def _write(self, effect: Persist, now_ns: int, out: list[Any]) -> None:
+    def _persist(self, effect: Persist, now_ns: int, out: list[Any]) -> None:
         done_ns = self.disk.write(now_ns)
         self._unwritten = effect if done_ns is None else None
         if done_ns is not None:
-            out.append(_later(effect, done_ns - now_ns))
+            out.append(_with_delay(effect, done_ns - now_ns))
 
 
-def _later(effect: Any, delay_ns: int) -> Any:
+def _with_delay(effect: Any, delay_ns: int) -> Any:
     return Delayed(effect, delay_ns) if delay_ns else effect
 
 
-def _blocks_in(event: Event) -> Rejected | None:
+def _disk_full_rejection(event: Event) -> Rejected | None:
     """Return the `Rejected` record with which a validator whose disk is full refuses an event.
 
     Return None if the event carries no blocks, and so needs no disk space.
@@ -176,17 +175,17 @@ def _blocks_in(event: Event) -> Rejected | None:
         return Rejected(event.sender, "proposal", "disk_full")
     if isinstance(event, MessageReceived) and type(event.message) is EpochProofMessage:
         return Rejected(event.sender, "epochproof", "disk_full")
-    if isinstance(event, MessageReceived) and _is_word_with_blocks(event.message):
+    if isinstance(event, MessageReceived) and _carries_block(event.message):
         return Rejected(event.sender, type(event.message).__name__.lower(), "disk_full")
     return None
 
 
-def _is_word_with_blocks(message: Message) -> bool:
+def _carries_block(message: Message) -> bool:
     """Return whether a message of a protocol of `Rules` has a block anywhere in it."""
     return isinstance(message, Word | Again) and any(type(part) is Block for part in parts(message))
 
 
-def _refused(message: Message, reason: str) -> Any:
+def _send_failure(message: Message, reason: str) -> Any:
     """Return the observation that a validator could not send a signed message."""
     if type(message) is VoteMessage:
         vote = message.vote

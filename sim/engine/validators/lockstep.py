@@ -3,7 +3,7 @@
 In each round, it handles all messages that have arrived, in a fixed order, and then the timers that
 are due. As in the driver, a timer replaces the previous one of the same name.
 
-A core is a validator's protocol state machine, and a lie is a Byzantine action.
+A lie is a Byzantine action.
 """
 
 from __future__ import annotations
@@ -65,8 +65,8 @@ def signed(me: int, message: Message) -> Message:
 class RoundNode:
     """A validator that runs in rounds, with its clock, timers, disk and Byzantine actions."""
 
-    def __init__(self, core: Any, size: int, round_ns: int) -> None:
-        self.core = core
+    def __init__(self, validator: Any, size: int, round_ns: int) -> None:
+        self.core = validator
         self.size = size
         self.round_ns = round_ns
         self.ahead_ns = -round_ns
@@ -105,16 +105,16 @@ class RoundNode:
             self._listen(envelopes, out)
             return out
         if number == 1:
-            self._take(Started(), number, out)
+            self._dispatch(Started(), number, out)
         for does, victim in actions:
             if does == "restart":
                 self.timers = {}
                 envelopes = []
-                self._take(Restarted(self.disk), number, out)
+                self._dispatch(Restarted(self.disk), number, out)
             elif does == "early":
                 dues = [due for name, (due, _) in self.timers.items() if name != REPAIR]
                 self.ahead_ns = max(self.ahead_ns, min(dues, default=0) - number * self.round_ns)
-                self._expire(number, out)
+                self._fire_due_timers(number, out)
             elif does == "oldest_first":
                 self.oldest_first = True
             elif does == "hasty":
@@ -130,35 +130,35 @@ class RoundNode:
                 self.lies += ((does, victim),)
                 out.append(Corrupted())
         if self.twin is None:
-            self._handle(number, envelopes, out)
+            self._handle_round(number, envelopes, out)
             return out
         peers = self.peers
-        self._handle(number, [each for each in envelopes if each[0] not in peers], out)
-        self.twin._handle(number, [each for each in envelopes if each[0] in peers], second)
+        self._handle_round(number, [each for each in envelopes if each[0] not in peers], out)
+        self.twin._handle_round(number, [each for each in envelopes if each[0] in peers], second)
         rest = [i for i in range(self.size) if i not in peers and i != self.core.me]
         sent = [each for each in second if type(each) in (Send, Broadcast, Certificate, Certified)]
-        return _addressed(out, rest) + _addressed(sent, peers)
+        return _restrict_to(out, rest) + _restrict_to(sent, peers)
 
     def _listen(self, envelopes: list[Envelope], out: list[Any]) -> None:
         """Store what arrives without applying the rules, and answer requests for blocks."""
-        core = self.core
+        validator = self.core
         for sender, message in self._in_order(envelopes):
             if isinstance(message, BlocksRequest):
-                most = core.parameters.sync_blocks
-                reply = core.blocks.reply(message.wanted, message.above_height, most)
+                most = validator.parameters.sync_blocks
+                reply = validator.blocks.reply(message.wanted, message.above_height, most)
                 out += [] if reply is None else [Send(sender, reply)]
             elif isinstance(message, (Word, Again)):
-                contents = Contents(message, core.heard)
+                contents = Contents(message, validator.heard)
                 for certificate, slot, alone in contents.certificates:
-                    core.heard.adopt(certificate, slot, alone)
-                for word, _, _ in contents.proposals:
-                    core.heard.add(word, [])
-                    core.blocks.add((word.value,), 0)
-                for word in contents.words:
-                    core.heard.add(word, [])
+                    validator.heard.adopt(certificate, slot, alone)
+                for part, _, _ in contents.proposals:
+                    validator.heard.add(part, [])
+                    validator.blocks.add((part.value,), 0)
+                for part in contents.words:
+                    validator.heard.add(part, [])
 
     def behave(self) -> None:
-        """End all Byzantine actions, the haste of its timers, and its bundling."""
+        """End all Byzantine actions, early timeouts and message bundling."""
         self.lies = ()
         self.twin = None
         self.is_hasty = False
@@ -166,26 +166,26 @@ class RoundNode:
 
     def _new_twin(self, number: int, out: list[Any]) -> RoundNode:
         """Start a second copy of this validator from genesis, with the same clock."""
-        core = self.core
-        is_main = isinstance(core, Validator)
-        copy = Validator(core.me, core.parameters, core.ledger) if is_main else core.twin()
+        own = self.core
+        is_main = isinstance(own, Validator)
+        copy = Validator(own.me, own.parameters, own.ledger) if is_main else own.twin()
         twin = RoundNode(copy, self.size, self.round_ns)
         twin.ahead_ns = self.ahead_ns
         twin.batches = self.batches
         twin._is_twin = True
-        twin._take(Started(), number, out)
+        twin._dispatch(Started(), number, out)
         return twin
 
-    def _handle(self, number: int, envelopes: list[Envelope], out: list[Any]) -> None:
+    def _handle_round(self, number: int, envelopes: list[Envelope], out: list[Any]) -> None:
         ordered = self._in_order(envelopes)
-        for sender, message in _bundled(ordered) if self.bundles else ordered:
-            self._take(received(sender, message), number, out)
+        for sender, message in _bundle_votes(ordered) if self.bundles else ordered:
+            self._dispatch(arrival_event(sender, message), number, out)
             if self.lies and ("two_faced", sender) in self.lies:
                 out += [Send(sender, each) for each in lies.echo(self.core.me, message)]
         if self.is_hasty and envelopes:
             for name in [each for each in self.timers if each != REPAIR]:
                 self.timers[name] = (0, self.timers[name][1])
-        self._expire(number, out)
+        self._fire_due_timers(number, out)
 
     def next_round(self) -> int:
         """Return the round in which the validator's next timer fires."""
@@ -206,13 +206,13 @@ class RoundNode:
         ordered = [envelopes[at] for at in sorted(range(len(keys)), key=keys.__getitem__)]
         return sorted(ordered, key=_newest_certificate) if self.oldest_first else ordered
 
-    def _expire(self, number: int, out: list[Any]) -> None:
+    def _fire_due_timers(self, number: int, out: list[Any]) -> None:
         now_ns = number * self.round_ns + self.ahead_ns
         while self.timers and (first := min(self.timers.values()))[0] <= now_ns:
             del self.timers[first[1][2]]
-            self._take(TimerFired(first[1]), number, out)
+            self._dispatch(TimerFired(first[1]), number, out)
 
-    def _take(self, event: Event, number: int, out: list[Any]) -> None:
+    def _dispatch(self, event: Event, number: int, out: list[Any]) -> None:
         """Pass an event to the validator, followed at once by the messages that it sends itself."""
         me: int = self.core.me
         waiting = [event]
@@ -228,12 +228,12 @@ class RoundNode:
                 elif kind is RequestPayload:
                     waiting[:0] = self._payload(effect, number)
                 elif kind is RequestBlocks:
-                    out += self._told(Send(effect.peer, BlocksRequest(*effect[1:])))
+                    out += self._apply_lies(Send(effect.peer, BlocksRequest(*effect[1:])))
                 elif kind is Send and effect.to == me:
-                    waiting.append(received(me, signed(me, effect.message)))
+                    waiting.append(arrival_event(me, signed(me, effect.message)))
                     out.append(effect)
                 elif self.lies and kind in (Send, Broadcast):
-                    out += self._told(effect)
+                    out += self._apply_lies(effect)
                 else:
                     self.disk = effect.state if kind is Persist else self.disk
                     out.append(effect)
@@ -248,7 +248,7 @@ class RoundNode:
             refs = refs or self.batches.new_refs(self.core.me, true_ns)
         return [PayloadReady(refs, request.request_id)]
 
-    def _told(self, effect: Send | Broadcast) -> list[Send]:
+    def _apply_lies(self, effect: Send | Broadcast) -> list[Send]:
         """Apply the Byzantine actions to a message, and return the resulting sends."""
         found = []
         for to in [effect.to] if isinstance(effect, Send) else range(self.size):
@@ -260,8 +260,8 @@ class RoundNode:
         return found
 
 
-def _bundled(envelopes: list[Envelope]) -> list[Envelope]:
-    """Return the messages of a round, with those that have no block and no proof as the last."""
+def _bundle_votes(envelopes: list[Envelope]) -> list[Envelope]:
+    """Merge a round's messages that carry no block or proof into one, which comes last."""
     single: list[Envelope] = []
     bare: list[Envelope] = []
     for envelope in envelopes:
@@ -275,7 +275,7 @@ def _bundled(envelopes: list[Envelope]) -> list[Envelope]:
     return [*single, (bare[0][0], Again(tuple([message for _, message in bare])))]
 
 
-def _addressed(effects: list[Any], receivers: Sequence[int]) -> list[Any]:
+def _restrict_to(effects: list[Any], receivers: Sequence[int]) -> list[Any]:
     """Return the effects of one copy of a validator, whose messages reach only `receivers`."""
     found: list[Any] = []
     for effect in effects:
@@ -295,7 +295,7 @@ def _newest_certificate(envelope: Envelope) -> tuple[int, int]:
     return max([(c.height, c.view) for c in carried if type(c) is Certificate], default=(0, 0))
 
 
-def received(sender: int, message: Message) -> Event:
+def arrival_event(sender: int, message: Message) -> Event:
     """Return the event for a message with valid signatures."""
     if type(message) is BlocksResponse:
         return BlocksReceived(sender, message)
@@ -305,8 +305,8 @@ def received(sender: int, message: Message) -> Event:
 class LockstepCore:
     """Wraps a validator in a run, so that it acts in rounds at first and then event by event."""
 
-    def __init__(self, core: Any, size: int, lockstep: Lockstep) -> None:
-        self._node = RoundNode(core, size, lockstep.round_ns)
+    def __init__(self, validator: Any, size: int, lockstep: Lockstep) -> None:
+        self._node = RoundNode(validator, size, lockstep.round_ns)
         if lockstep.batches:
             self._node.batches = ScriptedBatches(lockstep.batches, lockstep.round_ns)
         self._lockstep = lockstep

@@ -24,7 +24,7 @@ def limits_of(resolved: ResolvedScenario) -> Limits:
     scenario = resolved.scenario
     sizes, _, _ = schemes.applied(scenario.signatures, resolved.costs)
     if isinstance(scenario.protocol, ProgramSettings):
-        return _of_a_program(consensus_parameters(scenario), len(resolved.nodes), sizes)
+        return _program_limits(consensus_parameters(scenario), len(resolved.nodes), sizes)
     clients = scenario.clients
     fair = scenario.consensus.fair_queueing
     limits = Limits(
@@ -58,6 +58,6 @@ def strangers_of(resolved: ResolvedScenario) -> tuple[int, ...]:
 
 
 @lru_cache(maxsize=16)
-def _of_a_program(parameters: ConsensusParameters, count: int, sizes: Sizes) -> Limits:
+def _program_limits(parameters: ConsensusParameters, count: int, sizes: Sizes) -> Limits:
     """Return limits that never bind, since a program has limits of its own, or none."""
     return Limits(parameters, count, sizes, phases=(Packet,), share_ppm=_UNLIMITED_PPM)

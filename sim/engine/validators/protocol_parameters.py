@@ -30,7 +30,7 @@ def ledger_parameters(scenario: Scenario) -> LedgerParameters:
     reputation = scenario.consensus.leader_reputation
     unbonding = _epochs(scenario, ledger.unbonding_ns) or ledger.unbonding_epochs
     return LedgerParameters(
-        stake=_filled(StakeParameters, ledger, ledger.slash, unbonding_epochs=unbonding),
+        stake=_build(StakeParameters, ledger, ledger.slash, unbonding_epochs=unbonding),
         epoch_blocks=scenario.consensus.epoch_blocks,
         late_blocks=scenario.consensus.late_vote_leaders,
         uptime_gain_ppm=ledger.uptime_gain_ppm,
@@ -39,7 +39,7 @@ def ledger_parameters(scenario: Scenario) -> LedgerParameters:
         leader=scenario.consensus.leader,
         leader_window=0 if reputation is None else reputation.blocks,
         seed_by_vrf=scenario.consensus.leader_seed == "vrf",
-        weights=_filled(WeightParameters, scenario.weights),
+        weights=_build(WeightParameters, scenario.weights),
         quorum=quorum_parameters(scenario),
         reputation=_reputation_parameters(scenario),
     )
@@ -48,18 +48,18 @@ def ledger_parameters(scenario: Scenario) -> LedgerParameters:
 def quorum_parameters(scenario: Scenario) -> QuorumParameters:
     """Return the rules by which the quorum level changes."""
     quorum = scenario.quorum
-    return _filled(
+    return _build(
         QuorumParameters,
         quorum,
         timeouts_ppm=quorum.timeouts_per_block_ppm,
         window_epochs=_epochs(scenario, quorum.window_ns) or quorum.window_epochs,
         cooldown_epochs=_epochs(scenario, quorum.cooldown_ns) or quorum.cooldown_epochs,
-        stability=quorum.stability and _filled(StabilityParameters, quorum.stability),
+        stability=quorum.stability and _build(StabilityParameters, quorum.stability),
     )
 
 
 def level_by_stability(scenario: Scenario, absent_ppm: int) -> int:
-    """Return the highest level that the score of stability calls for while a share is absent."""
+    """Return the highest quorum level that the stability score demands with `absent_ppm` away."""
     stability = quorum_parameters(scenario).stability
     if stability is None or scenario.quorum.adaptive is False:
         return 0
@@ -74,7 +74,7 @@ def _reputation_parameters(scenario: Scenario) -> ReputationParameters:
     half_life = _epochs(scenario, rules.half_life_ns)
     every = max(1, half_life // _DECAY_STEPS)
     offences = OFFENCES if rules.penalties else ()
-    return _filled(
+    return _build(
         ReputationParameters,
         rules,
         half_life_epochs=half_life // every or rules.half_life_epochs,
@@ -94,7 +94,7 @@ def _epochs(scenario: Scenario, period_ns: int | None) -> int:
 def consensus_parameters(scenario: Scenario) -> ConsensusParameters:
     """Return the consensus parameters, which are the same for all validators."""
     consensus = scenario.consensus
-    return _filled(
+    return _build(
         ConsensusParameters,
         consensus,
         timer_max_ns=consensus.longest_timer_ns,
@@ -115,10 +115,10 @@ def _state_sync_parameters(scenario: Scenario) -> StateSyncParameters:
     lane = slowest * network.consensus_share_ppm // PPM
     queue_ns = serialisation_ns(min(PARALLEL_CHUNKS, len(hardware) - 1) * stated.chunk_bytes, lane)
     queue_ns += serialisation_ns(stated.chunk_bytes, min(lane, network.flow_limit_bits_per_s))
-    return _filled(StateSyncParameters, stated, application_bytes=size, queue_ns=queue_ns)
+    return _build(StateSyncParameters, stated, application_bytes=size, queue_ns=queue_ns)
 
 
-def _filled(kind: type[P], *sections: object, **stated: object) -> P:
+def _build(kind: type[P], *sections: object, **stated: object) -> P:
     """Build `kind` from the `stated` values and from the sections' fields of the same names."""
     found = {
         item.name: getattr(section, item.name)

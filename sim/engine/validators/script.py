@@ -29,10 +29,10 @@ class _UnknownError(LookupError):
 
 
 @dataclass(slots=True)
-class _Inventions:
-    """What a Byzantine validator has made up, for later messages that name it."""
+class _Forgeries:
+    """The messages and blocks that a Byzantine validator has forged, for later rules to cite."""
 
-    words: dict[Any, Word] = field(default_factory=dict)
+    messages: dict[Any, Word] = field(default_factory=dict)
     """The last false message that it has signed, by phase, view and height."""
     blocks: dict[int, Block] = field(default_factory=dict)
     """The blocks to which the script has given a number."""
@@ -54,6 +54,7 @@ def slot_of(message: Any) -> tuple[str, int, int] | None:
 
 
 def _among(value: Any, wanted: Any) -> bool:
+    """Return whether a value passes a rule's filter. The filter None accepts everything."""
     return wanted is None or (value is not None and value in wanted)
 
 
@@ -88,7 +89,7 @@ class ScriptRunner:
         """The delayed messages, by the round in which they are sent."""
         self._sent: set[tuple[int, str, int, int]] = set()
         """The rule, phase, view and height of each message that a `send` rule has made."""
-        self._invented = _Inventions()
+        self._forgeries = _Forgeries()
 
     @property
     def next_round(self) -> int:
@@ -99,16 +100,16 @@ class ScriptRunner:
     @property
     def numbered_blocks(self) -> dict[int, Block]:
         """The blocks that rules have made with `new block 1 on ...`, by their numbers."""
-        return self._invented.blocks
+        return self._forgeries.blocks
 
     @property
     def delayed(self) -> list[tuple[int, Send]]:
         """The messages that rules are holding back, each with the round in which it is sent."""
         return [(due, send) for due, sends in self._late.items() for send in sends]
 
-    def apply(self, number: int, core: Any, effects: list[Any]) -> list[Any]:
+    def apply(self, number: int, replica: Any, effects: list[Any]) -> list[Any]:
         """Return the effects of round `number` as the script changes them."""
-        me = core.me
+        me = replica.me
         self._number = number
         out = list[Any]()
         if me in self.byzantine and not self._is_corrupted:
@@ -123,16 +124,16 @@ class ScriptRunner:
         self._index_rules()
         for effect in effects:
             kind = type(effect)
-            if kind is Broadcast and self._is_touched(me, effect.message):
+            if kind is Broadcast and self._matches_any_rule(me, effect.message):
                 for to in self._others(me):
-                    self._route(core, to, effect.message)
+                    self._apply_rule_and_queue(replica, to, effect.message)
             elif kind is Send and effect.to != me and self._active:
-                self._route(core, effect.to, effect.message)
+                self._apply_rule_and_queue(replica, effect.to, effect.message)
             else:
                 out.append(effect)
         for index, rule in self._active:
             if rule.does == "send" and _among(me, rule.source):
-                self._send(core, index)
+                self._run_send_rule(replica, index)
         return out + self.release(number)
 
     def release(self, number: int = NEVER) -> list[Send]:
@@ -143,14 +144,14 @@ class ScriptRunner:
     def _others(self, me: int) -> list[int]:
         return [to for to in range(self._size) if to != me]
 
-    def _is_touched(self, me: int, message: Any) -> bool:
-        return bool(self._active) and self._rule(me, None, message) is not None
+    def _matches_any_rule(self, me: int, message: Any) -> bool:
+        return bool(self._active) and self._first_rule(me, None, message) is not None
 
-    def _rule(self, by: int, to: int | None, message: Any) -> int | None:
+    def _first_rule(self, by: int, to: int | None, message: Any) -> int | None:
         """Return the index of the first rule that matches a message to `to`, or to anybody."""
         slot = slot_of(message) or (type(message).__name__, None, None)
         if slot not in self._by_slot:
-            self._by_slot[slot] = self._matching(*slot)
+            self._by_slot[slot] = self._matching_rules(*slot)
         for index, rule in self._by_slot[slot]:
             if _among(by, rule.source) and (to is None or _among(to, rule.target)):
                 return index
@@ -165,7 +166,7 @@ class ScriptRunner:
                 for view in (rule.view and rule.view.listed) or (None,):
                     self._by_view.setdefault(view, []).append((index, rule))
 
-    def _matching(
+    def _matching_rules(
         self, phase: str, view: int | None, height: int | None
     ) -> list[tuple[int, ScriptRule]]:
         """Return the rules that match a slot, in the order of the script."""
@@ -176,11 +177,11 @@ class ScriptRunner:
             if _among(phase, rule.phase) and _among(view, rule.view) and _among(height, rule.height)
         ]
 
-    def _route(self, core: Any, to: int, message: Any) -> None:
-        index = self._rule(core.me, to, message)
+    def _apply_rule_and_queue(self, replica: Any, to: int, message: Any) -> None:
+        index = self._first_rule(replica.me, to, message)
         number = self._number
         if isinstance(message, Again):
-            kept = [part for part in message.proof if self._may_repeat(core.me, to, part, index)]
+            kept = [part for part in message.proof if self._may_repeat(replica.me, to, part, index)]
             if not kept:
                 return
             message = Again(tuple(kept))
@@ -188,7 +189,7 @@ class ScriptRunner:
             rule = self.script[index]
             with suppress(_UnknownError):
                 if rule.does == "replace":
-                    message = self._falsify(core, message, rule.value, rule.proof)
+                    message = self._falsify(replica, message, rule.value, rule.proof)
                 self.used.add(index)
                 number += rule.rounds or 0
             if rule.does == "drop":
@@ -203,103 +204,102 @@ class ScriptRunner:
         """
         signers = [part.by] if isinstance(part, Word) else members(part.signers)
         for by in (relay, *(each for each in signers if each not in self.byzantine)):
-            index = None if by == to else self._rule(by, to, part)
+            index = None if by == to else self._first_rule(by, to, part)
             if index is not None and index != own and self.script[index].does != "deliver":
                 return False
         return True
 
-    def forge(self, core: Any, blank: Word, value: Any, proof: Any) -> Word | None:
+    def forge(self, replica: Any, blank: Word, value: Any, proof: Any) -> Word | None:
         """Return the message that a `send` rule makes, or None if its sender lacks the contents."""
         try:
-            return self._falsify(core, blank, value, proof)
+            return self._falsify(replica, blank, value, proof)
         except _UnknownError:
             return None
 
-    def _falsify(self, core: Any, word: Any, value: Any, proof: Any) -> Word:
+    def _falsify(self, replica: Any, message: Any, value: Any, proof: Any) -> Word:
         """Return a false message, and keep it for later messages that quote it."""
-        if not isinstance(word, Word):
+        if not isinstance(message, Word):
             raise _UnknownError
-        false = _Knowledge(core, word, self.byzantine, self._invented).falsified(value, proof)
-        self._invented.words[type(false), false.view, false.height] = false.signed(MARK)
-        return false
+        forged = _Knowledge(replica, message, self.byzantine, self._forgeries).falsify(value, proof)
+        self._forgeries.messages[type(forged), forged.view, forged.height] = forged.signed(MARK)
+        return forged
 
-    def _send(self, core: Any, index: int) -> None:
+    def _run_send_rule(self, replica: Any, index: int) -> None:
         """Sign the messages of a `send` rule that are due and have not been sent."""
         rule = self.script[index]
-        for word in _due(core, rule):
-            key = (index, type(word).__name__, word.view, word.height)
+        for message in _due_messages(replica, rule):
+            key = (index, type(message).__name__, message.view, message.height)
             if key in self._sent:
                 continue
-            false = self.forge(core, word, rule.value, rule.proof)
-            if false is None:
+            forged = self.forge(replica, message, rule.value, rule.proof)
+            if forged is None:
                 continue
             self._sent.add(key)
             self.used.add(index)
-            sends = [Send(to, false) for to in self._others(core.me) if _among(to, rule.target)]
+            sends = [Send(to, forged) for to in self._others(replica.me) if _among(to, rule.target)]
             self._late.setdefault(self._number + (rule.rounds or 0), []).extend(sends)
 
 
-def _due(core: Any, rule: ScriptRule) -> Iterator[Word]:
+def _due_messages(replica: Any, rule: ScriptRule) -> Iterator[Word]:
     """Yield a blank message for each phase, view and height in which a `send` rule is due."""
 
-    def named(numbers: Numbers | None, now: int) -> Sequence[int]:
+    def listed_or_current(numbers: Numbers | None, now: int) -> Sequence[int]:
         listed = numbers.listed if numbers else ()
         return listed or ([now] if _among(now, numbers) else [])
 
-    phases = [
-        each for name, each in _phases(core.rules.__class__).items() if _among(name, rule.phase)
-    ]
-    for height in named(rule.height, core.epoch):
-        for view in named(rule.view, core.view):
+    by_name = _phases_by_name(replica.rules.__class__)
+    phases = [each for name, each in by_name.items() if _among(name, rule.phase)]
+    for height in listed_or_current(rule.height, replica.epoch):
+        for view in listed_or_current(rule.view, replica.view):
             # Where views run on across heights, the validator has entered no height.
-            if rule.round is not None or (core.epoch or height, core.view) >= (height, view):
-                yield from (phase(view, height, YES, core.me) for phase in phases)
+            if rule.round is not None or (replica.epoch or height, replica.view) >= (height, view):
+                yield from (phase(view, height, YES, replica.me) for phase in phases)
 
 
 @lru_cache(maxsize=8)
-def _phases(protocol: type) -> dict[str, Any]:
+def _phases_by_name(protocol: type) -> dict[str, Any]:
     return {each.__name__: each for each in phases_of(protocol)}
 
 
-def _by_id(value: Any) -> Any:
+def _blocks_to_ids(value: Any) -> Any:
     if type(value) is tuple:
-        return tuple(map(_by_id, value))
+        return tuple(map(_blocks_to_ids, value))
     return value.id if isinstance(value, Block) else value
 
 
-def _known(value: Any) -> Any:
+def _require(value: Any) -> Any:
     if value is None:
         raise _UnknownError
     return value
 
 
 class _Knowledge:
-    """What a Byzantine validator can put into the message `word`."""
+    """Forges the fields of `message` from what a Byzantine validator has received or can sign."""
 
     def __init__(
-        self, core: Any, word: Word, byzantine: Collection[int], invented: _Inventions
+        self, replica: Any, message: Word, byzantine: Collection[int], forgeries: _Forgeries
     ) -> None:
-        self._false = invented.words
-        self._numbered = invented.blocks
-        self._core = core
-        self._word = word
+        self._forged = forgeries.messages
+        self._numbered = forgeries.blocks
+        self._replica = replica
+        self._message = message
         self._byzantine = byzantine
 
-    def falsified(self, written_value: Any, written_proof: Any) -> Word:
+    def falsify(self, written_value: Any, written_proof: Any) -> Word:
         """Return the message with a rule's value and proof. Raises `_UnknownError`."""
-        word = self._word
-        value = word.value
-        proof = word.proof
+        message = self._message
+        value = message.value
+        proof = message.proof
         # The proof comes first, so that a message that lacks it does not make a numbered block.
         if written_proof is not None:
-            attached = self.contents(written_proof, word.proof)
+            attached = self.contents(written_proof, message.proof)
             proof = tuple(each for each in attached if isinstance(each, Word | Certificate))
         if written_value is not None:
-            value = self.contents(written_value, word.value)
-            value = value if fits(value, word.holds) else _by_id(value)
-        if not fits(value, word.holds):
+            value = self.contents(written_value, message.value)
+            value = value if fits(value, message.holds) else _blocks_to_ids(value)
+        if not fits(value, message.holds):
             raise _UnknownError
-        return word._replace(value=value, proof=proof, signature=b"")
+        return message._replace(value=value, proof=proof, signature=b"")
 
     def contents(self, written: Any, true: Any) -> Any:
         """Return a forged field's value. `written` is the rule's text, `true` the honest value."""
@@ -310,72 +310,72 @@ class _Knowledge:
         if found is None:
             return written
         (form, match) = found
-        word = self._word
+        message = self._message
         if form == "constant":
-            return self._constant(written, true)
+            return self._resolve_constant(written, true)
         if form == "numbered block" and match["known"]:
-            return _known(self._numbered.get(int(match["known"])))
+            return _require(self._numbered.get(int(match["known"])))
         if form == "numbered block":
             return self._new_numbered(int(match["new"]), match["parents"].split(" and "))
-        view = int(match["view"]) if match["view"] else word.view - (match["back"] != "this")
+        view = int(match["view"]) if match["view"] else message.view - (match["back"] != "this")
         is_parent = form == "block" and match["what"] == "new block on"
-        height = int(match["height"] or max(0, word.height - is_parent))
+        height = int(match["height"] or max(0, message.height - is_parent))
         by = None if match["by"] is None else int(match["by"])
         if form == "block":
-            block = self._proposed(view, height, by)
+            block = self._proposed_block(view, height, by)
             if is_parent:
-                return _new_block(word, block)
+                return _new_block(message, block)
             return twin_of(block) if match["what"] == "twin of" else block
-        phase = _known(_phases(self._core.rules.__class__).get(match["phase"]))
+        phase = _require(_phases_by_name(self._replica.rules.__class__).get(match["phase"]))
         if form == "certificate" and match["subject"]:
-            subject = _by_id(self.contents(match["subject"], None))
+            subject = _blocks_to_ids(self.contents(match["subject"], None))
             return self._largest_certificate(phase, view, height, subject)
         if form == "certificate":
             return self._certificate(phase, view, height)
-        said = self._core.heard.said(phase, view, height).by
-        if false := self._false.get((phase, view, height)):
-            said = said | {word.by: false}
-        return _known(said.get(word.by if by is None else by))._replace(proof=())
+        signed = self._replica.heard.said(phase, view, height).by
+        if forged := self._forged.get((phase, view, height)):
+            signed = signed | {message.by: forged}
+        return _require(signed.get(message.by if by is None else by))._replace(proof=())
 
-    def _constant(self, written: str, true: Any) -> Any:
-        genesis = self._core.electorate.genesis
+    def _resolve_constant(self, written: str, true: Any) -> Any:
+        genesis = self._replica.electorate.genesis
         if written == "twin":
-            held = self._core.blocks.held.get(true) if isinstance(true, bytes) else None
-            return twin_of(true if isinstance(true, Block) else _known(held).block)
+            held = self._replica.blocks.held.get(true) if isinstance(true, bytes) else None
+            return twin_of(true if isinstance(true, Block) else _require(held).block)
         if written == "new block on genesis":
-            return _new_block(self._word, genesis)
+            return _new_block(self._message, genesis)
         return {"same": true, "none": None, "nil": NIL, "genesis": genesis}[written]
 
     def _new_numbered(self, number: int, parents: list[str]) -> Block:
         """Make a block that differs from those with other numbers, and keep it for peers."""
         if number not in self._numbered:
-            block = _new_block(self._word, *(self.contents(each, None) for each in parents))
+            block = _new_block(self._message, *(self.contents(each, None) for each in parents))
             while any(block.id == each.id for each in self._numbered.values()):
                 block = twin_of(block)
             self._numbered[number] = block
-            self._core.blocks.add((block,), 0)
+            self._replica.blocks.add((block,), 0)
         return self._numbered[number]
 
-    def _proposed(self, view: int, height: int, by: int | None) -> Block:
+    def _proposed_block(self, view: int, height: int, by: int | None) -> Block:
         """Return the first block that the validator has seen proposed in a view and at a height.
 
         If there is none, it may be one that the validator itself has made up.
         """
-        for (phase, *place), tally in self._core.heard.slots.items():
+        for (phase, *place), tally in self._replica.heard.slots.items():
             if issubclass(phase, BlockWord) and place == [view, height]:
-                for proposer, word in tally.by.items():
+                for proposer, message in tally.by.items():
                     if by in (None, proposer):
-                        block: Block = word.value
+                        block: Block = message.value
                         return block
-        for false in self._false.values():
-            if isinstance(false, BlockWord) and false[:2] == (view, height) and by == false.by:
-                return cast("Block", false.value)
+        for forged in self._forged.values():
+            if isinstance(forged, BlockWord) and forged[:2] == (view, height) and by == forged.by:
+                return cast("Block", forged.value)
         raise _UnknownError
 
     def _certificate(self, phase: Any, view: int, height: int) -> Certificate:
         """Return a received certificate, or complete one with the Byzantine validators' votes."""
-        heard = self._core.heard
-        electorate = self._core.electorate
+        heard = self._replica.heard
+        electorate = self._replica.electorate
         tally = heard.said(phase, view, height)
         if not (view or tally.weight):  # Some protocols vote in view 0.
             return Certificate(phase, 0, 0, electorate.genesis.id)
@@ -388,21 +388,21 @@ class _Knowledge:
 
     def _largest_certificate(self, phase: Any, view: int, height: int, value: bytes) -> Certificate:
         """Join all received signatures on a value with those of the Byzantine validators."""
-        heard = self._core.heard
+        heard = self._replica.heard
         tally = heard.said(phase, view, height)
-        votes = {by: word.signature for by, word in tally.by.items() if word.value == value}
+        votes = {by: vote.signature for by, vote in tally.by.items() if vote.value == value}
         if received := tally.certificates.get(value):
             votes |= zip(members(received.signers), received.signatures, strict=True)
         votes |= dict.fromkeys(self._byzantine, MARK)
-        if self._core.electorate.at(height).weight(votes) < heard.quorum(phase, height):
+        if self._replica.electorate.at(height).weight(votes) < heard.quorum(phase, height):
             raise _UnknownError
         signatures = tuple(votes[by] for by in sorted(votes))
         return Certificate(phase, view, height, value, sum(1 << by for by in votes), signatures)
 
 
-def _new_block(word: Word, parent: Block, *others: Block) -> Block:
-    """Return the empty block on some parents that the sender of `word` could propose."""
+def _new_block(message: Word, parent: Block, *others: Block) -> Block:
+    """Return the empty block on some parents that the sender of `message` could propose."""
     on = QC(parent.epoch, parent.view, parent.id, 0)
     height = 1 + max(each.height for each in (parent, *others))
     links = tuple(each.id for each in others)
-    return Block(word.height, word.view, height, word.by, parent.id, on, others=links)
+    return Block(message.height, message.view, height, message.by, parent.id, on, others=links)

@@ -132,9 +132,9 @@ def test_a_voter_verifies_the_certificate_in_a_block_only_if_it_is_new(tmp_path)
     assert not table.are_certified(rows, 60 * MS)
     table.update(75 * MS)
     assert table.are_certified(rows, 75 * MS)
-    assert table.learn(0, rows, 75 * MS, 2 * MS, 1) == 75 * MS
-    assert table.learn(3, rows, 75 * MS, 2 * MS, 1) == 77 * MS
-    assert table.learn(3, rows, 77 * MS, 2 * MS, 1) == 77 * MS
+    assert table.verify(0, rows, 75 * MS, 2 * MS, 1) == 75 * MS
+    assert table.verify(3, rows, 75 * MS, 2 * MS, 1) == 77 * MS
+    assert table.verify(3, rows, 77 * MS, 2 * MS, 1) == 77 * MS
 
 
 def fetches_of(store, signers, key=1, height=1, after_ns=0):
@@ -143,7 +143,7 @@ def fetches_of(store, signers, key=1, height=1, after_ns=0):
     core = SimpleNamespace(chain=chain)
     nodes = [SimpleNamespace(id=who, is_running=True, validator=core) for who in range(4)]
     fetches = BatchFetches(store, nodes, key, after_ns=after_ns, timeout_ns=500 * MS)
-    fetches.committed([REF], np.array([signers]), 1, 0)
+    fetches.on_commit([REF], np.array([signers]), 1, 0)
     return fetches
 
 
@@ -151,17 +151,17 @@ def test_each_signer_is_asked_once_before_any_is_asked_again():
     store = OneBatch(0, 0, 0, NEVER)
     fetches = fetches_of(store, [1, 100, 1, 0])
     for now in range(0, 3 * SECOND, 100 * MS):
-        fetches.request(now)
+        fetches.send_requests(now)
     assert sorted(store.asked[:3]) == sorted(store.asked[3:]) == [0, 1, 2]
     store.held[0, 3] = 3 * SECOND
-    fetches.request(3 * SECOND)
+    fetches.send_requests(3 * SECOND)
     assert len(store.asked) == 6
 
 
 def test_signers_are_drawn_by_weight():
     store = OneBatch(0, 0, 0, NEVER)
     for key in range(400):
-        fetches_of(store, [1, 8, 1, 0], key).request(0)
+        fetches_of(store, [1, 8, 1, 0], key).send_requests(0)
     # The mean is 320, and the standard deviation is 8.
     assert 280 < store.asked.count(1) < 360
 
@@ -172,7 +172,7 @@ def test_signers_are_drawn_by_weight():
 def test_a_fetch_waits_for_the_commit_for_pull_after_and_for_room(more, backlog_ms):
     store = OneBatch(0, 0, 0, NEVER)
     store.backlog_ns = backlog_ms * MS
-    fetches_of(store, [1, 1, 1, 0], **more).request(100 * MS)
+    fetches_of(store, [1, 1, 1, 0], **more).send_requests(100 * MS)
     assert store.asked == []
 
 

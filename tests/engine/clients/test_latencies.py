@@ -109,7 +109,7 @@ def test_refused_transactions_leave_gaps_in_a_batch(tmp_path: Path) -> None:
     intake.update(1, 5)
     intake.finished = 2
     intake.update(2, 9)
-    assert intake.as_sent(1, 5) == [(1, 2), (5, 2)]
+    assert intake.submitted_ranges(1, 5) == [(1, 2), (5, 2)]
 
 
 def test_a_chain_that_never_commits_has_the_ages_as_its_bounds(tmp_path: Path) -> None:

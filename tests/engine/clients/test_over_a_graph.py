@@ -44,7 +44,7 @@ def committed_by_gateway(folder, sections):
     replicate = world(folder, **sections)
     replicate.start()
     replicate.advance(replicate.scenario.duration_ns)
-    return replicate.driver.payload._ended
+    return replicate.driver.payload._next_tx
 
 
 @pytest.mark.integration

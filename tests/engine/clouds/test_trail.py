@@ -53,8 +53,8 @@ def lags(told: CloudServices, now_ns: int) -> dict[str, int]:
 
 def test_records_leave_after_their_delay() -> None:
     told, rows = trails(3 * SECOND)
-    told.note(WEST, SECOND, "keys", "sign", 7)
-    told.note("az:usgovtexas", SECOND, "keys", "sign", 7)
+    told.record(WEST, SECOND, "keys", "sign", 7)
+    told.record("az:usgovtexas", SECOND, "keys", "sign", 7)
     told.close_second(3 * SECOND)
     assert rows.rows["trail"] == []
     assert lags(told, 3 * SECOND) == {WEST: 2 * SECOND, EAST: 0}
@@ -68,11 +68,11 @@ def test_a_lost_region_keeps_what_had_not_left() -> None:
     """Acts of 1, 2 and 3 s; lost at 4.5 s, when those of 1 s had left: complete up to 2 s."""
     told, rows = trails(3 * SECOND)
     for second in (1, 2, 3):
-        told.note(WEST, second * SECOND, "machines", "crash_begin", second)
-    told.turn("aws", 4_500_000_000, lost=True)
+        told.record(WEST, second * SECOND, "machines", "crash_begin", second)
+    told.set_outage("aws", 4_500_000_000, lost=True)
     told.close_second(8 * SECOND)
     assert [row["time_ns"] for row in rows.rows["trail"]] == [SECOND]
-    told.turn("aws", 10 * SECOND, lost=False)
+    told.set_outage("aws", 10 * SECOND, lost=False)
     (loss,) = [row for row in rows.rows["trail_losses"] if row["region"] == WEST]
     assert loss == {
         "time_ns": 4_500_000_000,
@@ -87,10 +87,10 @@ def test_a_lost_region_keeps_what_had_not_left() -> None:
 
 def test_audit_records_that_never_leave_a_region_are_reported() -> None:
     told, rows = trails(3 * SECOND)
-    told.note(EAST, SECOND, "audit", "erase", 1)
-    told.turn(EAST, 2 * SECOND, lost=True)
-    told.turn(EAST, 3 * SECOND, lost=True)
-    told.turn(EAST, 4 * SECOND, lost=False)
+    told.record(EAST, SECOND, "audit", "erase", 1)
+    told.set_outage(EAST, 2 * SECOND, lost=True)
+    told.set_outage(EAST, 3 * SECOND, lost=True)
+    told.set_outage(EAST, 4 * SECOND, lost=False)
     told.finish(20 * SECOND)
     assert [row["visible_ns"] for row in rows.rows["trail"]] == [-1]
     assert [row["back_ns"] for row in rows.rows["trail_losses"]] == [-1]

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from sim.engine.persistence import checked_log
+from sim.engine.persistence import verify_log
 from sim.record.folder.runs import RunError
 from sim.record.rocks import FOLDER, RocksStore, StoredAccount, StoreError
 from sim.settings.errors import ScenarioErrors
@@ -40,7 +40,7 @@ def test_the_store_holds_what_the_tables_hold(first: Ran, tmp_path: Path) -> Non
     assert store.accounts() == kept
     assert len({account.stake for account in kept}) == 2
     records = first.frame("audit").height
-    size, _ = checked_log(store, "first")
+    size, _ = verify_log(store, "first")
     assert size == records > 20
     heads = {head["size"]: head["root"] for head in first.rows("heads")}
     assert max(heads) <= size
@@ -94,10 +94,10 @@ def test_a_corrupt_segment_is_refused_with_its_place(
         store.write_records(first_of, leaves)
         tree.extend(leaves)
         store.write_head(len(tree), tree.root())
-    assert checked_log(store, "run") == (15, tree.root())
+    assert verify_log(store, "run") == (15, tree.root())
     store.write_records(sequence, [leaf])
     with pytest.raises(StoreError, match=said):
-        checked_log(store, "run")
+        verify_log(store, "run")
     store.close()
 
 

@@ -130,8 +130,8 @@ def test_a_storm_of_messages_is_given_up_and_gives_no_verdict(tmp_path, monkeypa
 def test_a_budget_of_cpu_time_counts_the_processes_of_the_program(tmp_path, monkeypatch) -> None:
     # Only a program's processes use CPU time here: 100 s for each one that has ended.
     ended = []
-    end = process._end
-    monkeypatch.setattr(process, "_end", lambda *parts: ended.append(end(*parts)))
+    end = process._kill_and_clean_up
+    monkeypatch.setattr(process, "_kill_and_clean_up", lambda *parts: ended.append(end(*parts)))
     monkeypatch.setattr("os.times", lambda: os.times_result((0, 0, 100 * len(ended), 0, 0)))
     monkeypatch.setattr("time.process_time_ns", lambda: 0)
     monkeypatch.setattr("sim.search.explore.programs.search.RUNS_PER_PROCESS", 1)

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Generator
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import simpy
 
-from sim.engine.reference.parts import Lost, Message, Request, at_priority
+from sim.engine.reference.parts import Lost, Message, OrderedStage, Request, Steps
 from sim.engine.reference.stations import SETTLE
 from sim.protocol.units import PPM
 from sim.world.agents import kinds
@@ -19,8 +18,6 @@ from sim.world.chance import mix
 
 if TYPE_CHECKING:
     from sim.engine.reference.model import Reference
-
-Steps = Generator[simpy.Event, Any, None]
 
 
 class AttemptsReference:
@@ -32,7 +29,7 @@ class AttemptsReference:
         self.rules = model.p.retries
         self.under_way: dict[Message, None] = {}
         """The attempts that have been sent and have not ended."""
-        self.lost: list[tuple[Message, int]] = []
+        self.losses = OrderedStage(self.env, SETTLE, self._retry_or_drop)
         self.spent_ppm = Counter[int]()
         self.earned_ppm = Counter[int]()
         """What each agent's new requests have earned in this time step."""
@@ -53,7 +50,7 @@ class AttemptsReference:
         try:
             yield from self.model.attempt(m)
         except Lost as loss:
-            self._queue_loss(m, loss.reason)
+            self.losses.submit(m, loss.reason)
         del self.under_way[m]
 
     def release(self, request: Request) -> None:
@@ -67,22 +64,14 @@ class AttemptsReference:
 
     # -- losses -------------------------------------------------------------------------------
 
-    def _queue_loss(self, m: Message, reason: int) -> None:
-        if not self.lost:
-            at_priority(self.env, SETTLE).callbacks.append(lambda _: self._retry_or_drop())
-        self.lost.append((m, reason))
-
-    def _retry_or_drop(self) -> None:
-        lost = self.lost
-        self.lost = []
-        for m, reason in sorted(lost, key=lambda each: (each[0].ident, each[0].attempt)):
-            self._blame_network(m, reason)
-            is_final = reason in kinds.FINAL_REASONS or m.refuge >= 0 or m.is_abandoned
-            if not is_final and self._awaits_answer(m) and self._charge_retry(m):
-                due_ns = 0 if m.is_acknowledged else self._due_ns(m)
-                self._schedule_retry(m, reason, max(due_ns, self.env.now + GRID_NS))
-            m.request.reason = reason
-            self.release(m.request)
+    def _retry_or_drop(self, m: Message, reason: int, _: simpy.Event) -> None:
+        self._blame_network(m, reason)
+        is_final = reason in kinds.FINAL_REASONS or m.refuge >= 0 or m.is_abandoned
+        if not is_final and self._awaits_answer(m) and self._charge_retry(m):
+            due_ns = 0 if m.is_acknowledged else self._due_ns(m)
+            self._schedule_retry(m, reason, max(due_ns, self.env.now + GRID_NS))
+        m.request.reason = reason
+        self.release(m.request)
 
     def _blame_network(self, m: Message, reason: int) -> None:
         """Blame the network for an honest agent's lost registration or renewal."""
@@ -179,8 +168,8 @@ class AttemptsReference:
         yield self.env.timeout(due_ns - self.env.now)
         if self._is_answered(m.request):
             self.model.ledgers.note("retry_cancelled")
-            self._queue_loss(m, kinds.TIMED_OUT)
+            self.losses.submit(m, kinds.TIMED_OUT)
         elif self.model.online(m.source):
             yield from self.run(m)
         else:
-            self._queue_loss(m, kinds.SENDER_OFFLINE)
+            self.losses.submit(m, kinds.SENDER_OFFLINE)

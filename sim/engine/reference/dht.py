@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Generator
-from typing import TYPE_CHECKING, Any
+from collections.abc import Collection
+from typing import TYPE_CHECKING
 
-import simpy
-
-from sim.engine.reference.parts import Lost, Query
+from sim.engine.reference.parts import Lost, Query, Steps
 from sim.world.agents import kinds
 from sim.world.agents.dht_nodes import DhtNodes
 from sim.world.agents.kinds import WRITING
@@ -19,8 +17,6 @@ from sim.world.routing.paths import Lookup, Paths
 
 if TYPE_CHECKING:
     from sim.engine.reference.model import Reference
-
-Steps = Generator[simpy.Event, Any, None]
 
 
 class DhtReference:

@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Generator
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
-import simpy
-
-from sim.engine.reference.parts import Message, Request
+from sim.engine.reference.parts import Message, Request, Steps
 from sim.protocol.units import PPM
 from sim.world.agents import kinds, tables
 from sim.world.agents.kinds import GRID_NS
@@ -209,7 +206,7 @@ class FailoverReference:
         self.model.set_regions(message)
         self.model.env.process(self._send(message, search.ident))
 
-    def _send(self, m: Message, first_ident: int) -> Generator[simpy.Event, Any, None]:
+    def _send(self, m: Message, first_ident: int) -> Steps:
         """Send a registration when it is due. Only the first is a new request."""
         model = self.model
         request = m.request

@@ -7,8 +7,7 @@ draws, but none of the code that simulates them.
 
 from __future__ import annotations
 
-from collections.abc import Generator, Sequence
-from typing import Any
+from collections.abc import Sequence
 
 import simpy
 
@@ -24,10 +23,12 @@ from sim.engine.reference.parts import (
     Ledgers,
     Lost,
     Message,
+    OrderedStage,
     Query,
     QueuedJob,
     ReferenceLinks,
     Request,
+    Steps,
     at_priority,
 )
 from sim.engine.reference.payload import PayloadReference
@@ -77,8 +78,6 @@ from sim.world.chance import I64, Chance, mix
 from sim.world.network.stations import serialisation_ns
 from sim.world.network.tables import NetworkTables
 
-Steps = Generator[simpy.Event, Any, None]
-
 
 def job(m: Message, station: Workers) -> QueuedJob:
     """Return a message, or the answer to it, as a unit of work for a queue with servers."""
@@ -120,8 +119,10 @@ class Reference:
         self.full_ns: dict[tuple[int, int | None], int] = {}
         self.budget_ns: dict[tuple[int, int | None], int] = {}
         """When each gateway's bucket of an agent is full again. None is the spare bucket."""
-        self.caches = [Cache(self.env, CACHE, self._resolve_from_cache) for _ in nodes]
-        self.storing: list[tuple[Message, int | None, simpy.Event]] = []
+        self.caches = [
+            Cache(OrderedStage(self.env, CACHE, self._resolve_from_cache)) for _ in nodes
+        ]
+        self.arrivals = OrderedStage(self.env, STORE, self._deliver_or_store)
         self.stored: dict[int, list[tuple[Message, int, int, simpy.Event]]] = {}
         self.service = ServiceReference(self)
         self.attempts = AttemptsReference(self)
@@ -256,8 +257,7 @@ class Reference:
     def _count_connected(self) -> None:
         """Count each online agent at the first of its two gateways that is up."""
         for agent in filter(self.online, range(self.p.agents)):
-            gateways = (int(self.population.home[agent]), int(self.population.secondary[agent]))
-            if up := [gateway for gateway in gateways if not self.down[gateway]]:
+            if up := [gateway for gateway in self._gateways_of(agent) if not self.down[gateway]]:
                 self.ledgers.machine(self.env.now, up[0], tables.CONNECTED, 1)
 
     def count_unqueued(self, source: int, target: int, size: int, *, passes: bool) -> None:
@@ -266,6 +266,9 @@ class Reference:
             self.ledgers.machine(self.env.now, source, tables.SENT_BYTES, size)
             if passes and not self.down[target]:
                 self.ledgers.machine(self.env.now, target, tables.RECEIVED_BYTES, size)
+
+    def _gateways_of(self, agent: int) -> tuple[int, int]:
+        return int(self.population.home[agent]), int(self.population.secondary[agent])
 
     def online(self, agent: int) -> bool:
         return bool(self.population.session[agent] & 1)
@@ -353,9 +356,9 @@ class Reference:
         yield from self._cross_last_mile(m, "access", m.source, gateway)
         yield self.stations.ingress[gateway].serve(job(m, self.p.ingress))
         if self.registry.has_desk:
-            yield self.registry.pass_desk(m, gateway)
+            yield self.registry.desk.submit(m, gateway)
         if m.kind == kinds.TRANSACTION:
-            yield self.payload.join(gateway, m)
+            yield self.payload.batcher.submit(m, gateway)
         elif m.kind == MESSAGE:
             receivers = self.population.secondary if _asks_secondary(m) else self.population.home
             host = int(receivers[m.target])
@@ -384,7 +387,7 @@ class Reference:
             if not self.online(m.source):
                 raise Lost(kinds.REQUESTER_OFFLINE)
             yield from self._cross_last_mile(m, "last", m.source, gateway)
-            yield self._arrive(m, None)
+            yield self.arrivals.submit(m, None)
 
     def _deliver(self, m: Message, host: int) -> Steps:
         while True:
@@ -393,16 +396,15 @@ class Reference:
                 yield turn
             if self._meets_receiver(m, host):
                 break
-            if not (yield self._arrive(m, host)):
+            if not (yield self.arrivals.submit(m, host)):
                 return
             yield self.env.timeout(self.p.store.release_delay_ns)
         yield from self._cross_last_mile(m, "last", m.target, host)
-        yield self._arrive(m, None)
+        yield self.arrivals.submit(m, None)
 
     def _meets_receiver(self, m: Message, host: int) -> bool:
         """Return whether a message's receiver is online. Raises Lost if it has moved away."""
-        serving = (int(self.population.home[m.target]), int(self.population.secondary[m.target]))
-        if self.p.moves and host not in serving:
+        if self.p.moves and host not in self._gateways_of(m.target):
             raise Lost(kinds.MOVED)
         return self.online(m.target)
 
@@ -502,7 +504,7 @@ class Reference:
 
     def _locate(self, gateway: int, m: Message) -> Steps:
         """Wait for the answer of the cache or the registry. Raises Lost for an unknown receiver."""
-        query: Query = yield self.caches[gateway].ask(m, gateway)
+        query: Query = yield self.caches[gateway].lookups.submit(m, gateway)
         if m.kind == MESSAGE and not query.found:
             raise Lost(kinds.UNKNOWN_TARGET)
         if self._is_false(query, m):
@@ -517,41 +519,38 @@ class Reference:
             return False
         if not answer.found:
             return self._is_registered(m.target)
-        return answer.home not in (
-            self.population.home[m.target],
-            self.population.secondary[m.target],
-        )
+        return answer.home not in self._gateways_of(m.target)
 
-    def _resolve_from_cache(self, asked: list[tuple[Message, int, simpy.Event]]) -> None:
+    def _resolve_from_cache(self, m: Message, gateway: int, event: simpy.Event) -> None:
+        """Answer a lookup from a gateway's cache, or else query the registry."""
         directory = self.p.directory
         now = self.env.now
-        for m, gateway, event in asked:
-            cache = self.caches[gateway]
-            cached = m.kind in (MESSAGE, kinds.LOOKUP_ID, kinds.LOOKUP_CAPABILITY)
-            key = m.target + (self.p.agents if m.kind == kinds.LOOKUP_CAPABILITY else 0)
-            place = -1
-            if cached and directory.cache_slots:
-                place = scaled(mix(self.keys["cache"], key), directory.cache_slots)
-                entry = cache.entries.get(place)
-                is_unreachable = m.reason in (kinds.GATEWAY_DOWN, kinds.LINK_BLOCKED)
-                suspect = self.p.failover is not None and is_unreachable
-                outdated = suspect or m.reason == kinds.MOVED
-                if entry is not None and entry.key == key and not outdated:
-                    if now < min(entry.asked_ns + directory.cache_ttl_ns, entry.failed_ns):
-                        if entry.answered:
-                            self.ledgers.note("cache_hit")
-                            event.succeed(entry)
-                        else:
-                            self.ledgers.note("cache_joined")
-                            entry.waiting.append(event)
-                        continue
-                    self.ledgers.note("cache_expired")
-            query = Query(key if cached else m.source, m, now)
-            query.waiting.append(event)
-            cache.live.append(query)
-            if place >= 0:
-                cache.entries[place] = query
-            self.env.process(self.registry.query(query, gateway))
+        cache = self.caches[gateway]
+        cached = m.kind in (MESSAGE, kinds.LOOKUP_ID, kinds.LOOKUP_CAPABILITY)
+        key = m.target + (self.p.agents if m.kind == kinds.LOOKUP_CAPABILITY else 0)
+        place = -1
+        if cached and directory.cache_slots:
+            place = scaled(mix(self.keys["cache"], key), directory.cache_slots)
+            entry = cache.entries.get(place)
+            is_unreachable = m.reason in (kinds.GATEWAY_DOWN, kinds.LINK_BLOCKED)
+            suspect = self.p.failover is not None and is_unreachable
+            outdated = suspect or m.reason == kinds.MOVED
+            if entry is not None and entry.key == key and not outdated:
+                if now < min(entry.asked_ns + directory.cache_ttl_ns, entry.failed_ns):
+                    if entry.answered:
+                        self.ledgers.note("cache_hit")
+                        event.succeed(entry)
+                    else:
+                        self.ledgers.note("cache_joined")
+                        entry.waiting.append(event)
+                    return
+                self.ledgers.note("cache_expired")
+        query = Query(key if cached else m.source, m, now)
+        query.waiting.append(event)
+        cache.live.append(query)
+        if place >= 0:
+            cache.entries[place] = query
+        self.env.process(self.registry.query(query, gateway))
 
     def crossing_ns(self, a: int, b: int, ident: int, attempt: int, way: str) -> int:
         """Return the delay of a transmission that begins now, or raise Lost.
@@ -565,35 +564,25 @@ class Reference:
 
     # -- store-and-forward --------------------------------------------------------------------
 
-    def _arrive(self, m: Message, host: int | None) -> simpy.Event:
+    def _deliver_or_store(self, m: Message, host: int | None, event: simpy.Event) -> None:
         """Hand an attempt to its receiver, or to the store of a `host`.
 
         The event's value says whether the message has been stored and released again.
         """
-        event = self.env.event()
-        if not self.storing:
-            at_priority(self.env, STORE).callbacks.append(lambda _: self._deliver_or_store())
-        self.storing.append((m, host, event))
-        return event
-
-    def _deliver_or_store(self) -> None:
-        storing = self.storing
-        self.storing = []
-        for m, host, event in sorted(storing, key=lambda j: (j[0].ident, j[0].attempt)):
-            if host is None or not m.request.is_open:
-                if self._conclude(m):
-                    self.record_outcome(m, kinds.DELIVERED)
-                event.succeed(False)
-            elif len(self.stored.get(m.target, ())) >= self.p.store.messages_per_agent:
-                event.fail(Lost(kinds.STORE_FULL))
-            else:
-                self._conclude(m)
-                # From here on, the stored message alone stands for its request.
-                m.request = Request(first=m, is_open=True, latest=m.attempt)
-                m.is_acknowledged = True
-                m.is_abandoned = False
-                self.stored.setdefault(m.target, []).append((m, host, self.env.now, event))
-                self.ledgers.count(m, self.env.now, STORED)
+        if host is None or not m.request.is_open:
+            if self._conclude(m):
+                self.record_outcome(m, kinds.DELIVERED)
+            event.succeed(False)
+        elif len(self.stored.get(m.target, ())) >= self.p.store.messages_per_agent:
+            event.fail(Lost(kinds.STORE_FULL))
+        else:
+            self._conclude(m)
+            # From here on, the stored message alone stands for its request.
+            m.request = Request(first=m, is_open=True, latest=m.attempt)
+            m.is_acknowledged = True
+            m.is_abandoned = False
+            self.stored.setdefault(m.target, []).append((m, host, self.env.now, event))
+            self.ledgers.count(m, self.env.now, STORED)
 
     def _expire_stored_messages(self, now_ns: int) -> None:
         if self.p.expires_at(now_ns):

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict, deque
-from collections.abc import Callable
+from collections.abc import Callable, Generator
 from dataclasses import dataclass, field
-from typing import Any, cast
+from typing import Any, Generic, TypeVar, cast
 
 import numpy as np
 import simpy
@@ -22,6 +22,9 @@ from sim.world.agents.tables import Counters, DrainedTables, capped_bucket
 from sim.world.chance import I64, mix
 from sim.world.network.jitter import shape_table
 from sim.world.network.tables import NetworkTables
+
+Steps = Generator[simpy.Event, Any, None]
+T = TypeVar("T")
 
 
 class Clock(simpy.Environment):
@@ -321,33 +324,39 @@ class Query:
                 event.fail(Lost(failure.reason))
 
 
+class OrderedStage(Generic[T]):
+    """Collects the attempts that reach a stage in one instant, and handles them in id order."""
+
+    def __init__(
+        self, env: Clock, priority: int, handle: Callable[[Message, T, simpy.Event], None]
+    ) -> None:
+        self._env = env
+        self._priority = priority
+        self._handle = handle
+        self._arrivals: list[tuple[Message, T, simpy.Event]] = []
+
+    def submit(self, m: Message, argument: T) -> simpy.Event:
+        """Schedule `handle(m, argument, event)` for later in this instant, and return the event."""
+        if not self._arrivals:
+            at_priority(self._env, self._priority).callbacks.append(self._handle_arrivals)
+        event = self._env.event()
+        self._arrivals.append((m, argument, event))
+        return event
+
+    def _handle_arrivals(self, _: simpy.Event) -> None:
+        arrivals = self._arrivals
+        self._arrivals = []
+        for arrival in sorted(arrivals, key=lambda each: (each[0].ident, each[0].attempt)):
+            self._handle(*arrival)
+
+
 class Cache:
     """A gateway's direct-mapped cache and its live queries."""
 
-    def __init__(
-        self,
-        env: Clock,
-        priority: int,
-        decide: Callable[[list[tuple[Message, int, simpy.Event]]], None],
-    ) -> None:
-        self.env = env
-        self.priority = priority
-        self.decide = decide
+    def __init__(self, lookups: OrderedStage[int]) -> None:
+        self.lookups = lookups
         self.entries: dict[int, Query] = {}
         self.live: list[Query] = []
-        self.asking: list[tuple[Message, int, simpy.Event]] = []
-
-    def ask(self, message: Message, gateway: int) -> simpy.Event:
-        if not self.asking:
-            at_priority(self.env, self.priority).callbacks.append(lambda _: self._instant())
-        event = self.env.event()
-        self.asking.append((message, gateway, event))
-        return event
-
-    def _instant(self) -> None:
-        asking = self.asking
-        self.asking = []
-        self.decide(sorted(asking, key=lambda a: (a[0].ident, a[0].attempt)))
 
     def crash(self) -> None:
         for query in self.live:

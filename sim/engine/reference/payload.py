@@ -7,13 +7,13 @@ tree whose root is the gateway. Each batch is one object, and each copy of it is
 from __future__ import annotations
 
 from bisect import insort
-from collections.abc import Generator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 import simpy
 
-from sim.engine.reference.parts import Lost, Message, QueuedJob, at_priority
+from sim.engine.reference.parts import Lost, Message, OrderedStage, QueuedJob, Steps, at_priority
 from sim.protocol.types import PayloadRef
 from sim.world.agents import draws
 from sim.world.agents.kernels.copies import pull_attempt
@@ -24,8 +24,6 @@ from sim.world.chance import I64, mix
 
 if TYPE_CHECKING:
     from sim.engine.reference.model import Reference
-
-Steps = Generator[simpy.Event, Any, None]
 
 
 @dataclass(eq=False, slots=True)
@@ -79,11 +77,11 @@ class PayloadReference:
         self.model = model
         self.p = model.p.dissemination
         self.env = model.env
-        self.adding, self.timing = priorities
+        adding, self.timing = priorities
         self.nodes = len(model.p.node_region)
         self.receivers = self.p.receivers(self.nodes)
         self.open: dict[int, TransactionBatch] = {}
-        self.joining: list[tuple[Message, int, simpy.Event]] = []
+        self.batcher = OrderedStage(self.env, adding, self._add_to_batch)
         self.wanted: list[Pull] = []
         self.batches: list[TransactionBatch] = []
         self.by_first: dict[tuple[int, int], TransactionBatch] = {}
@@ -100,28 +98,18 @@ class PayloadReference:
 
     # -- collecting ---------------------------------------------------------------------------
 
-    def join(self, gateway: int, m: Message) -> simpy.Event:
-        """Add a transaction to a batch; the event succeeds at its close, or fails in a crash."""
-        event = self.env.event()
-        if not self.joining:
-            at_priority(self.env, self.adding).callbacks.append(lambda _: self._add_to_batch())
-        self.joining.append((m, gateway, event))
-        return event
-
-    def _add_to_batch(self) -> None:
-        joining = self.joining
-        self.joining = []
+    def _add_to_batch(self, m: Message, gateway: int, event: simpy.Event) -> None:
+        """Batch a transaction. `event` succeeds when the batch closes, or fails in a crash."""
         limits = self.p.batch
-        for m, gateway, event in sorted(joining, key=lambda j: (j[0].ident, j[0].attempt)):
-            batch = self.open.get(gateway)
-            if batch is None:
-                batch = self.open[gateway] = TransactionBatch(gateway, self.p.header_bytes)
-                timer = at_priority(self.env, self.timing, limits.age_ns)
-                timer.callbacks.append(lambda _, b=batch: self._close_batch(b))
-            batch.members.append((m, event))
-            batch.size_bytes += self.model.wire_bytes(m)
-            if len(batch.members) >= limits.count or batch.size_bytes >= limits.size_bytes:
-                self._close_batch(batch)
+        batch = self.open.get(gateway)
+        if batch is None:
+            batch = self.open[gateway] = TransactionBatch(gateway, self.p.header_bytes)
+            timer = at_priority(self.env, self.timing, limits.age_ns)
+            timer.callbacks.append(lambda _, b=batch: self._close_batch(b))
+        batch.members.append((m, event))
+        batch.size_bytes += self.model.wire_bytes(m)
+        if len(batch.members) >= limits.count or batch.size_bytes >= limits.size_bytes:
+            self._close_batch(batch)
 
     def _close_batch(self, batch: TransactionBatch) -> None:
         gateway = batch.gateway

@@ -7,14 +7,20 @@ the stage after ingress at which gateways limit registrations and move agents to
 
 from __future__ import annotations
 
-from collections.abc import Generator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 import simpy
 
 from sim.engine.reference.dht import DhtReference
-from sim.engine.reference.parts import Lost, Message, Query, QueuedJob, at_priority
+from sim.engine.reference.parts import (
+    Lost,
+    Message,
+    OrderedStage,
+    Query,
+    QueuedJob,
+    Steps,
+)
 from sim.world.agents import kinds, tables
 from sim.world.agents.changes import CopiesLost, LinkChange
 from sim.world.agents.draws import jittered, scaled
@@ -30,7 +36,6 @@ from sim.world.registry.quorum import DOWN_NS, quorum_wait_ns
 if TYPE_CHECKING:
     from sim.engine.reference.model import Reference
 
-Steps = Generator[simpy.Event, Any, None]
 EVERYONE = -1
 
 
@@ -70,7 +75,6 @@ class RegistryReference:
         self.p = model.p
         self.env = model.env
         self.d = model.p.directory
-        self.priority = priority
         nodes = len(self.p.node_region)
         self.base: Placement = base_hosts(self.p)
         self.hosts = self.base
@@ -85,7 +89,7 @@ class RegistryReference:
         """When agents lost or failed to get a registration through the network's fault."""
         self.written: list[Write] = []
         self.confirming: list[tuple[int, simpy.Event]] = []
-        self.arriving: list[tuple[Message, int, simpy.Event]] = []
+        self.desk = OrderedStage(self.env, priority, self._admit_at_desk)
         self.dht = DhtReference(model) if self.p.dht else None
         self.attacks: dict[int, None] = {}
         self.lies = [0] * nodes
@@ -97,28 +101,18 @@ class RegistryReference:
         """Whether messages must pass the stage that limits registrations and re-homes agents."""
         return self.d.re_home or self.d.registration_limits is not None
 
-    def pass_desk(self, m: Message, gateway: int) -> simpy.Event:
-        """Return an event that succeeds if a message passes the registration limits."""
-        event = self.env.event()
-        if not self.arriving:
-            at_priority(self.env, self.priority).callbacks.append(lambda _: self._admit_at_desk())
-        self.arriving.append((m, gateway, event))
-        return event
-
-    def _admit_at_desk(self) -> None:
-        arriving = self.arriving
-        self.arriving = []
-        for m, gateway, event in sorted(arriving, key=lambda a: (a[0].ident, a[0].attempt)):
-            self._consider_move(m, gateway)
-            if m.kind == kinds.REGISTRATION:
-                verdict = self.meter.admit(gateway, self.env.now)
-                if verdict != ADMITTED:
-                    self.model.ledgers.registry(self.env.now, gateway, tables.LIMITED)
-                    event.fail(
-                        Lost((kinds.GATEWAY_REGISTRATIONS, kinds.ALL_REGISTRATIONS)[verdict - 1])
-                    )
-                    continue
-            event.succeed()
+    def _admit_at_desk(self, m: Message, gateway: int, event: simpy.Event) -> None:
+        """Re-home the sender if needed; `event` succeeds if `m` passes the registration limits."""
+        self._consider_move(m, gateway)
+        if m.kind == kinds.REGISTRATION:
+            verdict = self.meter.admit(gateway, self.env.now)
+            if verdict != ADMITTED:
+                self.model.ledgers.registry(self.env.now, gateway, tables.LIMITED)
+                event.fail(
+                    Lost((kinds.GATEWAY_REGISTRATIONS, kinds.ALL_REGISTRATIONS)[verdict - 1])
+                )
+                return
+        event.succeed()
 
     def _consider_move(self, m: Message, gateway: int) -> None:
         """If the sender's home gateway is known to be down, make `gateway` its new home."""
@@ -287,17 +281,13 @@ class RegistryReference:
 
     def _read(self, query: Query, host: int, witnesses: list[int]) -> None:
         """Answer with the newest version held by any of the replicas listed in `witnesses`."""
-        population = self.model.population
         agent = query.key
         is_denied = all(self.lies[node] == DENY for node in witnesses)
         if query.kind == kinds.LOOKUP_CAPABILITY:
             query.found = not is_denied
             self.model.ledgers.registry(self.env.now, host, tables.STALE, int(is_denied))
             return
-        lease, home, second = (
-            int(column[agent])
-            for column in (population.lease_until_ns, population.home, population.secondary)
-        )
+        lease, home, second = self._newest_record(agent)
         lie = self.lies[host]
         if self.p.recorded:
             newest = any(self._serves_newest(agent, node) for node in witnesses)
@@ -313,6 +303,11 @@ class RegistryReference:
         query.found = self.env.now < lease
         query.home = home
         query.secondary = second
+
+    def _newest_record(self, agent: int) -> tuple[int, int, int]:
+        """Return an agent's lease, home gateway and secondary gateway."""
+        rows = self.model.population
+        return int(rows.lease_until_ns[agent]), int(rows.home[agent]), int(rows.secondary[agent])
 
     def _serves_newest(self, agent: int, node: int) -> bool:
         return not self.lies[node] and self._has_newest(agent, node)
@@ -354,13 +349,10 @@ class RegistryReference:
         query = write.query
         population = self.model.population
         agent = write.query.key
-        now = tuple(
-            int(c[agent])
-            for c in (population.lease_until_ns, population.home, population.secondary)
-        )
+        old = self._newest_record(agent)
         if self.p.recorded:
             record = self.records[agent]
-            record.before = (now[0], now[1], now[2])
+            record.before = old
             record.coordinator = write.node
             record.written_ns = write.time_ns
             record.version = record.version + 1
@@ -370,7 +362,7 @@ class RegistryReference:
             region = int(population.region[agent])
             population.home[agent] = query.gateway
             population.secondary[agent] = self.neighbours.after(
-                region, query.gateway, now[1], self.known_down
+                region, query.gateway, old[1], self.known_down
             )
             self.moving.pop(agent, None)
             self.model.ledgers.registry(self.env.now, query.gateway, tables.RE_HOMED)
@@ -422,13 +414,16 @@ class RegistryReference:
             return
         gone = [w for w in self.written if w.node == node and self._is_only_copy(w, w.query.key)]
         for write in gone:
-            self.written.remove(write)
-            self.model.ledgers.registry(self.env.now, node, tables.LOST_WRITE)
-            if write.query.kind == RE_HOME:
-                self.moving.pop(write.query.key, None)
+            self._lose_write(write)
         for agent, record in enumerate(self.records):
             if record.coordinator == node and self._is_only_copy(record, agent):
                 self._roll_back_record(agent)
+
+    def _lose_write(self, write: Write) -> None:
+        self.written.remove(write)
+        self.model.ledgers.registry(self.env.now, write.node, tables.LOST_WRITE)
+        if write.query.kind == RE_HOME:
+            self.moving.pop(write.query.key, None)
 
     def _is_only_copy(self, written: Write | RecordVersions, agent: int) -> bool:
         """Return whether a write to an agent's record exists only at the node that accepted it.
@@ -463,10 +458,7 @@ class RegistryReference:
             if any(host in change.nodes for host in self.hosts[shard])
         }
         for write in [w for w in self.written if self._lost_with(w, w.query.key, left, change)]:
-            self.written.remove(write)
-            self.model.ledgers.registry(self.env.now, write.node, tables.LOST_WRITE)
-            if write.query.kind == RE_HOME:
-                self.moving.pop(write.query.key, None)
+            self._lose_write(write)
         population = self.model.population
         for agent in range(self.p.agents):
             shard = self.shard_of(agent)

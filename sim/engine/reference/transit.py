@@ -2,12 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Generator
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import simpy
 
-from sim.engine.reference.parts import Lost, Message, OpenBatch, QueuedJob, at_priority
+from sim.engine.reference.parts import (
+    Lost,
+    Message,
+    OpenBatch,
+    OrderedStage,
+    QueuedJob,
+    Steps,
+    at_priority,
+)
 from sim.protocol.units import PPM
 from sim.world.agents import draws
 from sim.world.agents.kinds import CRASH
@@ -16,8 +23,6 @@ from sim.world.chance import mix
 
 if TYPE_CHECKING:
     from sim.engine.reference.model import Reference
-
-Steps = Generator[simpy.Event, Any, None]
 
 
 class TransitReference:
@@ -39,32 +44,25 @@ class TransitReference:
             links = (relay.uplink, relay.downlink)
         self.bps = [per_node(link.bits_per_s, len(self.p.node_region)) for link in links]
         self.way = "relay" if second else "transit"
-        self.adding, self.timing = priorities
+        adding, self.timing = priorities
         self.open: dict[tuple[int, int], OpenBatch] = {}
-        self.joining: list[tuple[Message, int, simpy.Event]] = []
+        self.batcher = OrderedStage(self.env, adding, self._add_to_batch)
 
     def join_batch(self, m: Message, gateway: int, host: int) -> simpy.Event:
-        event = self.env.event()
-        if not self.joining:
-            at_priority(self.env, self.adding).callbacks.append(lambda _: self._add_to_batch())
         m.gateway = gateway
-        self.joining.append((m, host, event))
-        return event
+        return self.batcher.submit(m, host)
 
-    def _add_to_batch(self) -> None:
-        joining = self.joining
-        self.joining = []
+    def _add_to_batch(self, m: Message, host: int, event: simpy.Event) -> None:
         limits = self.p.batch
-        for m, host, event in sorted(joining, key=lambda j: (j[0].ident, j[0].attempt)):
-            pair = (m.gateway, host)
-            batch = self.open.get(pair)
-            if batch is None:
-                batch = self.open[pair] = OpenBatch(m, self.p.batch_header_bytes)
-                timer = at_priority(self.env, self.timing, limits.age_ns)
-                timer.callbacks.append(lambda _, b=batch, w=pair: self._close_batch(w, b))
-            batch.add(event, self.model.wire_bytes(m))
-            if len(batch.members) >= limits.count or batch.size_bytes >= limits.size_bytes:
-                self._close_batch(pair, batch)
+        pair = (m.gateway, host)
+        batch = self.open.get(pair)
+        if batch is None:
+            batch = self.open[pair] = OpenBatch(m, self.p.batch_header_bytes)
+            timer = at_priority(self.env, self.timing, limits.age_ns)
+            timer.callbacks.append(lambda _, b=batch, w=pair: self._close_batch(w, b))
+        batch.add(event, self.model.wire_bytes(m))
+        if len(batch.members) >= limits.count or batch.size_bytes >= limits.size_bytes:
+            self._close_batch(pair, batch)
 
     def _close_batch(self, pair: tuple[int, int], batch: OpenBatch) -> None:
         if self.open.get(pair) is batch:

@@ -10,12 +10,12 @@ from sim.engine.availability.certificates import CertificateTable
 from sim.engine.availability.fetching import BatchFetches
 from sim.engine.availability.stated import certificate_costs, certificates_of
 from sim.engine.availability.store import BatchStore
+from sim.engine.clients.first_commits import FirstCommits
 from sim.engine.events.loop import LAST
 from sim.engine.resolved import ResolvedScenario
 from sim.engine.transport.transport import Transport
+from sim.engine.validators.servers import Servers
 from sim.protocol.types import Block, EpochParameters, PayloadRef
-from sim.scenario.hardware import hardware_of
-from sim.scenario.sybils import with_newcomers
 from sim.world.agents.kinds import GRID_NS, NEVER
 from sim.world.chance import mix
 
@@ -37,13 +37,11 @@ class QuorumStore:
         self._paths = transport.paths
         self._epoch_of = epoch_of
         self._verify_ns = certificate_costs(scenario, resolved.costs).verify_ns
-        validators = with_newcomers(scenario.validators, scenario.adversaries)
-        self._workers = [each.agent_workers for each in hardware_of(scenario.network, validators)]
+        self._workers = [each.agent_workers for each in Servers(scenario).hardware]
         nodes = resolved.nodes
         self._room = max(1, scenario.consensus.mempool_refs // len(nodes))
         """The most batches of one gateway that a mempool takes."""
-        self._ended = [0] * len(nodes)
-        """By gateway: the transactions below this number are committed."""
+        self._commits = FirstCommits(len(nodes))
         key = resolved.chance.key("batches/certificates")
         weights = np.array(resolved.first.weights.weights, np.int64)
         self._table = CertificateTable(store, transport, list(resolved.regions), weights, key)
@@ -72,16 +70,13 @@ class QuorumStore:
         table = self._table
         found = list(map(table.rows.get, refs))
         if None in found:
-            if not all(ref in table.rows or self._is_committed(ref) for ref in refs):
+            if not all(ref in table.rows or self._commits.has_passed(ref) for ref in refs):
                 return NEVER
             found = [row for row in found if row is not None]
         rows = np.array(found, np.int64)
         if not table.are_certified(rows, now_ns):
             return NEVER
         return table.verify(validator, rows, now_ns, self._verify_ns, self._workers[validator])
-
-    def _is_committed(self, ref: PayloadRef) -> bool:
-        return 0 <= ref.gateway < len(self._ended) and ref.last < self._ended[ref.gateway]
 
     def commit(self, block: Block, now_ns: int) -> None:
         """Note the first commit of a block. Its epoch's weights count from now on."""
@@ -90,6 +85,6 @@ class QuorumStore:
         if refs := [ref for ref in dict.fromkeys(block.payload) if ref in table.rows]:
             self._fetches.on_commit(refs, table.remove(refs), block.height, now_ns)
         for ref in refs:
-            self._ended[ref.gateway] = max(self._ended[ref.gateway], ref.last + 1)
+            self._commits.add(ref)
         if (epoch := self._epoch_of(block.epoch)) is not None:
             table.weights = np.array(epoch.weights.weights, np.int64)

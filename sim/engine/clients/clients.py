@@ -88,7 +88,7 @@ class ClientPayload:
         self._sizes = list[int]()
 
         self._first_commits = FirstCommits(len(regions))
-        self._next_tx = self._first_commits.ended
+        self._next_tx = self._first_commits.next_tx
         """By gateway: the number after the last transaction that any branch has committed."""
         self._offered = [0] * len(regions)
         self._handed = [0] * len(regions)

@@ -6,22 +6,26 @@ from sim.protocol.types import PayloadRef
 
 
 class FirstCommits:
-    """The transactions of each gateway that some history has committed."""
+    """The transactions of each gateway that any branch has committed."""
 
     def __init__(self, gateways: int) -> None:
-        self.ended = [0] * gateways
+        self.next_tx = [0] * gateways
         """By gateway: the number that follows the last committed transaction."""
         self.skipped: list[list[range]] = [[] for _ in range(gateways)]
         """By gateway: the transactions that later ones have overtaken, as a DAG allows."""
+
+    def has_passed(self, ref: PayloadRef) -> bool:
+        """Return whether a batch, or a later one of the same gateway, is committed."""
+        return 0 <= ref.gateway < len(self.next_tx) and ref.last < self.next_tx[ref.gateway]
 
     def add(self, ref: PayloadRef) -> bool:
         """Note that a batch commits, and return False if it has done so before."""
         gateway = ref.gateway
         skipped = self.skipped[gateway]
-        if ref.first >= self.ended[gateway]:
-            if ref.first > self.ended[gateway]:
-                skipped.append(range(self.ended[gateway], ref.first))
-            self.ended[gateway] = ref.last + 1
+        if ref.first >= self.next_tx[gateway]:
+            if ref.first > self.next_tx[gateway]:
+                skipped.append(range(self.next_tx[gateway], ref.first))
+            self.next_tx[gateway] = ref.last + 1
             return True
         for place, gap in enumerate(skipped):
             if ref.first in gap and ref.last in gap:

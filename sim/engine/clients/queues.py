@@ -20,11 +20,9 @@ from sim.engine.clients.work import Intake, Stage, TransactionCosts
 from sim.engine.events.row_stream import RowStream
 from sim.engine.recording.stations import StationRows, StationSums
 from sim.engine.resolved import ResolvedScenario
-from sim.engine.validators.servers import EXECUTION
+from sim.engine.validators.servers import EXECUTION, Servers
 from sim.protocol.types import Block, PayloadRef
-from sim.scenario.hardware import hardware_of
 from sim.scenario.sections.protocols import Clients
-from sim.scenario.sybils import with_newcomers
 from sim.world.agents.kinds import NEVER
 from sim.world.crypto import schemes
 from sim.world.payload import FinalTx, next_look_ns
@@ -48,8 +46,7 @@ class QueuedPayload(ClientPayload):
         self._nodes = nodes
         _, crypto, _ = schemes.applied(scenario.signatures, resolved.costs)
         self._costs = costs = TransactionCosts.of(clients, crypto)
-        validators = with_newcomers(scenario.validators, scenario.adversaries)
-        hardware = hardware_of(scenario.network, validators)
+        hardware = Servers(scenario).hardware
         own_ns = sum(costs[:2])
         self.cpus = cpus = [Stage(node, hardware[node.id].agent_workers) for node in nodes]
         """The workers that receive and check transactions."""
@@ -153,9 +150,7 @@ class QueuedPayload(ClientPayload):
                     held_ns = self._await_batch(batch, validator)
                 if held_ns > ready:
                     ready = held_ns
-            elif not (
-                0 <= ref.gateway < len(self._next_tx) and ref.last < self._next_tx[ref.gateway]
-            ):
+            elif not self._first_commits.has_passed(ref):
                 return NEVER
         return ready
 

@@ -15,6 +15,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from sim.faults.base import Injection
+from sim.faults.of_places import Outage
 from sim.protocol.units import SECOND_NS
 from sim.record.tables.recorder import Sink
 from sim.settings.distributions import Distribution
@@ -188,10 +189,6 @@ class KeyServices:
             account.asked = account.took_ns = account.longest_ns = 0
 
 
-_LOSING = ("region_outage", "provider_outage")
-"""The faults that also stop the cloud's own services. A zone outage does not."""
-
-
 class CloudServices:
     """The key services and audit trails of a run. `regions` gives each validator's region."""
 
@@ -221,7 +218,7 @@ class CloudServices:
 
     def on_fault(self, injection: Injection, now_ns: int, *, begins: bool) -> None:
         """Record a fault's start or end in the audit trails; an outage also suspends them."""
-        if injection.kind in _LOSING:
+        if isinstance(injection.fault, Outage):  # A zone has no audit trail of its own to suspend.
             self.set_outage(injection.target, now_ns, lost=begins)
         action = f"{injection.kind}_{'begin' if begins else 'end'}"
         for region, acts in Counter(self._regions[node] for node in injection.nodes).items():

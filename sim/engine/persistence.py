@@ -6,7 +6,7 @@ A stored audit log is accepted only if it hashes to its tree heads.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -40,11 +40,8 @@ def open_store(scenario: Scenario, folder: Path) -> Iterator[RocksStore | None]:
     if scenario.storage != "rocksdb":
         yield None
         return
-    store = RocksStore.create(folder / FOLDER)
-    try:
+    with closing(RocksStore.create(folder / FOLDER)) as store:
         yield store
-    finally:
-        store.close()
 
 
 def read_earlier_run(scenario: Scenario, replicate: int) -> EarlierRun | None:
@@ -58,7 +55,7 @@ def read_earlier_run(scenario: Scenario, replicate: int) -> EarlierRun | None:
     run = as_input(scenario.start_from).origin
     folders = [run / replicate_folder(None, number) / FOLDER for number in (replicate, 0)]
     store = RocksStore.read(next((path for path in folders if path.is_dir()), folders[0]))
-    try:
+    with closing(store):
         accounts = store.accounts()
         candidates = scenario.validators.candidates
         more = 0 if candidates is None else sum(candidates.placement.amounts or ())
@@ -68,8 +65,6 @@ def read_earlier_run(scenario: Scenario, replicate: int) -> EarlierRun | None:
                 f"has {scenario.validators.count + more}"
             )
         return EarlierRun(accounts, *verify_log(store, scenario.start_from))
-    finally:
-        store.close()
 
 
 def verify_log(store: RocksStore, name: str) -> tuple[int, bytes]:

@@ -89,11 +89,8 @@ class ResolvedScenario:
     @property
     def honest(self) -> int:
         """Bitmap of the validators that are honest when the run begins."""
-        lost = (
-            node
-            for node, es in self.validator_attacks.items()
-            if not all(e.starts_honest for e in es)
-        )
+        attacks = self.validator_attacks
+        lost = (node for node in attacks if not all(each.starts_honest for each in attacks[node]))
         return (1 << len(self.nodes)) - 1 & ~sum(1 << node for node in lost)
 
 

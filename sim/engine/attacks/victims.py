@@ -16,11 +16,12 @@ from sim.attacks.omission import Censor
 from sim.attacks.victims import victim_selections
 from sim.engine.attacks.waits import HonestWaits
 from sim.engine.faults.resolve import ends
-from sim.engine.recording.chain_rows import ChainRows, bonded_and_unbonding
+from sim.engine.recording.chain_rows import ChainRows
 from sim.engine.resolved import ResolvedScenario
 from sim.engine.transport.node import Chained
 from sim.monitor.base import NOBODY
 from sim.protocol.ledger import Ledger
+from sim.protocol.stake_manager import holdings
 from sim.protocol.types import Block, BlockId, EpochParameters, PayloadRef
 from sim.protocol.units import PPM
 from sim.record.metrics.in_time import Timeliness, in_time_ppm
@@ -40,14 +41,9 @@ def weight_ppm(epoch: EpochParameters, validators: Iterable[int]) -> int:
 def burned(ledger: Ledger, tip: BlockId, validators: Collection[int]) -> int:
     """Return the stake that some validators have lost on the chain that ends at `tip`."""
 
-    def total_stake(block: BlockId) -> int:
-        state = ledger.state(block)
-        return sum(
-            sum(bonded_and_unbonding(state, who)) + state.books.stake.free[who]
-            for who in validators
-        )
-
-    return total_stake(ledger.genesis_block.id) - total_stake(tip)
+    before = holdings(ledger.state(ledger.genesis_block.id).books.stake)
+    after = holdings(ledger.state(tip).books.stake)
+    return sum(before[who] - after[who] for who in validators)
 
 
 def _named_victims(resolved: ResolvedScenario) -> list[int]:

@@ -5,11 +5,10 @@ Each kind of event has one method. This module also writes the table `breaches`.
 
 from __future__ import annotations
 
-from collections.abc import Generator
 from functools import singledispatchmethod
 from typing import Any
 
-from sim.engine.compliance.context import ALLOWED, REFUSED, ComplianceContext, CompliancePart
+from sim.engine.compliance.context import REFUSED, ComplianceContext, CompliancePart, Steps
 from sim.engine.compliance.personal_data import DataSubjects, name_of
 from sim.engine.compliance.staff import OpenIncidents, Staff
 from sim.protocol.units import SECOND_NS
@@ -68,12 +67,11 @@ class Events(CompliancePart):
         manager = self._subjects.manager
         name = name_of(event.subject)
         subject = manager.subjects.get(name)
-        lawyer = self._staff.on_duty("legal")
-        if subject is None or not lawyer:
+        if subject is None:
             return
         target = ("Subject", subject.token)
         state = {"region": self._subjects.home, "held": bool(subject.held)}
-        if self._staff.act(lawyer, action, target, attributes=state) != ALLOWED:
+        if not self._staff.act_as("legal", action, target, attributes=state):
             return
         change = manager.hold if action == "place_hold" else manager.lift
         try:
@@ -84,34 +82,29 @@ class Events(CompliancePart):
 
     @_begin.register
     def _revoke_processor_role(self, event: settings.Revocation) -> None:
-        officer = self._staff.on_duty("security_officer")
-        if officer and self._staff.act(officer, "revoke_role", ("Role", "processor")) == ALLOWED:
+        if self._staff.act_as("security_officer", "revoke_role", ("Role", "processor")):
             self._access.revoke(event.service, "processor", self._env.now)
 
     @_begin.register
     def _begin_deployment(self, event: settings.SoftwareDeployment) -> None:
         self._env.process(self._deploy(event))
 
-    def _deploy(self, event: settings.SoftwareDeployment) -> Generator[Any, Any, None]:
-        deployer = self._staff.on_duty("deployer")
+    def _deploy(self, event: settings.SoftwareDeployment) -> Steps:
         target = ("Deployment", event.version)
         stage = {"stage": event.stage}
-        if (
-            not deployer
-            or self._staff.act(deployer, event.kind, target, attributes=stage, approved=True)
-            != ALLOWED
-        ):
+        actor = self._staff.act_as("deployer", event.kind, target, attributes=stage, approved=True)
+        if not actor:
             return
         for region in dict.fromkeys(self._network.regions):
             yield self._env.timeout(_REGION_NS)
             about = f"{event.stage}/{event.version}/{region}"
-            self._context.record(deployer, f"{event.kind}_step", about)
+            self._context.record(actor, f"{event.kind}_step", about)
 
     @_begin.register
     def _begin_breach(self, event: settings.Breach) -> None:
         self._env.process(self._detect_and_report_breach(event))
 
-    def _detect_and_report_breach(self, event: settings.Breach) -> Generator[Any, Any, None]:
+    def _detect_and_report_breach(self, event: settings.Breach) -> Steps:
         assert self._subjects is not None
         yield self._env.timeout(event.processor_after_ns)
         processor_ns = self._env.now
@@ -135,9 +128,8 @@ class Events(CompliancePart):
 
     def _send_breach_notice(self, due: tuple[int, str]) -> None:
         number, whom = due
-        officer = self._staff.on_duty("data_officer")
-        target = ("Incident", f"breach/{number}")
-        if not officer or self._staff.act(officer, "notify", target) != ALLOWED:
+        officer = self._staff.act_as("data_officer", "notify", ("Incident", f"breach/{number}"))
+        if not officer:
             return
         try:
             self._register.notify(number, whom, self._env.now)

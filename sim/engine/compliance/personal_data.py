@@ -14,10 +14,9 @@ region's copy of the data.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import asdict, dataclass
 from functools import partial
-from typing import Any
 
 import numpy as np
 
@@ -27,6 +26,7 @@ from sim.engine.compliance.context import (
     REFUSED,
     ComplianceContext,
     CompliancePart,
+    Steps,
 )
 from sim.engine.compliance.staff import Staff
 from sim.protocol.units import PPM, SECOND_NS
@@ -183,9 +183,7 @@ class DataSubjects(CompliancePart):
         request.reason = reason
         request.decided_ns = self._env.now
 
-    def _withdraw(
-        self, request: SubjectRequest, subject: int, purpose: str
-    ) -> Generator[Any, Any, None]:
+    def _withdraw(self, request: SubjectRequest, subject: int, purpose: str) -> Steps:
         """Record a withdrawal at once; it is done when every replica has received it."""
         now = self._env.now
         try:
@@ -200,7 +198,7 @@ class DataSubjects(CompliancePart):
         request.done_ns = request.complete_ns = self._env.now
         request.outcome = "done"
 
-    def _handle(self, request: SubjectRequest, index: int) -> Generator[Any, Any, None]:
+    def _handle(self, request: SubjectRequest, index: int) -> Steps:
         """Wait for a data officer and for the controller's region, then export or erase."""
         now = self._env.now
         yield self._env.timeout(self._desk.serve(now, self._data.handling_ns) - now)
@@ -255,9 +253,7 @@ class DataSubjects(CompliancePart):
         request.outcome = "done"
         request.done_ns = request.complete_ns = now
 
-    def _erase_on_all_replicas(
-        self, request: SubjectRequest, subject: int
-    ) -> Generator[Any, Any, None]:
+    def _erase_on_all_replicas(self, request: SubjectRequest, subject: int) -> Steps:
         now = self._env.now
         erasure = self.manager.erase(name_of(subject), now)
         request.decided_ns = now
@@ -271,9 +267,7 @@ class DataSubjects(CompliancePart):
         request.complete_ns = -1 if complete is None else complete
         request.outcome = "done"
 
-    def _delete(
-        self, request: SubjectRequest, erasure: int, replica: str
-    ) -> Generator[Any, Any, None]:
+    def _delete(self, request: SubjectRequest, erasure: int, replica: str) -> Steps:
         """Request the deletion on one replica until it confirms."""
         fresh = False
         while True:
@@ -367,7 +361,7 @@ class Processing(CompliancePart):
 
     # Consents at the replicas
 
-    def _send_consents_periodically(self, pause_ns: int) -> Generator[Any, Any, None]:
+    def _send_consents_periodically(self, pause_ns: int) -> Steps:
         while True:
             self._send_consents()
             yield self._env.timeout(pause_ns)

@@ -14,7 +14,6 @@ from typing import Any
 
 from sim.engine.agents.parameters import region_names
 from sim.engine.compliance.context import (
-    ALLOWED,
     REFUSED,
     ComplianceContext,
     ComplianceNetwork,
@@ -244,14 +243,13 @@ class ComplianceRuntime(CompliancePart):
         assert self._settings.data is not None
         data = self._settings.data
         manager = self.subjects.manager
-        auditor = self.staff.on_duty("auditor")
         reached = [region for region in data.regions if self._network.host(region) is not None]
         for replica in reached:
             try:
                 manager.expire(replica, self._env.now)
             except LogUnwritable:
                 self._context.count_access(replica, "expire_rows", REFUSED)
-        if not auditor or self.staff.act(auditor, "read_audit", LOG) != ALLOWED:
+        if not (auditor := self.staff.act_as("auditor", "read_audit", LOG)):
             return
         if len(reached) == len(data.regions):
             self._context.inspections["erasure"] += 1
@@ -321,13 +319,8 @@ class ComplianceRuntime(CompliancePart):
         capacity = audit.capacity_bytes
         if capacity is not None and audit.rotate_at_ppm is not None:
             full = self.log.used_bytes * PPM >= capacity * audit.rotate_at_ppm
-            officer = self.staff.on_duty("records_officer")
-            if (
-                full
-                and self.log.first < self.heads.covered
-                and officer
-                and self.staff.act(officer, "set_retention", LOG) == ALLOWED
-            ):
+            can_archive = self.log.first < self.heads.covered
+            if full and can_archive and self.staff.act_as("records_officer", "set_retention", LOG):
                 self._archive()
         if self._context.refused > self._refused or self.log.missing:
             self._refused = self._context.refused

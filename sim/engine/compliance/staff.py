@@ -9,7 +9,7 @@ delays between steps.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator, Mapping
+from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any
 
@@ -21,6 +21,7 @@ from sim.engine.compliance.context import (
     REFUSED,
     ComplianceContext,
     CompliancePart,
+    Steps,
 )
 from sim.world.compliance.audit_logger import LogUnwritable
 from sim.world.compliance.settings import Person, Response
@@ -117,6 +118,11 @@ class Staff(CompliancePart):
         if not decision.allowed:
             self.on_denial(name)
         return ALLOWED if decision.allowed else DENIED
+
+    def act_as(self, role: str, action: str, resource: tuple[str, str], **options: Any) -> str:
+        """Have the person on duty in a role `act`; return their name if allowed, or else ""."""
+        name = self.on_duty(role)
+        return name if name and self.act(name, action, resource, **options) == ALLOWED else ""
 
     def _log_on(self, name: str) -> bool:
         """Log a person on if needed, and return whether that person has a session."""
@@ -263,9 +269,7 @@ class OpenIncidents(CompliancePart):
         if self._response is not None:
             self._env.process(self._run_playbook(number, cause, who, self._response))
 
-    def _run_playbook(
-        self, number: int, cause: str, who: str, response: Response
-    ) -> Generator[Any, Any, None]:
+    def _run_playbook(self, number: int, cause: str, who: str, response: Response) -> Steps:
         yield self._env.timeout(response.react_ns)
         for step in PLAYBOOKS[cause]:
             actor, outcome = self._run_step(number, cause, step, who)

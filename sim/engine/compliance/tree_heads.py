@@ -9,11 +9,11 @@ co-sign it, so that the log's operator cannot show different logs to different r
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
-from sim.engine.compliance.context import ALLOWED, ComplianceContext, CompliancePart
+from sim.engine.compliance.context import ComplianceContext, CompliancePart, Steps
 from sim.engine.compliance.staff import LOG, Staff
 from sim.engine.transport.node import Node
 from sim.record.tables.definitions import NO_ID
@@ -97,9 +97,7 @@ class TreeHeads(CompliancePart):
             return
         self._env.process(self._sign_and_distribute_head(epoch, keeper, keeper.life))
 
-    def _sign_and_distribute_head(
-        self, epoch: int, keeper: Node, life: int
-    ) -> Generator[Any, Any, None]:
+    def _sign_and_distribute_head(self, epoch: int, keeper: Node, life: int) -> Steps:
         now = self._env.now
         shown = [self.view(place) for place in range(len(self.witnesses))]
         heads = [head_of(log, self.keeper, epoch, now) for log in shown]
@@ -124,9 +122,7 @@ class TreeHeads(CompliancePart):
 
     # Asking a witness
 
-    def _request_cosignature(
-        self, about: WitnessRound, place: int, signed: SignedHead
-    ) -> Generator[Any, Any, None]:
+    def _request_cosignature(self, about: WitnessRound, place: int, signed: SignedHead) -> Steps:
         source = self._network.nodes[self.keeper]
         target = self._network.nodes[self.witnesses[place]]
         pause = FIRST_PAUSE_NS
@@ -142,7 +138,7 @@ class TreeHeads(CompliancePart):
 
     def _verify_and_cosign(
         self, about: WitnessRound, place: int, signed: SignedHead, source: Node, target: Node
-    ) -> Generator[Any, Any, None]:
+    ) -> Steps:
         known = self._known[place]
         head = signed.head
         life = target.life
@@ -194,9 +190,7 @@ class TreeHeads(CompliancePart):
             if other != place:
                 self._env.process(self._compare_heads(place, other, signed))
 
-    def _compare_heads(
-        self, place: int, other: int, signed: SignedHead
-    ) -> Generator[Any, Any, None]:
+    def _compare_heads(self, place: int, other: int, signed: SignedHead) -> Steps:
         source = self._network.nodes[self.witnesses[place]]
         target = self._network.nodes[self.witnesses[other]]
         delay = self._network.send(source, target, HEAD_BYTES)
@@ -214,8 +208,7 @@ class TreeHeads(CompliancePart):
     # The auditor
 
     def _audit_log_against_heads(self) -> None:
-        name = self._staff.on_duty("auditor")
-        if not name or self._staff.act(name, "read_audit", LOG) != ALLOWED:
+        if not (name := self._staff.act_as("auditor", "read_audit", LOG)):
             return
         self._context.inspections["log"] += 1
         log = self.view(-1)

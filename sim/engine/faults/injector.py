@@ -291,7 +291,7 @@ class FaultInjector:
         if machine is None:
             self.nodes[node].validator = state_machine
         else:
-            machine.replace(state_machine)
+            machine.core = state_machine
 
     def slow(self, node: int, factor_ppm: int, *, on: bool) -> None:
         switch(self._slow[node], factor_ppm, on)

@@ -23,7 +23,7 @@ from sim.scenario.model import Scenario
 from sim.settings.selection import End, RunningVersion
 from sim.settings.user_code.own import instance
 from sim.world.cloud.settings import Clouds
-from sim.world.network.links import FOREVER_NS, PPB, LinkRule, NodeGroup
+from sim.world.network.links import LinkRule, NodeGroup
 
 
 def ends(end: End, census: Census) -> tuple[int, ...]:
@@ -219,14 +219,7 @@ def firewall_rules(clouds: Clouds | None, sites: Sequence[str]) -> tuple[LinkRul
     regions = [site.partition("/")[0] for site in sites]
     return tuple(
         LinkRule(
-            "drop",
-            NodeGroup(regions=(source,)),
-            NodeGroup(regions=(target,)),
-            both_ways=False,
-            start_ns=0,
-            end_ns=FOREVER_NS,
-            probability_ppb=PPB,
-            delay_ns=0,
+            "drop", NodeGroup(regions=(source,)), NodeGroup(regions=(target,)), both_ways=False
         )
         for source, target in product(dict.fromkeys(regions), repeat=2)
         if not clouds.connects(source, target)

@@ -47,6 +47,7 @@ from sim.protocol.ledger import Ledger, LedgerState
 from sim.protocol.messages import Sizes, TimeoutMessage
 from sim.protocol.multi_signature import members
 from sim.protocol.peer_defences import PEER_METRICS
+from sim.protocol.stake_manager import holdings
 from sim.protocol.types import QC, TC, Block, BlockId, EpochParameters, Evidence, Operation, digest
 from sim.protocol.units import PPM, SECOND_NS
 from sim.protocol.weighted_voting import effective_cap_ppm
@@ -492,8 +493,8 @@ class ChainRows:
             return with_final_order(blocks, logs)
         blocks = with_late_commits(blocks, self._late_commits, self._late_certificates)
         commits = enumerate(self._last_commits)
-        bonded_and_unbonding = [block.hex() for node, block in commits if self._honest >> node & 1]
-        return with_final_status(blocks, bonded_and_unbonding)
+        _bonded_and_unbonding = [block.hex() for node, block in commits if self._honest >> node & 1]
+        return with_final_status(blocks, _bonded_and_unbonding)
 
     def _block_status(self, record: _BlockRecord) -> str:
         block = record.block
@@ -520,7 +521,7 @@ class ChainRows:
             certified_ns=record.certified_ns,
             committed_ns=record.committed_ns,
             quorum_committed_ns=record.quorum_ns,
-            transactions=_clamp(_transaction_count(block)),
+            transactions=_clamp(sum(ref.tx_count for ref in block.payload)),
             batches=len(block.payload),
             payload_bytes=_clamp(sum(ref.size_bytes for ref in block.payload)),
             size_bytes=record.size_bytes,
@@ -581,7 +582,7 @@ class ChainRows:
                 self._regions[validator],
                 int(weight > 0),
                 weight,
-                *bonded_and_unbonding(state, validator),
+                *_bonded_and_unbonding(state, validator),
                 books.reputation.scores[validator],
                 books.uptimes[validator],
                 int(books.stake.jailed_until[validator] > parameters.epoch),
@@ -792,27 +793,16 @@ def _clamp(claimed: int) -> int:
     return max(-sys.maxsize, min(claimed, sys.maxsize))
 
 
-def _transaction_count(block: Block) -> int:
-    return sum(ref.tx_count for ref in block.payload)
-
-
 def _burned_stake(before: LedgerState, after: LedgerState) -> dict[int, int]:
     """Return the stake that a block burned, by validator. Stake can vanish in no other way."""
     if after.books.stake.burned == before.books.stake.burned:
         return {}
 
-    def total_stakes(state: LedgerState) -> list[int]:
-        stake = state.books.stake
-        totals = [bonded + free for bonded, free in zip(stake.bonded, stake.free, strict=True)]
-        for entry in stake.unbonding:
-            totals[entry.validator] += entry.amount
-        return totals
-
-    pairs = enumerate(zip(total_stakes(before), total_stakes(after), strict=True))
+    pairs = enumerate(zip(holdings(before.books.stake), holdings(after.books.stake), strict=True))
     return {who: had - has for who, (had, has) in pairs if had != has}
 
 
-def bonded_and_unbonding(state: LedgerState, validator: int) -> tuple[int, int]:
+def _bonded_and_unbonding(state: LedgerState, validator: int) -> tuple[int, int]:
     """Return a validator's bonded and unbonding stake."""
     stake = state.books.stake
     leaving = sum(entry.amount for entry in stake.unbonding if entry.validator == validator)

@@ -36,7 +36,8 @@ class ImpairedValidator:
     def __init__(
         self, validator: Core, me: int, disk: FaultyDisk, must_sign: Callable[[int, Message], bool]
     ) -> None:
-        self._validator = validator
+        self.core = validator
+        """The protocol state machine that runs on this machine. A failover replaces it."""
         self._me = me
         self._must_sign = must_sign
         self.clock = LocalClock()
@@ -55,16 +56,7 @@ class ImpairedValidator:
 
     @property
     def chain(self) -> Chain:
-        return cast("Chained", self._validator).chain
-
-    @property
-    def core(self) -> Core:
-        """The protocol state machine that runs on this machine."""
-        return self._validator
-
-    def replace(self, validator: Core) -> None:
-        """Run another protocol state machine on this machine from now on."""
-        self._validator = validator
+        return cast("Chained", self.core).chain
 
     def handle(self, event: Event, now_ns: int) -> list[Any]:
         """Pass `event` to the validator at its local time, and return the delayed effects."""
@@ -77,7 +69,7 @@ class ImpairedValidator:
             lost = _disk_full_rejection(event)
             if lost is not None:
                 return [lost]
-        effects: list[Any] = self._validator.handle(event, self.clock.local_ns(now_ns))
+        effects: list[Any] = self.core.handle(event, self.clock.local_ns(now_ns))
         if not self.clock.true:
             effects = [self._to_true_time(effect, now_ns) for effect in effects]
         if self._is_unimpaired(now_ns):
@@ -169,14 +161,13 @@ def _disk_full_rejection(event: Event) -> Rejected | None:
     """
     if isinstance(event, BlocksReceived):
         return Rejected(event.sender, "blocks", "disk_full")
-    if isinstance(event, MessageReceived) and type(event.message) is Chunk:
-        return Rejected(event.sender, "chunk", "disk_full")
-    if isinstance(event, MessageReceived) and type(event.message) is Proposal:
-        return Rejected(event.sender, "proposal", "disk_full")
-    if isinstance(event, MessageReceived) and type(event.message) is EpochProofMessage:
+    if not isinstance(event, MessageReceived):
+        return None
+    kind = type(event.message)
+    if kind is EpochProofMessage:
         return Rejected(event.sender, "epochproof", "disk_full")
-    if isinstance(event, MessageReceived) and _carries_block(event.message):
-        return Rejected(event.sender, type(event.message).__name__.lower(), "disk_full")
+    if kind in (Chunk, Proposal) or _carries_block(event.message):
+        return Rejected(event.sender, kind.__name__.lower(), "disk_full")
     return None
 
 

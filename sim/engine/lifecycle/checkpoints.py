@@ -163,9 +163,8 @@ class CheckpointKeeper:
         try:
             made_by = json.loads((folder / "made_by.json").read_bytes())
             self._check_compatible(made_by)
-            modules = own_modules(
-                scenario, made_by.get("modules", ())
-            )  # Pickles only name classes.
+            # A pickle only names its classes, so their modules are loaded first.
+            modules = own_modules(scenario, made_by.get("modules", ()))
             replicate, parts, self._before, own_state = read_image(folder / "world", self._recorder)
             self._recorder.adopt_parts(folder, parts)
         except (DamagedImage, FileNotFoundError, ValueError) as error:

@@ -119,9 +119,8 @@ class Reference:
         self.full_ns: dict[tuple[int, int | None], int] = {}
         self.budget_ns: dict[tuple[int, int | None], int] = {}
         """When each gateway's bucket of an agent is full again. None is the spare bucket."""
-        self.caches = [
-            Cache(OrderedStage(self.env, CACHE, self._resolve_from_cache)) for _ in nodes
-        ]
+        lookups = [OrderedStage(self.env, CACHE, self._resolve_from_cache) for _ in nodes]
+        self.caches = list(map(Cache, lookups))
         self.arrivals = OrderedStage(self.env, STORE, self._deliver_or_store)
         self.stored: dict[int, list[tuple[Message, int, int, simpy.Event]]] = {}
         self.service = ServiceReference(self)

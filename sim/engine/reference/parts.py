@@ -257,11 +257,10 @@ class ReferenceStation:
         if self.of_copies:
             # A copy's bits are counted when it starts, up to the last time step that is kept.
             last = (now - 1) // kinds.GRID_NS + CELLS - 2
-            meter.add(
-                MeteredTransmission(self.way, self.node, now, now + job.service_ns, bits, last)
-            )
+            sent = MeteredTransmission(self.way, self.node, now, now + job.service_ns, bits, last)
         else:
-            meter.add(MeteredTransmission(self.way, self.node, min(now, end_ns - 1), end_ns, bits))
+            sent = MeteredTransmission(self.way, self.node, min(now, end_ns - 1), end_ns, bits)
+        meter.add(sent)
 
     def _finish_service(self, job: QueuedJob) -> None:
         if job in self.serving:
@@ -435,7 +434,7 @@ def second_of(time_ns: int) -> int:
     return (time_ns - 1) // SECOND_NS
 
 
-def _machine_sums() -> defaultdict[tuple[int, int], list[int]]:
+def _machine_sums() -> defaultdict[tuple[int, ...], list[int]]:
     """Return a table of `tables.MACHINE_SUMS` by (second, node), in which all sums start at 0."""
     return defaultdict(([0] * len(tables.MACHINE_SUMS)).copy)
 
@@ -454,8 +453,8 @@ class Ledgers:
     notes: Counter[str] = field(default_factory=Counter)
     lookups: dict[tuple[int, ...], list[int]] = field(default_factory=dict)
     answers: Counter[tuple[int, ...]] = field(default_factory=Counter)
-    events: dict[tuple[int, int, int], list[int]] = field(default_factory=dict)
-    batches: dict[tuple[int, int, int, int], list[int]] = field(default_factory=dict)
+    events: dict[tuple[int, ...], list[int]] = field(default_factory=dict)
+    batches: dict[tuple[int, ...], list[int]] = field(default_factory=dict)
     moved: dict[tuple[int, ...], list[int]] = field(default_factory=dict)
     copies: dict[tuple[int, ...], list[int]] = field(default_factory=dict)
     copy_stations: dict[tuple[int, int, int], list[int]] = field(default_factory=dict)
@@ -463,8 +462,8 @@ class Ledgers:
     demand: list[tuple[int, ...]] = field(default_factory=list)
     setbacks: Counter[tuple[int, ...]] = field(default_factory=Counter)
     duplicates: Counter[tuple[int, int, int]] = field(default_factory=Counter)
-    machines: dict[tuple[int, int], list[int]] = field(default_factory=_machine_sums)
-    copy_links: dict[tuple[int, int], list[int]] = field(default_factory=_machine_sums)
+    machines: dict[tuple[int, ...], list[int]] = field(default_factory=_machine_sums)
+    copy_links: dict[tuple[int, ...], list[int]] = field(default_factory=_machine_sums)
     blame: dict[tuple[int, int, int], list[int]] = field(default_factory=dict)
     attack_traffic: dict[tuple[int, ...], list[int]] = field(default_factory=dict)
     attack_latency: Counter[tuple[int, ...]] = field(default_factory=Counter)

@@ -13,14 +13,7 @@ from typing import TYPE_CHECKING, Any
 import simpy
 
 from sim.engine.reference.dht import DhtReference
-from sim.engine.reference.parts import (
-    Lost,
-    Message,
-    OrderedStage,
-    Query,
-    QueuedJob,
-    Steps,
-)
+from sim.engine.reference.parts import Lost, Message, OrderedStage, Query, QueuedJob, Steps
 from sim.world.agents import kinds, tables
 from sim.world.agents.changes import CopiesLost, LinkChange
 from sim.world.agents.draws import jittered, scaled

@@ -47,7 +47,7 @@ class Rejoins:
         self._block_of = block_of
         self._front = front
         self.absent: dict[int, _Absence] = {}
-        """The validators to follow. Callers skip `signed` and `committed` for all others."""
+        """The validators to follow. Callers report no votes or commits of the others."""
 
     def restarted(self, node: int, now_ns: int) -> None:
         """Start the clock, unless the validator crashed while it was rejoining."""

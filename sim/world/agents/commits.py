@@ -19,15 +19,10 @@ from sim.world.agents.kernels.payload import COUNT, commit_batches
 from sim.world.agents.kinds import KINDS, TRANSACTION
 from sim.world.agents.room import with_samples, with_setbacks
 from sim.world.agents.service.setbacks import SetbackJudge
-from sim.world.agents.state import (
-    DELIVERED_COLUMN,
-    I32,
-    AgentModelState,
-    JobBlock,
-    TrafficCounts,
-    empty_block,
-    empty_counts,
-)
+from sim.world.agents.state.codes import DELIVERED_COLUMN
+from sim.world.agents.state.counts import TrafficCounts, empty_counts
+from sim.world.agents.state.model import AgentModelState
+from sim.world.agents.state.rows import I32, JobBlock, empty_block
 from sim.world.agents.tables import Counters
 from sim.world.agents.traffic_rows import Rows, message_rows
 from sim.world.chance import I64

@@ -12,14 +12,17 @@ import numpy as np
 from numpy.typing import NDArray
 
 from sim.protocol.units import PPM, SECOND_NS
-from sim.world.agents import state, tables
+from sim.world.agents import tables
 from sim.world.agents.kernels import copies
 from sim.world.agents.kernels.copies import CPU, DOWNLINK, QUEUE_SUMS, QUEUES, UPLINK
 from sim.world.agents.kernels.copy_relays import NONE
 from sim.world.agents.kernels.payload import GATEWAY, SIZE
 from sim.world.agents.kinds import NEVER, PPB, STATION_CLASSES
 from sim.world.agents.parameters import Dissemination, per_node
-from sim.world.agents.state import I32, U8, AgentModelState, JobBlock
+from sim.world.agents.state import codes
+from sim.world.agents.state.counts import SUMS_ROW
+from sim.world.agents.state.model import AgentModelState, bytes_of
+from sim.world.agents.state.rows import I32, U8, JobBlock, empty_block
 from sim.world.agents.traffic_rows import Rows, taken
 from sim.world.chance import I64
 from sim.world.kernels.compiler import by_address
@@ -97,7 +100,7 @@ class BatchNetwork:
         queues["head"] = NONE
         cursor = records(np.zeros(1, copies.CURSOR_ROW))
         cursor["wanted"] = NONE
-        flows = (state.TRAFFIC_COLUMNS, len(tables.COPY_KINDS), regions, regions)
+        flows = (codes.TRAFFIC_COLUMNS, len(tables.COPY_KINDS), regions, regions)
         given = (parameters.uplink_bps, parameters.downlink_bps, parameters.workers)
         rates = np.array([per_node(rate, nodes) for rate in given], dtype=np.int64)
         relays = parameters.relays
@@ -112,10 +115,10 @@ class BatchNetwork:
             heap=np.zeros(0, np.int32),
             cursor=cursor,
             queues=queues,
-            traffic=records(np.zeros(flows, state.SUMS_ROW)),
+            traffic=records(np.zeros(flows, SUMS_ROW)),
             order=np.zeros(nodes, np.int64),
             drawn=np.zeros(len(receivers), np.int64),
-            block=state.empty_block(),
+            block=empty_block(),
             receivers=receivers,
             fanout=parameters.fanout or nodes,
             rates=rates,
@@ -271,7 +274,7 @@ class BatchNetwork:
 
     def bytes_between(self) -> I64:
         """Return the bytes that all uplinks have sent since the start, by pair of regions."""
-        offered = np.asarray(self._net.traffic)["size_bytes"][state.OFFERED_COLUMN]
+        offered = np.asarray(self._net.traffic)["size_bytes"][codes.OFFERED_COLUMN]
         return np.asarray(self._closed_bytes + offered.sum(axis=0))
 
     def close_second(self, second: int) -> None:
@@ -313,4 +316,4 @@ class BatchNetwork:
         return rows
 
     def memory_bytes(self) -> int:
-        return state.bytes_of(self._net)
+        return bytes_of(self._net)

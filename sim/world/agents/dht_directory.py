@@ -15,7 +15,8 @@ import numpy as np
 from sim.protocol.units import SECOND_NS
 from sim.world.agents.dht_nodes import DhtNodes, LookupOrigins
 from sim.world.agents.kernels.dht import list_requests, send_queries
-from sim.world.agents.state import ROUTING, AgentModelState, bytes_of
+from sim.world.agents.state.codes import ROUTING
+from sim.world.agents.state.model import AgentModelState, bytes_of
 from sim.world.kernels.compiler import is_interpreted, patient
 from sim.world.kernels.precompile import KernelCall
 from sim.world.kernels.shared import records

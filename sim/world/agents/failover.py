@@ -14,7 +14,7 @@ from sim.world.agents.kinds import GRID_NS, HOST_TURNS
 from sim.world.agents.outages import NOBODY, Mask
 from sim.world.agents.parameters import AgentParameters
 from sim.world.agents.population import Neighbours
-from sim.world.agents.state import AgentModelState
+from sim.world.agents.state.model import AgentModelState
 from sim.world.chance import I64, mix_array
 from sim.world.network.tables import NetworkTables
 

@@ -9,8 +9,10 @@ import numpy as np
 
 from sim.protocol.units import PPM
 from sim.world.agents import tables
-from sim.world.agents.kinds import CORES
-from sim.world.agents.state import AgentModelState
+from sim.world.agents.kernels.lanes import book_running
+from sim.world.agents.kinds import CORES, GRID_NS
+from sim.world.agents.state.codes import CELLS
+from sim.world.agents.state.model import AgentModelState
 from sim.world.chance import I64
 
 _LARGE_SHARE = 3
@@ -29,25 +31,27 @@ class GatewayWork(NamedTuple):
 
 
 class GatewayMeter:
-    """Measures the gateways' work in each time step. One thread may measure while another takes.
+    """Measures the gateways' work per step, once started. One thread measures, another takes."""
 
-    `capacity` is what each [part, node] can do in a step, or 0 if it has no limit.
-    """
-
-    def __init__(self, capacity: I64) -> None:
-        self._capacity = capacity
-        self._large = np.where(capacity > 0, capacity // _LARGE_SHARE, np.iinfo(np.int64).max)
-        self._has_cores = bool(capacity[CORES].any())
-        nodes = capacity.shape[1]
+    def __init__(self, nodes: int) -> None:
+        self._capacity: I64 | None = None
         self._seen = np.zeros((nodes, len(tables.MACHINE_SUMS)), np.int64)
         self._seen_ns = np.zeros(nodes, np.int64)
         """The parts of the running sums that earlier steps have counted."""
         self.is_large = False
         self.steps: deque[GatewayWork] = deque()
 
+    def start(self, capacity: I64) -> None:
+        """Begin to measure. `capacity` is what each [part, node] can do in a step; 0: no limit."""
+        self._capacity = capacity
+        self._large = np.where(capacity > 0, capacity // _LARGE_SHARE, np.iinfo(np.int64).max)
+        self._has_cores = bool(capacity[CORES].any())
+
     def throttle(self, node: int, links_ppm: int) -> None:
         """Note that a node's transmissions take `links_ppm` / 10**6 of their normal time."""
-        self._large[:CORES, node] = int(self._capacity[0, node]) * PPM // links_ppm // _LARGE_SHARE
+        if self._capacity is not None:
+            link_bytes = int(self._capacity[0, node])
+            self._large[:CORES, node] = link_bytes * PPM // links_ppm // _LARGE_SHARE
 
     def _busy_ns(self, world: AgentModelState, now_ns: int | None) -> I64:
         """Return the servers' running sum of time, without any part that lies after `now_ns`."""
@@ -61,11 +65,14 @@ class GatewayMeter:
 
     def before_reset(self, world: AgentModelState) -> None:
         """Allow for the running sums being set to 0, as they are when a second is closed."""
-        self._seen -= world.counts.machines
-        self._seen_ns -= self._busy_ns(world, None)
+        if self._capacity is not None:
+            self._seen -= world.counts.machines
+            self._seen_ns -= self._busy_ns(world, None)
 
     def end_step(self, world: AgentModelState, now_ns: int) -> None:
         """Add the time step that ends now to `steps`."""
+        if self._capacity is None:
+            return
         sums = (world.counts.machines - self._seen).T
         self._seen = world.counts.machines.copy()
         busy_ns = self._busy_ns(world, now_ns)
@@ -75,3 +82,38 @@ class GatewayMeter:
         self.is_large |= bool((own > self._large).any())
         between = sums[[tables.SENT_BYTES, tables.RECEIVED_BYTES]]
         self.steps.append(GatewayWork(own, between, self.is_large))
+
+
+class LinkUse:
+    """The bits sent per time step, for a model whose links are metered."""
+
+    def __init__(self) -> None:
+        self._open = 0
+        """The first time step whose usage has not been returned."""
+
+    def take(self, state: AgentModelState, now_ns: int) -> I64:
+        """Return the bits sent in the time step that ends now, as int64[direction, node].
+
+        This must be called at every step boundary. Raises ValueError at any other time, or if a
+        step was skipped.
+        """
+        if now_ns != (self._open + 1) * GRID_NS:
+            raise ValueError(f"use of links is due at {(self._open + 1) * GRID_NS}, not {now_ns}")
+        book_running(state, -1, now_ns)
+        column = state.use.bits[:, :, self._open % CELLS]
+        taken = column.copy()
+        column[:] = 0
+        self._open += 1
+        return taken
+
+    def crash(self, state: AgentModelState, node: int, now_ns: int) -> None:
+        """Keep what a crashing node has sent, and cancel what was booked for later time steps."""
+        cell = (now_ns - 1) // GRID_NS
+        if cell < self._open:
+            # The crash came right after a boundary, at which all usage was already returned.
+            state.use.bits[:, node, :] = 0
+            return
+        book_running(state, node, now_ns)
+        sent = state.use.bits[:, node, cell % CELLS].copy()
+        state.use.bits[:, node, :] = 0
+        state.use.bits[:, node, cell % CELLS] = sent

@@ -11,7 +11,6 @@ from typing import Any
 import numpy as np
 
 from sim.protocol.units import PPM
-from sim.world.agents import state
 from sim.world.agents.changes import MachineBacklogs
 from sim.world.agents.kinds import (
     DOWNLINK_GATE,
@@ -24,16 +23,17 @@ from sim.world.agents.kinds import (
     UPLINK_GATE,
 )
 from sim.world.agents.parameters import AgentParameters
-from sim.world.agents.state import AgentModelState
+from sim.world.agents.state import codes
+from sim.world.agents.state.model import AgentModelState
 from sim.world.chance import I64
 
 _SLOT, _WORK, _SINCE_NS = range(3)
 """The columns of a queue."""
 _NEXT = {
-    UPLINK_GATE: (state.EGRESSED, state.HAS_LINK),
-    DOWNLINK_GATE: (state.ADMISSION, state.HAS_LINK),
-    EGRESS_GATE: (state.EGRESS, state.HAS_CORE),
-    INGRESS_GATE: (state.ADMISSION, state.HAS_CORE),
+    UPLINK_GATE: (codes.EGRESSED, codes.HAS_LINK),
+    DOWNLINK_GATE: (codes.ADMISSION, codes.HAS_LINK),
+    EGRESS_GATE: (codes.EGRESS, codes.HAS_CORE),
+    INGRESS_GATE: (codes.ADMISSION, codes.HAS_CORE),
 }
 """The stage at which a message goes on after each gate, and its note there."""
 _PART_OF = {gate: part for part, gates in enumerate(GATES_OF_PARTS) for gate in gates}
@@ -50,10 +50,10 @@ class HeldMessages:
 
     def _collect(self, world: AgentModelState) -> None:
         """Move the messages that kernels have held to the ends of their queues."""
-        events = np.asarray(world.pending.due)[state.HELD, : world.pending.size[state.HELD]]
+        events = np.asarray(world.pending.due)[codes.HELD, : world.pending.size[codes.HELD]]
         if not len(events):
             return
-        world.pending.size[state.HELD] = 0
+        world.pending.size[codes.HELD] = 0
         rows = np.asarray(world.messages.row)[events["slot"]]
         places = events["station"].astype(np.int64) * len(_NEXT) + events["note"]
         order = np.lexsort((rows["attempt"], rows["ident"], events["time_ns"], places))
@@ -124,7 +124,7 @@ class HeldMessages:
         self._collect(world)
         for gate in _NEXT:
             if (queue := self._queues.pop((gate, node), None)) is not None:
-                _schedule(world, state.LOST, queue[:, _SLOT], [now_ns] * len(queue), 0, 0)
+                _schedule(world, codes.LOST, queue[:, _SLOT], [now_ns] * len(queue), 0, 0)
 
 
 def _schedule(

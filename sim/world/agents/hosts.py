@@ -7,7 +7,8 @@ import numpy as np
 from sim.world.agents.changes import CopiesLost
 from sim.world.agents.kernels.replicas import forget_missed, lose_shards
 from sim.world.agents.parameters import AgentParameters
-from sim.world.agents.state import AgentModelState, base_hosts
+from sim.world.agents.state.model import AgentModelState
+from sim.world.agents.state.registry import base_hosts
 from sim.world.agents.tables import MOVED_IN, TAKEN_OVER
 from sim.world.chance import I64, mix_array
 from sim.world.registry.placement import hand_over, hosts_array, repaired

@@ -22,7 +22,7 @@ from sim.world.agents.held import HeldMessages
 from sim.world.agents.kernels.sums import list_failed
 from sim.world.agents.kinds import GRID_NS, NEVER, PPB
 from sim.world.agents.parameters import AgentParameters
-from sim.world.agents.state import AgentModelState
+from sim.world.agents.state.model import AgentModelState
 from sim.world.agents.traffic_rows import Rows
 from sim.world.chance import I64
 from sim.world.kernels.precompile import KernelCall

@@ -31,7 +31,8 @@ from sim.world.agents.kernels.payload import (
 )
 from sim.world.agents.kinds import GRID_NS, NEVER
 from sim.world.agents.parameters import Dissemination
-from sim.world.agents.state import I32, AgentModelState
+from sim.world.agents.state.model import AgentModelState
+from sim.world.agents.state.rows import I32
 from sim.world.chance import I64
 from sim.world.kernels.compiler import by_address
 from sim.world.kernels.precompile import KernelCall

@@ -6,7 +6,11 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from sim.world.agents.state import SETBACK_ROW, SHARED_ROW, SOON, AgentModelState, TrafficCounts
+from sim.world.agents.payload import PayloadBook
+from sim.world.agents.state.codes import SOON
+from sim.world.agents.state.counts import SETBACK_ROW, TrafficCounts
+from sim.world.agents.state.model import AgentModelState
+from sim.world.agents.state.rows import SHARED_ROW
 from sim.world.kernels.events import orders, widened
 from sim.world.kernels.shared import holds_gil, inlined, records, sparse_zeros
 from sim.world.kernels.slots import USED, WORD, grown
@@ -74,27 +78,49 @@ def slice_adds(model: Any, arrivals: int, idle: int, t1: int) -> tuple[bool, int
     return fits, fresh, released
 
 
-def fitted(state: AgentModelState, fresh: int, idle: int, released: int) -> AgentModelState:
-    """Return the state with its tables grown to the sizes that `needs` gives."""
-    need = RequiredRows._make(map(int, needs(state, fresh, idle, released)))
-    for name in ("messages", "offline_store", "queries", "batches"):
-        table = getattr(state, name)
-        if (longer := grown(table, getattr(need, name))) is not table:
-            state = state._replace(**{name: longer})  # type: ignore[arg-type]
-    if len(state.shared):
-        state = with_shared(state)
-    if state.pending.due.shape[1] < need.events:
-        state = state._replace(pending=widened(state.pending, need.events * 2))
-    if len(state.keys) < need.events:
-        keys, opened = (sparse_zeros(need.events * 2, np.int64) for _ in range(2))
-        order, carried, unpacked = orders(len(state.down), need.events * 2, 3)
-        state = state._replace(
-            keys=keys, opened=opened, order=order, carried=carried, unpacked=unpacked
-        )
-    wider = with_setbacks(with_samples(state.counts, need.samples), need.setbacks)
-    if wider is not state.counts:
-        state = state._replace(counts=wider)
-    return state
+class GrowingState:
+    """Holds the current `state`. Growing replaces that tuple, so read it again afterwards."""
+
+    def __init__(self, state: AgentModelState, payload: PayloadBook) -> None:
+        self.state = state
+        self._payload = payload
+        self.arrivals = 0
+        """The number of arrivals in the current time step."""
+
+    def make_room_until(self, t1: int) -> None:
+        """Grow the tables to hold whatever the interval up to `t1` may add."""
+        fits, fresh, released = slice_adds(self.state, self.arrivals, self._payload.awaiting, t1)
+        if not fits:
+            self.make_room(fresh, released)
+
+    def make_room_to_share(self, attempts: int) -> None:
+        """Grow the tables for new attempts, each of which may need a row for its request too."""
+        self.make_room(2 * attempts, 0)
+        self.state = with_shared(self.state)
+
+    def make_room(self, fresh: int, released: int) -> None:
+        """Grow the tables for `fresh` new messages and `released` ones from the offline store."""
+        state = self.state
+        need = RequiredRows._make(map(int, needs(state, fresh, self._payload.awaiting, released)))
+        for name in ("messages", "offline_store", "queries", "batches"):
+            table = getattr(state, name)
+            if (longer := grown(table, getattr(need, name))) is not table:
+                state = state._replace(**{name: longer})  # type: ignore[arg-type]
+        if len(state.shared):
+            state = with_shared(state)
+        if state.pending.due.shape[1] < need.events:
+            state = state._replace(pending=widened(state.pending, need.events * 2))
+        if len(state.keys) < need.events:
+            keys, opened = (sparse_zeros(need.events * 2, np.int64) for _ in range(2))
+            order, carried, unpacked = orders(len(state.down), need.events * 2, 3)
+            state = state._replace(
+                keys=keys, opened=opened, order=order, carried=carried, unpacked=unpacked
+            )
+        wider = with_setbacks(with_samples(state.counts, need.samples), need.setbacks)
+        if wider is not state.counts:
+            state = state._replace(counts=wider)
+        self.state = state
+        self._payload.fit(len(state.keys))
 
 
 def with_shared(state: AgentModelState) -> AgentModelState:

@@ -23,16 +23,15 @@ from sim.world.agents.kernels.sums import (
 from sim.world.agents.kinds import KINDS, REASONS, STATIONS
 from sim.world.agents.service.demand import DemandMeter
 from sim.world.agents.service.setbacks import SetbackJudge
-from sim.world.agents.state import (
+from sim.world.agents.state.codes import (
     DELIVERED_COLUMN,
     DROPPED_COLUMN,
     OFFERED_COLUMN,
     RETRIED_COLUMN,
     TRAFFIC_COLUMNS,
-    AgentModelState,
-    Histogram,
-    TrafficCounts,
 )
+from sim.world.agents.state.counts import Histogram, TrafficCounts
+from sim.world.agents.state.model import AgentModelState
 from sim.world.agents.tables import Counters, DrainedTables
 from sim.world.chance import I64
 from sim.world.kernels.precompile import KernelCall
@@ -80,8 +79,6 @@ class TrafficRows:
 
     def close_second(self, state: AgentModelState, second: int) -> None:
         """Turn the running sums into table rows for `second`, and reset them."""
-        if second < 0:
-            return
         counts = state.counts
         regions = state.counts.lookups.shape[1]
         self._between += self._sent_between(counts)

@@ -1,9 +1,16 @@
-"""The nodes of the DHT, their ids, rings and states: the arrays that lookups read.
+"""Build a DHT, and change its nodes' liveness, behaviour and links.
 
-A *member* is a gateway, router or agent in the caller's numbering. A *node* is a member's rank in
-the order of ids. A *position* is an index into `Bundle.ids`, which holds all rings one after
-another: the world (ring 0), each region r (ring 1 + r) and each zone z (ring 1 + regions + z). Ids
-ascend within a ring. Routing tables are not stored; `kernels.tables` computes them on demand.
+As in Kademlia, each node has a random id, and the record of a key is held by the live nodes whose
+ids are closest to it by XOR distance. A node knows up to k contacts in each range of distances (a
+*bucket*), so a lookup reaches a key in O(log n) hops. Contacts go stale between refreshes.
+
+A *ring* is a set of nodes that route among themselves. A flat DHT uses only the global ring. In a
+hierarchical one, a lookup starts in the ring of its zone or region and moves outwards only as far
+as it must, which keeps most hops local.
+
+A *member* is a gateway, router or agent in the caller's numbering, and a *node* is a member's rank
+in the order of ids. `build` turns members into a `Bundle`, the arrays that lookups read, whose
+layout follows the public functions below. `paths` shows how a lookup proceeds.
 """
 
 from __future__ import annotations
@@ -35,6 +42,227 @@ from sim.world.routing.parameters import (
 )
 
 I32 = NDArray[np.int32]
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Members:
+    """The participants of the DHT. `host[m]` is the validator that hosts member m."""
+
+    host: I32
+    access_ns: I64
+    agents: bool = False
+
+
+def gateways(nodes: Sequence[int]) -> Members:
+    """Return one member per gateway. `nodes` are the validators that are gateways."""
+    host = np.array(nodes, dtype=np.int32)
+    return Members(host, np.zeros(len(host), dtype=np.int64))
+
+
+def routers(nodes: Sequence[int], host_region: Sequence[int], per_region: int) -> Members:
+    """Put `per_region` routers into each region with a gateway, hosted by its gateways in turn."""
+    if per_region < 1:
+        raise ValueError(f"routers: {per_region} per region; need 1 or more")
+    host: list[int] = []
+    for region in sorted({host_region[node] for node in nodes}):
+        here = [node for node in nodes if host_region[node] == region]
+        host += [here[i % len(here)] for i in range(per_region)]
+    return gateways(host)
+
+
+def agents(home: NDArray[Any], access_ns: NDArray[Any]) -> Members:
+    """Return all agents as members at their home gateways; `access_ns`: median access delays."""
+    return Members(np.asarray(home, np.int32), np.asarray(access_ns, np.int64), agents=True)
+
+
+def build(
+    parameters: RoutingParameters,
+    members: Members,
+    host_site: Sequence[int] | NDArray[Any],
+    network: NetworkTables,
+    chance: Chance,
+    *,
+    host_zone: Sequence[int] | NDArray[Any] | None = None,
+    ids: U64 | None = None,
+) -> Bundle:
+    """Build the DHT by sorting its members into rings.
+
+    `host_site` is each validator's row in the network's tables. `host_zone` is each validator's
+    zone, numbered across all regions. Without it, the sites serve as zones if they name any, and
+    otherwise there are no zone rings. `ids` gives each member a left-aligned id instead of a random
+    one.
+
+    Raises ValueError if the ids are too short for this many members, or are not distinct.
+    """
+    count = len(members.host)
+    if not 1 <= count < 1 << 29:
+        raise ValueError(f"routing: {count} nodes; need 1 to {(1 << 29) - 1}")
+    draw = np.array([chance.key(f"routing/{name}") for name in PURPOSES], dtype=np.uint64)
+    if ids is None:
+        ids = own_ids(parameters, members, chance)
+    order = np.argsort(ids)
+    node = aligned_rows(NODE_ROW, count)
+    _fill_nodes(node, members, order, ids, np.asarray(host_site), network)
+    if count > 1 and (node["ident"][1:] == node["ident"][:-1]).any():
+        raise ValueError("routing: two members have the same id")
+    phases = mix_array(int(draw[REFRESH_DRAW]), node["ident"]) % np.uint64(parameters.refresh_ns)
+    node["phase_ns"] = phases
+    zones = 0
+    if parameters.kind == HIERARCHICAL:
+        zones = _fill_zones(node, host_zone, np.asarray(host_site), network)
+    regions = max(_site_regions(network)) + 1
+    if regions > MAX_REGIONS:
+        raise ValueError(f"routing: {regions} regions; at most {MAX_REGIONS}")
+    positions, rings, cells = _rings(node, regions, zones)
+    ring_ids = ids[order][positions]
+    places = _places(positions, count)
+    unique_bits = _unique_bits(ring_ids, rings)
+    node["unique_bits"] = sum(unique_bits[row] << 8 * kind for kind, row in enumerate(places))
+    node_of = np.empty(count, dtype=np.int32)
+    node_of[order] = np.arange(count, dtype=np.int32)
+    return Bundle(
+        constants=_constants(parameters, count, regions, zones, members.agents),
+        draw=draw,
+        node=node,
+        ids=ring_ids,
+        at=positions,
+        region=node["region"].astype(np.uint8),
+        states=words_of(node)[positions],
+        places=places,
+        rings=rings,
+        cells=cells,
+        node_of=node_of,
+        member_of=order.astype(np.int32),
+        bad=np.zeros(0, dtype=np.int32),
+        planted=np.zeros(0, dtype=np.int32),
+        aims=np.zeros(0, dtype=np.uint64),
+        cut=np.zeros((len(host_site), len(host_site)), dtype=np.uint8),
+        cut_ns=np.zeros((len(host_site), len(host_site)), dtype=np.int64),
+        median_ns=_writable(network.median_ns),
+        spread_ns=_writable(network.spread_ns),
+        shape=_writable(network.shape),
+        **_scratch(count, parameters.k),
+    )
+
+
+def for_another_thread(bundle: Bundle) -> Bundle:
+    """Return a bundle that shares all tables with the given one, but has its own scratch memory.
+
+    Its `tally` starts at zero. It must be made again after `with_behaviours`.
+    """
+    return bundle._replace(**_scratch(len(bundle.node), int(bundle.constants["k"][0])))
+
+
+def own_ids(parameters: RoutingParameters, members: Members, chance: Chance) -> U64:
+    """Return the members' random ids, left-aligned. Raises ValueError if ids are too short."""
+    check_id_bits(parameters.id_bits, len(members.host))
+    key = chance.key(f"routing/{PURPOSES[AGENT_KEY if members.agents else NODE_KEY]}")
+    return _keyed_ids(key, len(members.host), parameters)
+
+
+def with_behaviours(
+    bundle: Bundle,
+    behaviour: NDArray[Any],
+    *,
+    aims: U64 | None = None,
+    planted: NDArray[Any] | None = None,
+    planted_ppm: int = 0,
+) -> Bundle:
+    """Return a bundle in which each node behaves as `behaviour[node]` says.
+
+    The values are HONEST, DROP or POISON, plus AIMED for a node that misbehaves only for the keys
+    in `aims`. `planted` marks the nodes that may replace contacts in other nodes' tables. They
+    replace `planted_ppm` of the contacts whose bucket range contains such a node.
+
+    The result shares its arrays with the given bundle, which must not be used afterwards.
+    """
+    bundle.node["malice"] = behaviour
+    bad = np.flatnonzero(bundle.node["malice"] != HONEST).astype(np.int32)
+    bundle.constants["malicious"] = int(len(bad) > 0)
+    bundle.constants["planted_ppm"] = planted_ppm
+    where = np.zeros(len(bundle.node), dtype=np.bool_) if planted is None else planted
+    return bundle._replace(
+        bad=bad,
+        planted=np.flatnonzero(where[bundle.at]).astype(np.int32),
+        aims=np.unique(np.zeros(0, dtype=np.uint64) if aims is None else aims),
+    )
+
+
+with_malice = with_behaviours
+"""The name that earlier releases offered."""
+
+
+def cut_off(bundle: Bundle, sources: Any, targets: Any, *, blocked: bool, at_ns: int = 0) -> None:
+    """Block or unblock the links from some hosts to others. A request needs both directions."""
+    links = np.ix_(np.asarray(sources, np.int64), np.asarray(targets, np.int64))
+    if blocked:
+        bundle.cut_ns[links] = np.where(bundle.cut[links], bundle.cut_ns[links], at_ns)
+    bundle.cut[links] = blocked
+    bundle.constants["cuts"] = int(bundle.cut.any())
+
+
+def with_states(bundle: Bundle, up: Any, since_ns: Any, before_ns: Any) -> Bundle:
+    """Set each node's initial state, its start, and the start of the state before; return `bundle`.
+
+    The arguments are arrays by node. Times are negative for states that began before the run.
+    """
+    bundle.node["up"] = up
+    bundle.node["since_ns"] = since_ns
+    bundle.node["before_ns"] = before_ns
+    bundle.states[:] = words_of(bundle.node)[bundle.at]
+    always = (bundle.node["up"] == 1) & (bundle.node["since_ns"] == ALWAYS_NS)
+    bundle.constants["changed"] = int(not always.all())
+    return bundle
+
+
+def change_states(bundle: Bundle, nodes: NDArray[Any], up: Any, t_ns: int) -> None:
+    """Set each of `nodes` up (1) or down (0) at `t_ns`. Nodes already in that state are skipped."""
+    rows = bundle.node
+    changed = rows["up"][nodes] != up
+    which = nodes[changed]
+    if len(which):
+        rows["before_ns"][which] = rows["since_ns"][which]
+        rows["since_ns"][which] = t_ns
+        rows["up"][which] = np.asarray(up)[changed]
+        bundle.states[bundle.places[:, which]] = words_of(rows[which])
+        bundle.constants["changed"] = 1
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class TableState:
+    """Statistics of the routing tables as lookups saw them. Every visit to a bucket counts."""
+
+    kind: str
+    """`stale` if any contact was dead; otherwise `under_filled` if any bucket had fewer contacts
+    than both k and the size of its range; otherwise `converged`."""
+    buckets: int
+    short_ppm: int
+    """Share of the buckets with too few contacts."""
+    contacts: int
+    stale_ppm: int
+    """Share of the contacts that were dead."""
+
+
+def declare(bundle: Bundle) -> TableState:
+    """Summarise the tables that all lookups so far have seen. Without lookups they are
+    converged."""
+    buckets = int(bundle.tally[BUCKETS])
+    contacts = int(bundle.tally[CONTACTS])
+    short = int(bundle.tally[SHORT])
+    stale = int(bundle.tally[STALE])
+    return TableState(
+        kind=STALE_TABLES if stale else UNDER_FILLED if short else CONVERGED,
+        buckets=buckets,
+        short_ppm=short * PPM // max(1, buckets),
+        contacts=contacts,
+        stale_ppm=stale * PPM // max(1, contacts),
+    )
+
+
+# -- memory layout ---------------------------------------------------------------------------------
+# A *position* is an index into `Bundle.ids`, which holds all rings one after another: the global
+# ring (0), each region r (1 + r) and each zone z (1 + regions + z). Ids ascend within a ring.
+# Routing tables are not stored; `kernels.tables` computes them on demand.
 
 PURPOSES = ("node", "agent", "capability", "contact", "refresh", "hop", "planted")
 NODE_KEY, AGENT_KEY, CAPABILITY_KEY, CONTACT_DRAW, REFRESH_DRAW, HOP_DRAW, PLANTED_DRAW = range(
@@ -258,113 +486,14 @@ class Bundle(NamedTuple):
     """The lanes whose paths have not ended."""
 
 
-@dataclass(frozen=True, slots=True, eq=False)
-class Members:
-    """The participants of the DHT. `host[m]` is the validator that hosts member m."""
-
-    host: I32
-    access_ns: I64
-    agents: bool = False
-
-
-def gateways(nodes: Sequence[int]) -> Members:
-    """Return one member per gateway. `nodes` are the validators that are gateways."""
-    host = np.array(nodes, dtype=np.int32)
-    return Members(host, np.zeros(len(host), dtype=np.int64))
-
-
-def routers(nodes: Sequence[int], host_region: Sequence[int], per_region: int) -> Members:
-    """Put `per_region` routers into each region with a gateway, hosted by its gateways in turn."""
-    if per_region < 1:
-        raise ValueError(f"routers: {per_region} per region; need 1 or more")
-    host: list[int] = []
-    for region in sorted({host_region[node] for node in nodes}):
-        here = [node for node in nodes if host_region[node] == region]
-        host += [here[i % len(here)] for i in range(per_region)]
-    return gateways(host)
-
-
-def agents(home: NDArray[Any], access_ns: NDArray[Any]) -> Members:
-    """Return all agents as members at their home gateways; `access_ns`: median access delays."""
-    return Members(np.asarray(home, np.int32), np.asarray(access_ns, np.int64), agents=True)
-
-
-def build(
-    parameters: RoutingParameters,
-    members: Members,
-    host_site: Sequence[int] | NDArray[Any],
-    network: NetworkTables,
-    chance: Chance,
-    *,
-    host_zone: Sequence[int] | NDArray[Any] | None = None,
-    ids: U64 | None = None,
-) -> Bundle:
-    """Build the DHT by sorting its members into rings.
-
-    `host_site` is each validator's row in the network's tables. `host_zone` is each validator's
-    zone, numbered across all regions. Without it, the sites serve as zones if they name any, and
-    otherwise there are no zone rings. `ids` gives each member a left-aligned id instead of a random
-    one.
-
-    Raises ValueError if the ids are too short for this many members, or are not distinct.
-    """
-    count = len(members.host)
-    if not 1 <= count < 1 << 29:
-        raise ValueError(f"routing: {count} nodes; need 1 to {(1 << 29) - 1}")
-    draw = np.array([chance.key(f"routing/{name}") for name in PURPOSES], dtype=np.uint64)
-    if ids is None:
-        ids = own_ids(parameters, members, chance)
-    order = np.argsort(ids)
-    node = aligned_rows(NODE_ROW, count)
-    _fill_nodes(node, members, order, ids, np.asarray(host_site), network)
-    if count > 1 and (node["ident"][1:] == node["ident"][:-1]).any():
-        raise ValueError("routing: two members have the same id")
-    phases = mix_array(int(draw[REFRESH_DRAW]), node["ident"]) % np.uint64(parameters.refresh_ns)
-    node["phase_ns"] = phases
-    zones = 0
-    if parameters.kind == HIERARCHICAL:
-        zones = _fill_zones(node, host_zone, np.asarray(host_site), network)
-    regions = max(_site_regions(network)) + 1
-    if regions > MAX_REGIONS:
-        raise ValueError(f"routing: {regions} regions; at most {MAX_REGIONS}")
-    positions, rings, cells = _rings(node, regions, zones)
-    ring_ids = ids[order][positions]
-    places = _places(positions, count)
-    unique_bits = _unique_bits(ring_ids, rings)
-    node["unique_bits"] = sum(unique_bits[row] << 8 * kind for kind, row in enumerate(places))
-    node_of = np.empty(count, dtype=np.int32)
-    node_of[order] = np.arange(count, dtype=np.int32)
-    return Bundle(
-        constants=_constants(parameters, count, regions, zones, members.agents),
-        draw=draw,
-        node=node,
-        ids=ring_ids,
-        at=positions,
-        region=node["region"].astype(np.uint8),
-        states=words_of(node)[positions],
-        places=places,
-        rings=rings,
-        cells=cells,
-        node_of=node_of,
-        member_of=order.astype(np.int32),
-        bad=np.zeros(0, dtype=np.int32),
-        planted=np.zeros(0, dtype=np.int32),
-        aims=np.zeros(0, dtype=np.uint64),
-        cut=np.zeros((len(host_site), len(host_site)), dtype=np.uint8),
-        cut_ns=np.zeros((len(host_site), len(host_site)), dtype=np.int64),
-        median_ns=_writable(network.median_ns),
-        spread_ns=_writable(network.spread_ns),
-        shape=_writable(network.shape),
-        **_scratch(count, parameters.k),
+def words_of(node: Any) -> NDArray[np.int32]:
+    """Pack each node's state as: previous state's moment << 16 | current moment << 1 | up."""
+    before, since = (
+        np.clip((node[name] >> MOMENT_SHIFT) + MOMENT_ZERO, 0, MOMENT_LAST).astype(np.int32)
+        for name in ("before_ns", "since_ns")
     )
-
-
-def for_another_thread(bundle: Bundle) -> Bundle:
-    """Return a bundle that shares all tables with the given one, but has its own scratch memory.
-
-    Its `tally` starts at zero. It must be made again after `with_behaviours`.
-    """
-    return bundle._replace(**_scratch(len(bundle.node), int(bundle.constants["k"][0])))
+    words: NDArray[np.int32] = (before << 16) | (since << 1) | node["up"].astype(np.int32)
+    return words
 
 
 def _scratch(nodes: int, k: int) -> dict[str, Any]:
@@ -394,115 +523,6 @@ def _unshared(dtype: Any, count: int) -> NDArray[Any]:
     return records(array) if array.dtype.names else array
 
 
-def with_behaviours(
-    bundle: Bundle,
-    behaviour: NDArray[Any],
-    *,
-    aims: U64 | None = None,
-    planted: NDArray[Any] | None = None,
-    planted_ppm: int = 0,
-) -> Bundle:
-    """Return a bundle in which each node behaves as `behaviour[node]` says.
-
-    The values are HONEST, DROP or POISON, plus AIMED for a node that misbehaves only for the keys
-    in `aims`. `planted` marks the nodes that may replace contacts in other nodes' tables. They
-    replace `planted_ppm` of the contacts whose bucket range contains such a node.
-
-    The result shares its arrays with the given bundle, which must not be used afterwards.
-    """
-    bundle.node["malice"] = behaviour
-    bad = np.flatnonzero(bundle.node["malice"] != HONEST).astype(np.int32)
-    bundle.constants["malicious"] = int(len(bad) > 0)
-    bundle.constants["planted_ppm"] = planted_ppm
-    where = np.zeros(len(bundle.node), dtype=np.bool_) if planted is None else planted
-    return bundle._replace(
-        bad=bad,
-        planted=np.flatnonzero(where[bundle.at]).astype(np.int32),
-        aims=np.unique(np.zeros(0, dtype=np.uint64) if aims is None else aims),
-    )
-
-
-with_malice = with_behaviours
-"""The name that earlier releases offered."""
-
-
-def cut_off(bundle: Bundle, sources: Any, targets: Any, *, blocked: bool, at_ns: int = 0) -> None:
-    """Block or unblock the links from some hosts to others. A request needs both directions."""
-    links = np.ix_(np.asarray(sources, np.int64), np.asarray(targets, np.int64))
-    if blocked:
-        bundle.cut_ns[links] = np.where(bundle.cut[links], bundle.cut_ns[links], at_ns)
-    bundle.cut[links] = blocked
-    bundle.constants["cuts"] = int(bundle.cut.any())
-
-
-def with_states(bundle: Bundle, up: Any, since_ns: Any, before_ns: Any) -> Bundle:
-    """Set each node's initial state, its start, and the start of the state before; return `bundle`.
-
-    The arguments are arrays by node. Times are negative for states that began before the run.
-    """
-    bundle.node["up"] = up
-    bundle.node["since_ns"] = since_ns
-    bundle.node["before_ns"] = before_ns
-    bundle.states[:] = words_of(bundle.node)[bundle.at]
-    always = (bundle.node["up"] == 1) & (bundle.node["since_ns"] == ALWAYS_NS)
-    bundle.constants["changed"] = int(not always.all())
-    return bundle
-
-
-def change_states(bundle: Bundle, nodes: NDArray[Any], up: Any, t_ns: int) -> None:
-    """Set each of `nodes` up (1) or down (0) at `t_ns`. Nodes already in that state are skipped."""
-    rows = bundle.node
-    changed = rows["up"][nodes] != up
-    which = nodes[changed]
-    if len(which):
-        rows["before_ns"][which] = rows["since_ns"][which]
-        rows["since_ns"][which] = t_ns
-        rows["up"][which] = np.asarray(up)[changed]
-        bundle.states[bundle.places[:, which]] = words_of(rows[which])
-        bundle.constants["changed"] = 1
-
-
-def words_of(node: Any) -> NDArray[np.int32]:
-    """Pack each node's state as: previous state's moment << 16 | current moment << 1 | up."""
-    before, since = (
-        np.clip((node[name] >> MOMENT_SHIFT) + MOMENT_ZERO, 0, MOMENT_LAST).astype(np.int32)
-        for name in ("before_ns", "since_ns")
-    )
-    words: NDArray[np.int32] = (before << 16) | (since << 1) | node["up"].astype(np.int32)
-    return words
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class TableState:
-    """Statistics of the routing tables as lookups saw them. Every visit to a bucket counts."""
-
-    kind: str
-    """`stale` if any contact was dead; otherwise `under_filled` if any bucket had fewer contacts
-    than both k and the size of its range; otherwise `converged`."""
-    buckets: int
-    short_ppm: int
-    """Share of the buckets with too few contacts."""
-    contacts: int
-    stale_ppm: int
-    """Share of the contacts that were dead."""
-
-
-def declare(bundle: Bundle) -> TableState:
-    """Summarise the tables that all lookups so far have seen. Without lookups they are
-    converged."""
-    buckets = int(bundle.tally[BUCKETS])
-    contacts = int(bundle.tally[CONTACTS])
-    short = int(bundle.tally[SHORT])
-    stale = int(bundle.tally[STALE])
-    return TableState(
-        kind=STALE_TABLES if stale else UNDER_FILLED if short else CONVERGED,
-        buckets=buckets,
-        short_ppm=short * PPM // max(1, buckets),
-        contacts=contacts,
-        stale_ppm=stale * PPM // max(1, contacts),
-    )
-
-
 def _places(positions: I32, count: int) -> I32:
     """Return the position of each node in each kind of ring."""
     places = np.empty((len(positions) // count, count), dtype=np.int32)
@@ -521,13 +541,6 @@ def _unique_bits(ids: U64, rings: Any) -> I32:
     needed[1:-1] = 65 - lengths
     needed[rings["first"]] = 0
     return np.maximum(needed[:-1], needed[1:])
-
-
-def own_ids(parameters: RoutingParameters, members: Members, chance: Chance) -> U64:
-    """Return the members' random ids, left-aligned. Raises ValueError if ids are too short."""
-    check_id_bits(parameters.id_bits, len(members.host))
-    key = chance.key(f"routing/{PURPOSES[AGENT_KEY if members.agents else NODE_KEY]}")
-    return _keyed_ids(key, len(members.host), parameters)
 
 
 def _writable(array: I64) -> I64:

@@ -15,7 +15,7 @@ from sim.scenario import kernel_choice
 from sim.scenario.kernel_choice import takes_sources
 from sim.study.runner import WorkerPool
 from sim.world.agents import dht_directory
-from sim.world.agents.model import AgentModel
+from sim.world.agents.parts.stepper import Stepper
 from sim.world.kernels import interpreter
 from sim.world.kernels.compiler import COMPILING_S, InterpretedTime, is_interpreted
 from tests.engine.worlds import AGENTS, ran, scenario, scenario_text, written
@@ -49,13 +49,13 @@ def test_a_run_that_goes_over_to_machine_code_gives_the_same(
     if is_interpreted():
         pytest.skip("nothing is compiled here")
     from_sources, compiled = [], []
-    solve = AgentModel._submit
+    solve = Stepper.submit
 
-    def watched(agent_model, t0, t1):
+    def watched(stepper, t0, t1):
         (from_sources if is_interpreted() else compiled).append(t0)
-        return solve(agent_model, t0, t1)
+        return solve(stepper, t0, t1)
 
-    monkeypatch.setattr(AgentModel, "_submit", watched)
+    monkeypatch.setattr(Stepper, "submit", watched)
     digests = []
     for sources, spent_s in ((False, 0.0), (True, COMPILING_S - 0.05)):
         monkeypatch.setattr(kernel_choice, "takes_sources", lambda _, now=sources: now)

@@ -8,7 +8,7 @@ import sim
 from sim.engine.build import Replicate
 from sim.engine.probe import Probe
 from sim.scenario import kernel_choice
-from sim.world.agents.model import AgentModel
+from sim.world.agents.parts.stepper import Stepper
 
 pytestmark = pytest.mark.integration
 
@@ -40,13 +40,13 @@ def test_the_agents_steps_overlap_with_the_validators(faults, monkeypatch):
     monkeypatch.setattr(kernel_choice, "takes_sources", lambda _: False)
     scenario = sim.load_scenario(NETWORK | {"faults": faults})
     in_thread = []
-    deliver = AgentModel._deliver
+    deliver = Stepper.deliver
 
     def noted(*arguments):
         in_thread.append(threading.current_thread() is not threading.main_thread())
         deliver(*arguments)
 
-    monkeypatch.setattr(AgentModel, "_deliver", noted)
+    monkeypatch.setattr(Stepper, "deliver", noted)
     overlapped = Probe(scenario).run().table_digests
     assert sum(in_thread) >= 95, "of 100 steps"
 

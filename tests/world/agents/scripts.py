@@ -165,7 +165,7 @@ def compare(case: Case, seen: Counter[str]) -> None:
                 patch.setattr("sim.world.agents.model._HORIZON_S", 1)
             model = AgentModel(case.parameters, case.network, chance)
             answers = run_script(model, case, slices_ns, ahead, thread)
-        seen["in_a_thread"] += model._ahead_ns > 0
+        seen["in_a_thread"] += model._clock._ahead_ns > 0
         if places:
             assert settled(answers) == settled(expected)
         else:

@@ -22,7 +22,7 @@ from sim.world.agents import settings as s
 from sim.world.agents.kernels.outcomes import bucket64
 from sim.world.agents.model import AgentModel
 from sim.world.agents.population import AGENT_ROW, CONTACT_ROW
-from sim.world.agents.state import PRESENCE_ROW
+from sim.world.agents.state.rows import PRESENCE_ROW
 from sim.world.agents.tables import BUCKETS, DrainedTables, capped_bucket
 from sim.world.chance import Chance
 from tests.world.agents.bench_world import bench_network, bench_parameters, commit_all, measure

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from sim.world.agents import model as agent_model
+from sim.world.agents.parts import compilation
 from sim.world.chance import Chance
 from sim.world.kernels.compiler import dispatcher_of, is_interpreted
 from sim.world.kernels.precompile import KernelCall, precompile
@@ -36,7 +37,7 @@ class KernelLog:
         values = [value for module in modules for value in vars(module).values()]
         for kernel in {each for each in values if callable(each) and hasattr(each, "dispatcher")}:
             monkeypatch.setattr(kernel, "dispatcher", Watched(kernel, self.called))
-        monkeypatch.setattr(agent_model, "precompile", self._precompile)
+        monkeypatch.setattr(compilation, "precompile", self._precompile)
 
     def _precompile(self, calls: Iterable[KernelCall]) -> None:
         calls = list(calls)

@@ -9,13 +9,7 @@ import pytest
 from sim.world.agents import changes, kinds
 from sim.world.agents import settings as s
 from sim.world.agents.model import AgentModel
-from sim.world.agents.tables import (
-    MOVED_IN,
-    RE_HOMED,
-    READ,
-    STALE,
-    TAKEN_OVER,
-)
+from sim.world.agents.tables import MOVED_IN, RE_HOMED, READ, STALE, TAKEN_OVER
 from sim.world.chance import Chance
 from tests.world.agents.cases import MS, SECOND, basic, network
 
@@ -141,13 +135,13 @@ def test_others_take_over_what_was_down_for_longer_than_the_timeout() -> None:
 def test_agents_move_once_their_gateway_is_known_to_be_down_and_stay() -> None:
     source = model(replicas=2, re_home=True)
     source.advance(500 * MS)
-    homes = source._world.contacts["home"].copy()
+    homes = source._arrays.state.contacts["home"].copy()
     source.apply(changes.NodeDown(0))
     source.advance(4 * SECOND)
     moved = events(source)[RE_HOMED][0]
     left = int((homes == 0).sum())
     assert moved > left * 0.9
-    assert int((source._world.contacts["home"] == 0).sum()) == left - moved
+    assert int((source._arrays.state.contacts["home"] == 0).sum()) == left - moved
     source.apply(changes.NodeUp(0))
     source.advance(6 * SECOND)
     assert RE_HOMED not in events(source)

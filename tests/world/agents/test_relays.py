@@ -105,7 +105,7 @@ def test_a_third_has_arrived_where_it_enters_and_the_rest_is_worked_on() -> None
 def test_each_gateway_enters_a_region_at_one_place() -> None:
     model = made(RELAY)
     model.advance(SECOND)
-    rows = model._world.batches.row
+    rows = model._arrays.state.batches.row
     used = rows["count"] > 0
     far = used & (rows["leg"] == 0) & ((rows["gateway"] < 3) != (rows["host"] < 3))
     pairs = sorted(set(zip(rows["gateway"][far].tolist(), rows["host"][far].tolist(), strict=True)))
@@ -155,5 +155,5 @@ def test_relays_slow_down_with_their_node_and_refuse_what_is_too_much() -> None:
 
 
 def test_without_relays_nothing_is_kept_for_them() -> None:
-    plain, relaying = made(None)._world, made(RELAY)._world
+    plain, relaying = made(None)._arrays.state, made(RELAY)._arrays.state
     assert relaying.pending.due.shape[0] == plain.pending.due.shape[0] + 6

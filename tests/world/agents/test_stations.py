@@ -19,7 +19,8 @@ from sim.world.agents.kernels.stations import Completions, Stations, idle_statio
 from sim.world.agents.kernels.stations import serve as serve_slice
 from sim.world.agents.kernels.transit import wire_bytes
 from sim.world.agents.kernels.ways import delay_all
-from sim.world.agents.state import MESSAGE_ROW, empty_block, timing_of
+from sim.world.agents.state.links import timing_of
+from sim.world.agents.state.rows import MESSAGE_ROW, empty_block
 from sim.world.agents.tables import capped_bucket
 from sim.world.chance import interpolate, mix
 from sim.world.kernels import events

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from sim.world.agents import kinds, state
+from sim.world.agents import kinds
 from sim.world.agents.kernels.outcomes import count_latencies, flow_of
 from sim.world.agents.kernels.replicas import (
     confirming,
@@ -21,6 +21,7 @@ from sim.world.agents.kernels.resolve import fail, is_cached, owns_entry, releas
 from sim.world.agents.kernels.stations import serve
 from sim.world.agents.kernels.ways import count_unqueued, enter, over_links, schedule_all
 from sim.world.agents.kinds import MESSAGE
+from sim.world.agents.state import codes
 from sim.world.agents.tables import FAILED_QUORUM, READ, WRITE
 from sim.world.kernels.events import (
     SLOT,
@@ -34,14 +35,7 @@ from sim.world.kernels.events import (
     take_due,
     write_event,
 )
-from sim.world.kernels.shared import (
-    BLOCK,
-    cold,
-    inlined,
-    noinline,
-    padded,
-    prefetch,
-)
+from sim.world.kernels.shared import BLOCK, cold, inlined, noinline, padded, prefetch
 from sim.world.kernels.slots import give_back_all
 
 
@@ -52,25 +46,25 @@ def shard_pass(model: Any, t0: int, t1: int) -> None:
     row = model.queries.row
     keys = model.keys
     hosts = len(model.down)
-    take_by_station(pending, state.ASKING, row, t0, t1, hosts, model.order)
-    take_by_station(pending, state.SHARDED, row, t0, t1, hosts, model.carried)
-    give_back_all(model.queries, keys[: take_due(pending, state.ANSWERED, t0, t1, keys)])
+    take_by_station(pending, codes.ASKING, row, t0, t1, hosts, model.order)
+    take_by_station(pending, codes.SHARDED, row, t0, t1, hosts, model.carried)
+    give_back_all(model.queries, keys[: take_due(pending, codes.ANSWERED, t0, t1, keys)])
     for host in range(hosts):
         n = copy_due(model.carried, host, keys)
         station = model.shard.state[host]
         free = model.shard.free_ns[host]
         down = model.down[host]
-        ends = completions(model, keys, state.SHARDED, host, t0, t1)
+        ends = completions(model, keys, codes.SHARDED, host, t0, t1)
         n = serve(station, free, row, model.order.keys[due_at(model.order, host)], down, ends, n)
-        for event in pending.due[state.REFUSED, : pending.size[state.REFUSED]]:
+        for event in pending.due[codes.REFUSED, : pending.size[codes.REFUSED]]:
             fail(model, event.slot, event.time_ns)
-        pending.size[state.REFUSED] = 0
+        pending.size[codes.REFUSED] = 0
         for low in range(0, n, BLOCK):
             ended = keys[low : min(low + BLOCK, n)]
             place = model.order.first[host] + low
             answer_all(model, host, ended, place, t0, t1)
-    if pending.size[state.CONFIRMING] > 0:
-        take_by_station(pending, state.CONFIRMING, row, t0, t1, hosts, model.order)
+    if pending.size[codes.CONFIRMING] > 0:
+        take_by_station(pending, codes.CONFIRMING, row, t0, t1, hosts, model.order)
         for host in range(hosts):
             confirmed = model.order.keys[due_at(model.order, host)]
             for low in range(0, len(confirmed), BLOCK):
@@ -155,7 +149,7 @@ def act(model: Any, query: int, t: int) -> bool:
     elif reads_records(model):
         read(model, query, t, wait)
     if wait > 0:
-        schedule(model.pending, state.CONFIRMING, t + wait, query, query_row.station, 0)
+        schedule(model.pending, codes.CONFIRMING, t + wait, query, query_row.station, 0)
     return wait == 0
 
 
@@ -211,9 +205,9 @@ def wake_askers(model: Any, count: int, t1: int) -> None:
     block = model.block
     pending = model.pending
     ended = 0
-    schedule_all(pending, state.RESOLVED, block, count, state.FOUND)
-    events = pending.due[state.ANSWERED]
-    kept = pending.size[state.ANSWERED]
+    schedule_all(pending, codes.RESOLVED, block, count, codes.FOUND)
+    events = pending.due[codes.ANSWERED]
+    kept = pending.size[codes.ANSWERED]
     for j in range(count):
         query = block.key[j]
         t = block.time_ns[j]
@@ -224,7 +218,7 @@ def wake_askers(model: Any, count: int, t1: int) -> None:
         write_event(events[kept], t, query, 0, 0)
         ended = ended + (t <= t1)
         kept = kept + (t > t1)
-    pending.size[state.ANSWERED] = kept
+    pending.size[codes.ANSWERED] = kept
     give_back_all(model.queries, block.aside[:ended])
 
 
@@ -259,7 +253,7 @@ def acknowledge(model: Any, query: int, t: int) -> None:
     if model.constants[0].recorded:
         query_row.missed = missed_copies(model, query_row.key, query_row.station)
     count_records(model, query_row.key, query_row.gateway, query_row.station)
-    schedule(model.pending, state.WRITES, t, query, 0, 0)
+    schedule(model.pending, codes.WRITES, t, query, 0, 0)
 
 
 @inlined
@@ -273,11 +267,11 @@ def wake(model: Any, query: int, t: int) -> None:
         if model.constants[0].moves and waiter.kind <= kinds.LOOKUP_ID:
             tell(waiter, query_row)
         woken_ns = max(t, waiter.arrival_ns) if left > 1 else t
-        schedule(model.pending, state.RESOLVED, woken_ns, slot, query_row.gateway, query_row.found)
+        schedule(model.pending, codes.RESOLVED, woken_ns, slot, query_row.gateway, query_row.found)
         slot = waiter.following
     if is_cached(query_row.kind):
         release_query(model, query)
     else:
         query_row.waiters = -1
         query_row.waiting = 0
-        query_row.live = state.UNPUBLISHED
+        query_row.live = codes.UNPUBLISHED

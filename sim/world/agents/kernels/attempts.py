@@ -1,6 +1,6 @@
 """Time requests out, and decide whether an attempt that timed out or was lost is retried.
 
-A request whose attempts overlap is *shared*: see `state.SHARED_ROW`. Timers are read at the start
+A request whose attempts overlap is *shared*: see `SHARED_ROW`. Timers are read at the start
 of each time step, and every decision uses only the answers that had come by then.
 """
 
@@ -11,7 +11,7 @@ from typing import Any
 import numpy as np
 
 from sim.protocol.units import PPM
-from sim.world.agents import kinds, state
+from sim.world.agents import kinds
 from sim.world.agents.kernels.blame import step_mark, wrong
 from sim.world.agents.kernels.outcomes import count_message, end_attempt, is_flooded
 from sim.world.agents.kernels.requests import (
@@ -24,6 +24,7 @@ from sim.world.agents.kernels.requests import (
     share,
 )
 from sim.world.agents.kinds import GRID_NS, NEVER
+from sim.world.agents.state import codes
 from sim.world.kernels.events import NOTE_SHIFT, NOTES, SLOT, TIME_SHIFT, schedule, take_by_station
 from sim.world.kernels.shared import (
     compiled,
@@ -71,8 +72,8 @@ def list_timeouts(model: Any, boundary_ns: int) -> int:
             if due_ns <= boundary_ns:
                 due_ns = message.sent_ns + wait_ns(model, message)
             if due_ns <= boundary_ns:
-                message.sent_ns = state.ABANDONED
-                schedule(model.pending, state.EXPIRING, due_ns + GRID_NS, slot, 0, UNANSWERED)
+                message.sent_ns = codes.ABANDONED
+                schedule(model.pending, codes.EXPIRING, due_ns + GRID_NS, slot, 0, UNANSWERED)
             else:
                 earliest_ns = min(earliest_ns, due_ns)
     return int(earliest_ns)
@@ -84,7 +85,7 @@ def list_uncommitted(model: Any, heads: Any, counts: Any, due_ns: Any) -> None:
     for batch in range(len(heads)):
         slot = heads[batch]
         for _ in range(counts[batch]):
-            schedule(model.pending, state.EXPIRING, due_ns[batch], slot, 0, UNCOMMITTED)
+            schedule(model.pending, codes.EXPIRING, due_ns[batch], slot, 0, UNCOMMITTED)
             slot = model.messages.row[slot].following
 
 
@@ -93,7 +94,7 @@ def retry_expired(model: Any, t0: int) -> None:
     """Schedule a further attempt for each timer that has run out by `t0`, if one is allowed."""
     row = model.messages.row
     order = model.order
-    count = take_by_station(model.pending, state.EXPIRING, row, t0, t0 + GRID_NS, 1, order)
+    count = take_by_station(model.pending, codes.EXPIRING, row, t0, t0 + GRID_NS, 1, order)
     for key in order.keys[:count]:
         slot = key & SLOT
         t = t0 + (key >> TIME_SHIFT)
@@ -176,20 +177,20 @@ def earn(model: Any, agent: int, t: int) -> None:
 def schedule_retry(model: Any, slot: int, due_ns: int) -> None:
     """Count a retry under the reason in its row, and make that row the request's next attempt."""
     message = model.messages.row[slot]
-    count_message(model, message, state.RETRIED_COLUMN + message.reason)
+    count_message(model, message, codes.RETRIED_COLUMN + message.reason)
     message.attempt += 1
     message.sent_ns = due_ns
     request = request_of(model, slot)
     if request >= 0:
         model.messages.row[request].attempt = message.attempt
-    schedule(model.pending, state.RETRIES, due_ns, slot, 0, 0)
+    schedule(model.pending, codes.RETRIES, due_ns, slot, 0, 0)
 
 
 @noinline
 def settle_pass(model: Any, t0: int, t1: int) -> None:
     """Retry or end every attempt that was lost in (t0, t1], in the order of time."""
     row = model.messages.row
-    count = take_by_station(model.pending, state.LOST, row, t0, t1, 1, model.order)
+    count = take_by_station(model.pending, codes.LOST, row, t0, t1, 1, model.order)
     for key in model.order.keys[:count]:
         slot = key & SLOT
         t = t0 + (key >> TIME_SHIFT)
@@ -198,7 +199,7 @@ def settle_pass(model: Any, t0: int, t1: int) -> None:
             blame_lost_write(model, slot, t)
         # A failover has its own backoff, and goes to another gateway next time.
         is_final = model.final_reason[message.reason] or fails_over(message.ident, message.kind)
-        is_awaited = message.sent_ns != state.ABANDONED and awaits_answer(model, slot, t)
+        is_awaited = message.sent_ns != codes.ABANDONED and awaits_answer(model, slot, t)
         if is_final or not is_awaited or not pays_for_retry(model, slot, t):
             end_attempt(model, slot, t, message.reason)
         elif message.sent_ns == NEVER:
@@ -237,7 +238,7 @@ def drop_abandoned_at(model: Any, station: Any, t: int) -> None:
     kept = 0
     for _ in range(station.waiting):
         following = row[slot].following
-        if row[slot].sent_ns == state.ABANDONED:
+        if row[slot].sent_ns == codes.ABANDONED:
             station.dropped += 1
             lose(model, slot, t, kinds.TIMED_OUT)
         else:

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from sim.world.agents.state import CACHE_ROW, MESSAGE_ROW
+from sim.world.agents.state.rows import CACHE_ROW, MESSAGE_ROW
 from sim.world.chance import Chance
 from sim.world.kernels.events import DUE
 from sim.world.kernels.shared import aligned_rows, compiled, mix64, prefetch_near, scaled64

@@ -24,7 +24,7 @@ from typing import Any
 import numpy as np
 
 from sim.protocol.units import PPM
-from sim.world.agents import kinds, state
+from sim.world.agents import kinds
 from sim.world.agents.kernels.copy_relays import NONE, choose_relays, choose_zone_relays
 from sim.world.agents.kernels.downlinks import wire_ns
 from sim.world.agents.kernels.lanes import book_ahead
@@ -32,6 +32,7 @@ from sim.world.agents.kernels.payload import CLOSED, COUNT, FIRST, GATEWAY, SIZE
 from sim.world.agents.kernels.replicas import blocked
 from sim.world.agents.kernels.ways import COPIES, link_delay, over_links, paced_ns
 from sim.world.agents.kinds import GRID_NS, NEVER, UNDER_WAY
+from sim.world.agents.state import codes
 from sim.world.agents.tables import PULLED, RESENT
 from sim.world.kernels import events
 from sim.world.kernels.events import SLOT, ask_near, take_by_station, take_due
@@ -49,8 +50,8 @@ from sim.world.kernels.shared import (
 
 QUEUES = 3
 UPLINK, DOWNLINK, CPU = range(QUEUES)
-"""The queues of a validator. The first two are also the directions of `state.LinkUseArrays`."""
-assert (UPLINK, DOWNLINK) == (state.UP, state.DOWN)
+"""The queues of a validator. The first two are also the directions of `LinkUseArrays`."""
+assert (UPLINK, DOWNLINK) == (codes.UP, codes.DOWN)
 
 STAGES = 3
 SENDS, ARRIVES, RECEIVED = range(STAGES)
@@ -311,7 +312,7 @@ def count(model: Any, net: Any, copy: int, column: int) -> None:
 @cold
 def drop(model: Any, net: Any, copy: int, reason: int, now_ns: int) -> None:
     """Count a sent copy as dropped before it passed its receiver's downlink, and mark it lost."""
-    count(model, net, copy, state.DROPPED_COLUMN + reason)
+    count(model, net, copy, codes.DROPPED_COLUMN + reason)
     abandon_children(model, net, copy, now_ns)
     finish(net, copy, NEVER)
 
@@ -423,7 +424,7 @@ def put_on_wire(model: Any, net: Any, node: int, sent: int) -> None:
         block.attempt[j] = row.attempt
         block.to[j] = row.receiver
         net.queues[UPLINK, node].carried_bytes += batch.size_bytes
-        count(model, net, copy, state.OFFERED_COLUMN)
+        count(model, net, copy, codes.OFFERED_COLUMN)
         row.time_ns = block.time_ns[j]
         if len(model.links.flow_bps) > 0:
             span = (row.time_ns - row.span_ns, row.time_ns)
@@ -441,7 +442,7 @@ def put_on_wire(model: Any, net: Any, node: int, sent: int) -> None:
         arrives_ns = net.copies[block.slot[j]].time_ns + block.delay[j]
         schedule(net, block.slot[j], arrives_ns, ARRIVES, block.to[j])
     for j in range(arriving, sent):
-        reason = kinds.LINK_BLOCKED if block.delay[j] == state.BLOCKED else kinds.LINK_LOSS
+        reason = kinds.LINK_BLOCKED if block.delay[j] == codes.BLOCKED else kinds.LINK_LOSS
         drop(model, net, block.slot[j], reason, block.time_ns[j])
 
 
@@ -450,7 +451,7 @@ def receive(model: Any, net: Any, copy: int, end_ns: int) -> None:
     """Count a copy whose last byte passes its receiver's downlink at `end_ns`."""
     row = net.copies[copy]
     net.queues[DOWNLINK, row.receiver].carried_bytes += net.batches[row.place].size_bytes
-    count(model, net, copy, state.DELIVERED_COLUMN)
+    count(model, net, copy, codes.DELIVERED_COLUMN)
     schedule(net, copy, end_ns, RECEIVED, row.receiver)
 
 

@@ -6,10 +6,10 @@ from typing import Any
 
 import numpy as np
 
-from sim.world.agents import state
 from sim.world.agents.kernels.resolve import fail
 from sim.world.agents.kernels.ways import link_delay, lost_on_link
 from sim.world.agents.kinds import LOOKUP_CAPABILITY, RE_HOME, REGISTRATION, RENEWAL
+from sim.world.agents.state import codes
 from sim.world.agents.tables import RECEIVED_BYTES, SENT_BYTES
 from sim.world.kernels.events import schedule
 from sim.world.kernels.shared import compiled, inlined, mix64, modulo64, prefetch
@@ -26,7 +26,7 @@ def list_requests(model: Any, bundle: Any, askers: Any, first: int, requests: An
 
     Nothing else is written, so two threads may list different queries at the same time.
     """
-    due = model.pending.due[state.ROUTING]
+    due = model.pending.due[codes.ROUTING]
     agents = model.constants[0].agents
     end = first + len(requests)
     for i in range(first, end):
@@ -68,12 +68,12 @@ def prefetch_for_requests(model: Any, bundle: Any, due: Any, i: int, end: int) -
 @compiled
 def send_queries(model: Any, bundle: Any, results: Any) -> None:
     """Count this interval's DHT lookups and send their queries to the hosts found, in order."""
-    due = model.pending.due[state.ROUTING]
+    due = model.pending.due[codes.ROUTING]
     for i in range(len(results)):
         if i + _AHEAD < len(results):
             prefetch(model.queries.row, due[i + _AHEAD].slot)
         send_query(model, bundle, results[i], due[i].slot, due[i].time_ns)
-    model.pending.size[state.ROUTING] = 0
+    model.pending.size[codes.ROUTING] = 0
 
 
 @inlined
@@ -135,4 +135,4 @@ def send_query(model: Any, bundle: Any, found: Any, query: int, t: int) -> None:
             # An iterative write is sent after the lookup ends, whereas a read travels with it.
             bits = mix64(model.draw[0].query_delay, query_row.ident, query_row.attempt)
             arrival = t + found.back_ns + link_delay(links, gateway, host, bits)
-    schedule(model.pending, state.ASKING, arrival, query, host, 0)
+    schedule(model.pending, codes.ASKING, arrival, query, host, 0)

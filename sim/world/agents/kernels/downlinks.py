@@ -12,8 +12,8 @@ from typing import Any
 import numpy as np
 
 from sim.protocol.units import PPM
-from sim.world.agents import state
 from sim.world.agents.kernels.stations import arrive, begin, start_waiting
+from sim.world.agents.state import codes
 from sim.world.kernels.events import SLOT, TIME_SHIFT, ask_near, order_keys
 from sim.world.kernels.shared import inlined, noinline
 
@@ -32,9 +32,9 @@ def lead_ns(model: Any, leg: int, batch_row: Any, downlink: Any) -> int:
     """Return how long the faster of a batch's two links needs for it, at their present rates."""
     uplinks = model.relay_uplink if leg else model.uplink
     up_ppm = uplinks.state[batch_row.gateway].factor_ppm
-    up_bps = model.link_bps[state.UP + 2 * leg, batch_row.gateway]
+    up_bps = model.link_bps[codes.UP + 2 * leg, batch_row.gateway]
     down_ns = np.int64(batch_row.work_ns)
-    is_even = up_bps == model.link_bps[state.DOWN + 2 * leg, batch_row.host]
+    is_even = up_bps == model.link_bps[codes.DOWN + 2 * leg, batch_row.host]
     up_ns = down_ns if is_even else wire_ns(up_bps, np.int64(batch_row.size_bytes))
     return int(min(up_ns * up_ppm, down_ns * downlink.factor_ppm) // PPM)
 

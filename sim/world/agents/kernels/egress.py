@@ -12,7 +12,7 @@ from typing import Any
 
 import numpy as np
 
-from sim.world.agents import kinds, state
+from sim.world.agents import kinds
 from sim.world.agents.kernels.offline_store import store
 from sim.world.agents.kernels.outcomes import conclude, count_duplicate, deliver_all, end_attempt
 from sim.world.agents.kernels.requests import (
@@ -33,6 +33,7 @@ from sim.world.agents.kernels.transit import over_downlink, unpack_all, unpack_c
 from sim.world.agents.kernels.ways import enter, over_last_miles
 from sim.world.agents.kinds import MESSAGE
 from sim.world.agents.population import AWAY, UNKNOWN
+from sim.world.agents.state import codes
 from sim.world.agents.tables import TO_USERS_BYTES
 from sim.world.kernels.events import (
     NOTE_SHIFT,
@@ -63,22 +64,22 @@ def arrival_pass(model: Any, t0: int, t1: int) -> None:
     row = model.messages.row
     nodes = len(model.down)
     leg = 1 if constants.relays else 0
-    count = take_due(pending, state.LAST_MILE, t0, t1, model.keys)
+    count = take_due(pending, codes.LAST_MILE, t0, t1, model.keys)
     # Rows are prefetched one chunk ahead.
     for low in range(-BLOCK, count, BLOCK):
         for key in model.keys[low + BLOCK : min(low + 2 * BLOCK, count)]:
             prefetch(row, key & SLOT)
         deliver_all(model, model.keys[max(low, 0) : min(low + BLOCK, count)], t0)
     unpack_carried_over(model, leg, t0, t1)
-    take_by_station(pending, state.EGRESS, row, t0, t1, nodes, model.carried)
-    wire = state.WIRE + leg * state.LEG
+    take_by_station(pending, codes.EGRESS, row, t0, t1, nodes, model.carried)
+    wire = codes.WIRE + leg * codes.LEG
     take_by_station(pending, wire, model.batches.row, t0, t1, nodes, model.order)
     unpacked = model.unpacked
     for node in range(nodes):
         first = unpacked.first[node]
         n = over_downlink(model, leg, node, t0, t1)
         unpacked.first[node + 1] = first + unpack_all(model, node, n, unpacked.keys[first:])
-    take_by_station(pending, state.EGRESSED, row, t0, t1, nodes, model.carried)
+    take_by_station(pending, codes.EGRESSED, row, t0, t1, nodes, model.carried)
     for node in range(nodes):
         jobs = unpacked.keys[due_at(unpacked, node)]
         if model.holds[kinds.EGRESS_GATE, node] and not model.down[node]:
@@ -88,7 +89,7 @@ def arrival_pass(model: Any, t0: int, t1: int) -> None:
         station = model.egress.state[node]
         free = model.egress.free_ns[node]
         down = model.down[node]
-        ends = completions(model, model.keys, state.EGRESSED, node, t0, t1)
+        ends = completions(model, model.keys, codes.EGRESSED, node, t0, t1)
         n = serve(station, free, row, jobs, down, ends, n)
         lose_refused(model, kinds.GATEWAY_DOWN if down else kinds.EGRESS_FULL)
         for low in range(0, n, BLOCK):
@@ -151,7 +152,7 @@ def meet_receivers(model: Any, node: int, keys: Any, place: int, t0: int) -> int
         t = t0 + (key >> TIME_SHIFT)
         message.station = node
         if message.receiver == AWAY and message.created_ns > dated:
-            schedule(model.pending, state.STORING, t, key & SLOT, 0, 0)
+            schedule(model.pending, codes.STORING, t, key & SLOT, 0, 0)
         else:
             block.key[count] = key
             block.access[count] = access_now(model, key & SLOT, t)
@@ -164,7 +165,7 @@ def meet_receivers(model: Any, node: int, keys: Any, place: int, t0: int) -> int
 def last_miles(model: Any, node: int, count: int, t0: int, t1: int) -> None:
     """Send the chunk's messages from the gateway `node` over their receivers' access links."""
     block = model.block
-    events = model.pending.due[state.LAST_MILE]
+    events = model.pending.due[codes.LAST_MILE]
     sent_bytes = bytes_out(model.messages.row, block.key[:count], model.constants[0].answer_bytes)
     model.counts.machines[node, TO_USERS_BYTES] += sent_bytes
     sent = over_last_miles(model, count, model.draw[0].last_loss, model.draw[0].last_delay)
@@ -174,7 +175,7 @@ def last_miles(model: Any, node: int, count: int, t0: int, t1: int) -> None:
         receiver = model.contacts[receiver_of(model.messages.row[block.key[j] & SLOT])]
         block.delay[j] += model.registry.detour_ns[receiver.region, node]
     arrived = 0
-    later = model.pending.size[state.LAST_MILE]
+    later = model.pending.size[codes.LAST_MILE]
     for j in range(sent):
         key = block.key[j]
         delay = block.delay[j]
@@ -183,7 +184,7 @@ def last_miles(model: Any, node: int, count: int, t0: int, t1: int) -> None:
         block.key[arrived] = (min(t, t1) - t0) << TIME_SHIFT | key & SLOT
         arrived = arrived + (t <= t1)
         later = later + (t > t1)
-    model.pending.size[state.LAST_MILE] = later
+    model.pending.size[codes.LAST_MILE] = later
     deliver_all(model, block.key[:arrived], t0)
 
 
@@ -199,7 +200,7 @@ def access_now(model: Any, slot: int, t: int) -> int:
     elif online_at(model, index, t):
         return int(agent.access)
     elif message.kind == MESSAGE:
-        schedule(model.pending, state.STORING, t, slot, 0, 0)
+        schedule(model.pending, codes.STORING, t, slot, 0, 0)
     else:
         lose(model, slot, t, kinds.REQUESTER_OFFLINE)
     return -1
@@ -214,9 +215,9 @@ def store_pass(model: Any, t0: int, t1: int) -> None:
     keys = model.order.keys
     row = model.messages.row
     places = model.block.slot
-    for event in model.pending.due[state.STORING, : model.pending.size[state.STORING]]:
+    for event in model.pending.due[codes.STORING, : model.pending.size[codes.STORING]]:
         prefetch(row, event.slot)
-    count = take_by_station(model.pending, state.STORING, row, t0, t1, 1, model.order)
+    count = take_by_station(model.pending, codes.STORING, row, t0, t1, 1, model.order)
     for low in range(-BLOCK, count, BLOCK):
         for key in keys[low + BLOCK : min(low + 2 * BLOCK, count)]:
             prefetch(model.population, max(row[key & SLOT].target, 0))
@@ -230,7 +231,7 @@ def store_pass(model: Any, t0: int, t1: int) -> None:
             if request >= 0 and model.shared[request].is_uncounted:
                 count_duplicate(model.counts, row[slot])
                 end_attempt(model, slot, t, kinds.DELIVERED)
-            elif (ended[i] >> NOTE_SHIFT) & NOTES == state.HAS_ARRIVED:
+            elif (ended[i] >> NOTE_SHIFT) & NOTES == codes.HAS_ARRIVED:
                 conclude(model, slot, t)
                 deliver_all(model, ended[i : i + 1], t0)
             else:

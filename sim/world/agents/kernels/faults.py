@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Any
 
-from sim.world.agents import state
 from sim.world.agents.kernels.attempts import settle_pass
 from sim.world.agents.kernels.offline_store import release
 from sim.world.agents.kernels.outcomes import let_go
@@ -23,6 +22,7 @@ from sim.world.agents.kinds import (
     REGISTRATION,
     TIMED_OUT,
 )
+from sim.world.agents.state import codes
 from sim.world.kernels.events import copy_entry, schedule
 from sim.world.kernels.shared import compiled, inner
 
@@ -34,27 +34,27 @@ def crash(model: Any, node: int, now_ns: int) -> None:
     rows = model.messages.row
     model.down[node] = 1
     model.ingress.state[node].dropped += take_located(
-        pending, state.INGRESSED, node, now_ns, state.LOST
+        pending, codes.INGRESSED, node, now_ns, codes.LOST
     )
     model.egress.state[node].dropped += take_located(
-        pending, state.EGRESSED, node, now_ns, state.LOST
+        pending, codes.EGRESSED, node, now_ns, codes.LOST
     )
-    take_located(pending, state.RESOLVED, node, now_ns, state.LOST)
+    take_located(pending, codes.RESOLVED, node, now_ns, codes.LOST)
     empty_station(
-        model.ingress.state[node], model.ingress.free_ns[node], rows, now_ns, pending, state.LOST
+        model.ingress.state[node], model.ingress.free_ns[node], rows, now_ns, pending, codes.LOST
     )
     empty_station(
-        model.egress.state[node], model.egress.free_ns[node], rows, now_ns, pending, state.LOST
+        model.egress.state[node], model.egress.free_ns[node], rows, now_ns, pending, codes.LOST
     )
     if model.constants[0].relays:
         model.relay.state[node].dropped += take_located(
-            pending, state.RELAYED, node, now_ns, state.LOST
+            pending, codes.RELAYED, node, now_ns, codes.LOST
         )
         empty_station(
-            model.relay.state[node], model.relay.free_ns[node], rows, now_ns, pending, state.LOST
+            model.relay.state[node], model.relay.free_ns[node], rows, now_ns, pending, codes.LOST
         )
-    for i in range(pending.size[state.LOST]):
-        rows[pending.due[state.LOST, i].slot].reason = CRASH
+    for i in range(pending.size[codes.LOST]):
+        rows[pending.due[codes.LOST, i].slot].reason = CRASH
     crash_batches(model, 0, node, now_ns)
     if model.constants[0].relays:
         crash_batches(model, 1, node, now_ns)
@@ -91,7 +91,7 @@ def forget(model: Any, agents: Any, due_ns: Any, size: int) -> None:
         doubt_lease(model.contacts[agent])
         ident = RECONNECT_ID_BIT | (agent << ID_INDEX_BITS) | row.toggles
         slot = new_message(model, ident, REGISTRATION, agent, -1, size, due)
-        schedule(model.pending, state.RETURNS, due, slot, 0, 0)
+        schedule(model.pending, codes.RETURNS, due, slot, 0, 0)
 
 
 @compiled
@@ -121,7 +121,7 @@ def register_elsewhere(
         else:
             message.reason = model.messages.row[requests[i]].reason
             attach(model, slot, requests[i])
-        schedule(model.pending, state.RETURNS, due, slot, 0, 0)
+        schedule(model.pending, codes.RETURNS, due, slot, 0, 0)
 
 
 @compiled
@@ -152,22 +152,22 @@ def crash_batches(model: Any, leg: int, node: int, now_ns: int) -> None:
     """Lose one hop's (`leg`) message batches that are open at a node or on its links."""
     pending = model.pending
     rows = model.batches.row
-    take_located(pending, state.OPEN + leg * state.LEG, node, now_ns, state.UNLINKED)
+    take_located(pending, codes.OPEN + leg * codes.LEG, node, now_ns, codes.UNLINKED)
     uplink = model.relay_uplink if leg else model.uplink
     downlink = model.relay_downlink if leg else model.downlink
     up = uplink.state[node]
     down = downlink.state[node]
     up.dropped += take_located(
-        pending, state.UPLINKED + leg * state.LEG, node, now_ns, state.UNLINKED
+        pending, codes.UPLINKED + leg * codes.LEG, node, now_ns, codes.UNLINKED
     )
     down.dropped += take_located(
-        pending, state.DOWNLINKED + leg * state.LEG, node, now_ns, state.UNLINKED
+        pending, codes.DOWNLINKED + leg * codes.LEG, node, now_ns, codes.UNLINKED
     )
-    empty_station(up, uplink.free_ns[node], rows, now_ns, pending, state.UNLINKED)
-    empty_station(down, downlink.free_ns[node], rows, now_ns, pending, state.UNLINKED)
-    for i in range(pending.size[state.UNLINKED]):
-        lose_batch(model, pending.due[state.UNLINKED, i].slot, now_ns, CRASH)
-    pending.size[state.UNLINKED] = 0
+    empty_station(up, uplink.free_ns[node], rows, now_ns, pending, codes.UNLINKED)
+    empty_station(down, downlink.free_ns[node], rows, now_ns, pending, codes.UNLINKED)
+    for i in range(pending.size[codes.UNLINKED]):
+        lose_batch(model, pending.due[codes.UNLINKED, i].slot, now_ns, CRASH)
+    pending.size[codes.UNLINKED] = 0
 
 
 @inner
@@ -176,9 +176,9 @@ def crash_shard(model: Any, node: int, now_ns: int) -> None:
     pending = model.pending
     rows = model.queries.row
     station = model.shard.state[node]
-    station.dropped += take_located(pending, state.SHARDED, node, now_ns, state.UNASKED)
-    take_located(pending, state.CONFIRMING, node, now_ns, state.UNASKED)
-    empty_station(station, model.shard.free_ns[node], rows, now_ns, pending, state.UNASKED)
-    for i in range(pending.size[state.UNASKED]):
-        fail(model, pending.due[state.UNASKED, i].slot, now_ns)
-    pending.size[state.UNASKED] = 0
+    station.dropped += take_located(pending, codes.SHARDED, node, now_ns, codes.UNASKED)
+    take_located(pending, codes.CONFIRMING, node, now_ns, codes.UNASKED)
+    empty_station(station, model.shard.free_ns[node], rows, now_ns, pending, codes.UNASKED)
+    for i in range(pending.size[codes.UNASKED]):
+        fail(model, pending.due[codes.UNASKED, i].slot, now_ns)
+    pending.size[codes.UNASKED] = 0

@@ -12,7 +12,7 @@ from typing import Any
 
 import numpy as np
 
-from sim.world.agents import kinds, state
+from sim.world.agents import kinds
 from sim.world.agents.kernels.attempts import earn
 from sim.world.agents.kernels.downlinks import wire_ns
 from sim.world.agents.kernels.outcomes import (
@@ -46,6 +46,7 @@ from sim.world.agents.kernels.stations import serve, set_service_times
 from sim.world.agents.kernels.ways import enter, over_last_miles, schedule_all
 from sim.world.agents.kinds import GRID_NS, MESSAGE
 from sim.world.agents.population import LEASED, UNKNOWN
+from sim.world.agents.state import codes
 from sim.world.agents.tables import FROM_USERS_BYTES
 from sim.world.kernels.events import (
     NOTE_SHIFT,
@@ -84,7 +85,7 @@ def offer_pass(model: Any, cell: Any, t0: int, t1: int) -> None:
         list_free(model.messages, count, block.slot)
         write_offered(model, cell, count, first)
         for j in range(count if len(model.first_flooded) else 0):
-            count_flooded(model, model.messages.row[block.slot[j]], state.OFFERED_COLUMN)
+            count_flooded(model, model.messages.row[block.slot[j]], codes.OFFERED_COLUMN)
         for j in range(count if len(model.budgets) else 0):
             earn(model, cell.source[block.key[j]], t1)
         take_listed(model.messages, block.slot[max(count - 1, 0)], count)
@@ -113,7 +114,7 @@ def write_offered(model: Any, cell: Any, count: int, first: int) -> None:
     """Fill in and count the message rows of the chunk's arrivals. Ids start at `first`."""
     block = model.block
     contacts = model.contacts
-    offered = model.counts.traffic[state.OFFERED_COLUMN]
+    offered = model.counts.traffic[codes.OFFERED_COLUMN]
     for j in range(padded(count)):
         block.ident[j] = first + block.key[j]
         block.attempt[j] = 0
@@ -179,8 +180,8 @@ def send_all(model: Any, count: int) -> None:
     for j in range(sent if has_detours(model) else 0):
         region = model.messages.row[block.slot[j]].source_region
         block.delay[j] += model.registry.detour_ns[region, block.to[j]]
-    events = pending.due[state.ADMISSION][pending.size[state.ADMISSION] :]
-    schedule_all(pending, state.ADMISSION, block, sent, 0)
+    events = pending.due[codes.ADMISSION][pending.size[codes.ADMISSION] :]
+    schedule_all(pending, codes.ADMISSION, block, sent, 0)
     horizon_ns = model.horizon_ns[0]
     doubts = 0
     for j in range(sent):
@@ -192,14 +193,14 @@ def send_all(model: Any, count: int) -> None:
             message = model.messages.row[block.slot[j]]
             run_out = events[j].time_ns >= model.population[message.source].lease_until_ns
             if run_out and message.kind != kinds.REGISTRATION:
-                events[j].note = state.NOT_ENTITLED
+                events[j].note = codes.NOT_ENTITLED
 
 
 @noinline
 def again_pass(model: Any, t0: int, t1: int) -> None:
     """Send this interval's requests of returning agents, closed-loop transactions and retries."""
     keys = model.keys
-    count = take_due(model.pending, state.RETURNS, t0, t1, keys)
+    count = take_due(model.pending, codes.RETURNS, t0, t1, keys)
     for i in range(count):
         slot = keys[i] & SLOT
         t = t0 + (keys[i] >> TIME_SHIFT)
@@ -220,7 +221,7 @@ def again_pass(model: Any, t0: int, t1: int) -> None:
             offer(model, new_message(model, ident, kinds.TRANSACTION, agent, -1, size, t), t)
         else:
             think(model, agent, t)
-    count = take_due(model.pending, state.RETRIES, t0, t1, keys)
+    count = take_due(model.pending, codes.RETRIES, t0, t1, keys)
     for i in range(count):
         slot = keys[i] & SLOT
         t = t0 + (keys[i] >> TIME_SHIFT)
@@ -237,7 +238,7 @@ def again_pass(model: Any, t0: int, t1: int) -> None:
 def offer(model: Any, slot: int, t: int) -> None:
     """Count a new request, and send it."""
     message = model.messages.row[slot]
-    count_message(model, message, state.OFFERED_COLUMN)
+    count_message(model, message, codes.OFFERED_COLUMN)
     earn(model, message.source, t)
     send(model, slot, t)
 
@@ -254,10 +255,10 @@ def search_on(model: Any, slot: int, t: int, is_online: bool) -> None:
     if shared.is_uncounted and shared.answered_ns == kinds.NEVER:
         shared.is_uncounted = 0
         model.messages.row[request].created_ns = t
-        count_message(model, message, state.OFFERED_COLUMN)
+        count_message(model, message, codes.OFFERED_COLUMN)
     else:
         message.created_ns = model.messages.row[request].created_ns
-        count_message(model, message, state.RETRIED_COLUMN + message.reason)
+        count_message(model, message, codes.RETRIED_COLUMN + message.reason)
     send(model, slot, t)
 
 
@@ -273,8 +274,8 @@ def gateway_pass(model: Any, t0: int, t1: int) -> None:
     keys = model.keys
     constants = model.constants[0]
     nodes = len(model.down)
-    take_by_station(pending, state.ADMISSION, row, t0, t1, nodes, model.order)
-    take_by_station(pending, state.INGRESSED, row, t0, t1, nodes, model.carried)
+    take_by_station(pending, codes.ADMISSION, row, t0, t1, nodes, model.order)
+    take_by_station(pending, codes.INGRESSED, row, t0, t1, nodes, model.carried)
     for node in range(nodes):
         n = copy_due(model.carried, node, keys)
         jobs = model.order.keys[due_at(model.order, node)]
@@ -282,7 +283,7 @@ def gateway_pass(model: Any, t0: int, t1: int) -> None:
             model.counts.machines[node, FROM_USERS_BYTES] += bytes_in(row, jobs)
         jobs = jobs[: admit(model, node, jobs, t0)]
         set_service_times(row, jobs, constants.ingress_work_ns, constants.ingress_per_kib_ns)
-        ends = completions(model, keys, state.INGRESSED, node, t0, t1)
+        ends = completions(model, keys, codes.INGRESSED, node, t0, t1)
         n = serve(model.ingress.state[node], model.ingress.free_ns[node], row, jobs, 0, ends, n)
         lose_refused(model, kinds.INGRESS_FULL)
         order_keys(keys, 0, n, row)
@@ -328,12 +329,12 @@ def admit(model: Any, node: int, jobs: Any, t0: int) -> int:
         reason = 0
         if down:
             reason = kinds.GATEWAY_DOWN
-        elif note == state.HAS_CORE:
+        elif note == codes.HAS_CORE:
             # It was counted and admitted before it waited.
             model.counts.machines[node, FROM_USERS_BYTES] -= message.size_bytes
             jobs[count] = key
             count += 1
-        elif note == state.NOT_ENTITLED:
+        elif note == codes.NOT_ENTITLED:
             reason = kinds.NOT_REGISTERED
         elif has_quotas and note == 0 and not is_paid(model, node, message, t):
             reason = kinds.RATE_LIMITED
@@ -452,16 +453,16 @@ def route(model: Any, node: int, keys: Any, place: int, t0: int) -> int:
             if gateway_of(message) == node:
                 known = message.receiver != UNKNOWN and message.created_ns > dated
                 if known or leased_at(model, message.target, t):
-                    schedule(model.pending, state.EGRESS, t, slot, node, 0)
+                    schedule(model.pending, codes.EGRESS, t, slot, node, 0)
                 else:
                     lose(model, slot, t, kinds.UNKNOWN_TARGET)
                 continue
         elif message.kind == kinds.TRANSACTION:
-            schedule(model.pending, state.TRANSACTIONS, t, slot, node, 0)
+            schedule(model.pending, codes.TRANSACTIONS, t, slot, node, 0)
             continue
         elif message.kind == kinds.REGISTRATION and constants.limits:
             message.station = node
-            schedule(model.pending, state.LIMITING, t, slot, 0, 0)
+            schedule(model.pending, codes.LIMITING, t, slot, 0, 0)
             continue
         enter_asker(model, count, key)
         count += 1
@@ -472,7 +473,7 @@ def route(model: Any, node: int, keys: Any, place: int, t0: int) -> int:
 def limit_pass(model: Any, t0: int, t1: int) -> None:
     """Apply the limits on registrations in global time order, since one limit is shared by all."""
     order = model.order
-    count = take_by_station(model.pending, state.LIMITING, model.messages.row, t0, t1, 1, order)
+    count = take_by_station(model.pending, codes.LIMITING, model.messages.row, t0, t1, 1, order)
     for key in order.keys[:count]:
         node = np.int64(model.messages.row[key & SLOT].station)
         if not limited(model, key & SLOT, node, t0 + (key >> TIME_SHIFT)):

@@ -10,8 +10,8 @@ from typing import Any
 
 import numpy as np
 
-from sim.world.agents import state
 from sim.world.agents.kinds import GRID_NS
+from sim.world.agents.state import codes
 from sim.world.kernels.shared import compiled, inlined, inner
 
 
@@ -38,14 +38,14 @@ def book_ahead(
     """
     left = bits
     cell = start // GRID_NS
-    last = present + state.CELLS - 2
+    last = present + codes.CELLS - 2
     while cell < last and cell * GRID_NS < end:
         part = part_of(bits, start, end, cell * GRID_NS, (cell + 1) * GRID_NS)
-        booked[way, node, cell % state.CELLS] += part
+        booked[way, node, cell % codes.CELLS] += part
         cell += 1
         left -= part
     if left > 0:
-        booked[way, node, last % state.CELLS] += left
+        booked[way, node, last % codes.CELLS] += left
 
 
 @inlined
@@ -57,7 +57,7 @@ def book_through(use: Any, way: int, node: int, batch_row: Any, end: int, t0: in
     start = min(max(batch_row.arrival_ns, use.through_ns[lane, node]), end - 1)
     cell = t0 // GRID_NS
     bits = part_of(np.int64(batch_row.size_bytes) * 8, start, end, cell * GRID_NS, end)
-    use.bits[way, node, cell % state.CELLS] += bits
+    use.bits[way, node, cell % codes.CELLS] += bits
     use.through_ns[lane, node] = end
 
 
@@ -78,14 +78,14 @@ def book_line(model: Any, way: int, stage: int, node: int, now_ns: int) -> None:
             start = max(batch_row.arrival_ns, use.through_ns[way + 2 * batch_row.leg, at])
             bits = np.int64(batch_row.size_bytes) * 8
             sent = part_of(bits, start, entry.time_ns, cell * GRID_NS, now_ns)
-            use.bits[way, at, cell % state.CELLS] += sent
+            use.bits[way, at, cell % codes.CELLS] += sent
 
 
 @compiled
 def book_running(model: Any, node: int, now_ns: int) -> None:
     """Book the unfinished transmissions on all uplinks and downlinks; see `book_line`."""
-    book_line(model, state.UP, state.UPLINKED, node, now_ns)
-    book_line(model, state.DOWN, state.DOWNLINKED, node, now_ns)
+    book_line(model, codes.UP, codes.UPLINKED, node, now_ns)
+    book_line(model, codes.DOWN, codes.DOWNLINKED, node, now_ns)
     if model.constants[0].relays:
-        book_line(model, state.UP, state.UPLINKED + state.LEG, node, now_ns)
-        book_line(model, state.DOWN, state.DOWNLINKED + state.LEG, node, now_ns)
+        book_line(model, codes.UP, codes.UPLINKED + codes.LEG, node, now_ns)
+        book_line(model, codes.DOWN, codes.DOWNLINKED + codes.LEG, node, now_ns)

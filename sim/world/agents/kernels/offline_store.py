@@ -8,10 +8,11 @@ from __future__ import annotations
 
 from typing import Any
 
-from sim.world.agents import kinds, state
+from sim.world.agents import kinds
 from sim.world.agents.kernels.outcomes import conclude, count_message, drop, is_flooded
 from sim.world.agents.kernels.requests import lose, new_message
 from sim.world.agents.kinds import GRID_NS, ID_INDEX_BITS, MESSAGE
+from sim.world.agents.state import codes
 from sim.world.agents.tables import HELD_TOO_LONG
 from sim.world.kernels.events import AHEAD, ask_ahead, copy_entry, schedule
 from sim.world.kernels.shared import compiled, holds_gil, inlined, inner, prefetch
@@ -29,7 +30,7 @@ def store(model: Any, slot: int, t: int, place: int) -> bool:
     conclude(model, slot, t)
     agent.stored += 1
     model.counts.kept[MESSAGE] += 1
-    count_message(model, message, state.STORED_COLUMN)
+    count_message(model, message, codes.STORED_COLUMN)
     kept = model.offline_store.row[place]
     kept.ident = message.ident
     kept.stored_ns = t
@@ -97,11 +98,11 @@ def send_on(model: Any, place: int, t: int) -> None:
         return
     message = model.messages.row[slot]
     due = t + constants.release_delay_ns
-    count_message(model, message, state.RELEASED_COLUMN)
+    count_message(model, message, codes.RELEASED_COLUMN)
     is_late = due - message.created_ns > constants.deadline_ns
     if is_late and not is_flooded(model, message.ident):
         model.counts.blame[MESSAGE, message.source_region, HELD_TOO_LONG] += 1
-    schedule(model.pending, state.EGRESS, due, slot, message.station, 0)
+    schedule(model.pending, codes.EGRESS, due, slot, message.station, 0)
 
 
 @compiled
@@ -121,11 +122,11 @@ def bring_near(model: Any, end_ns: int) -> None:
     """Move the session changes that are due by `end_ns` from the list LATER to the list SOON."""
     sessions = model.sessions
     kept = 0
-    later = sessions.due[state.LATER]
-    for i in range(sessions.size[state.LATER]):
+    later = sessions.due[codes.LATER]
+    for i in range(sessions.size[codes.LATER]):
         if later[i].time_ns <= end_ns:
-            schedule(sessions, state.SOON, later[i].time_ns, later[i].slot, 0, 0)
+            schedule(sessions, codes.SOON, later[i].time_ns, later[i].slot, 0, 0)
         else:
             copy_entry(later, i, kept)
             kept += 1
-    sessions.size[state.LATER] = kept
+    sessions.size[codes.LATER] = kept

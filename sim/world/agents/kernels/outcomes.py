@@ -13,10 +13,11 @@ from typing import Any
 import numpy as np
 
 from sim.protocol.units import PPM
-from sim.world.agents import kinds, state
+from sim.world.agents import kinds
 from sim.world.agents.kernels.blame import is_wrongly_refused
 from sim.world.agents.kernels.requests import answer, fails_over, request_of
 from sim.world.agents.kinds import GRID_NS, ID_INDEX_BITS
+from sim.world.agents.state import codes
 from sim.world.agents.tables import BUCKETS, FINE_BUCKETS, WRONGLY_REFUSED
 from sim.world.kernels.events import AHEAD, SLOT, TIME_SHIFT, schedule
 from sim.world.kernels.shared import (
@@ -145,7 +146,7 @@ def deliver_all(model: Any, keys: Any, t0: int) -> None:
     for key in keys[count:]:
         if model.shared[key & SLOT].request:
             t = t0 + (key >> TIME_SHIFT)
-            schedule(model.pending, state.STORING, t, key & SLOT, 0, state.HAS_ARRIVED)
+            schedule(model.pending, codes.STORING, t, key & SLOT, 0, codes.HAS_ARRIVED)
         else:
             keys[count] = key
             count += 1
@@ -241,7 +242,7 @@ def count_delivered(model: Any, row: Any, keys: Any, t0: int) -> None:
             slowest_ns = max(slowest_ns, block.time_ns[j] - block.since_ns[j])
         for j in range(padded(count)):
             block.flow[j] = flow_of(model.counts, block.kind[j], block.here[j], block.there[j])
-        count_flows(model.counts.traffic[state.DELIVERED_COLUMN], block, count)
+        count_flows(model.counts.traffic[codes.DELIVERED_COLUMN], block, count)
         count_latencies(model.counts.latency, block, count)
         if len(model.first_flooded):
             count_flooded_delivered(model, count)
@@ -307,7 +308,7 @@ def count_flooded_delivered(model: Any, count: int) -> None:
         block.time_ns[flooded] = block.time_ns[j]
         block.since_ns[flooded] = block.since_ns[j]
         flooded += is_flooded(model, block.ident[j])
-    count_flows(model.counts.attack_traffic[state.DELIVERED_COLUMN], block, flooded)
+    count_flows(model.counts.attack_traffic[codes.DELIVERED_COLUMN], block, flooded)
     count_latencies(model.counts.attack_latency, block, flooded)
 
 
@@ -315,7 +316,7 @@ def count_flooded_delivered(model: Any, count: int) -> None:
 def drop(model: Any, slot: int, t: int, reason: int) -> None:
     """Count a message as dropped, and free its row."""
     message = model.messages.row[slot]
-    count_message(model, message, state.DROPPED_COLUMN + reason)
+    count_message(model, message, codes.DROPPED_COLUMN + reason)
     if not is_flooded(model, message.ident):
         is_wrong = is_wrongly_refused(model, message, t, reason)
         model.counts.blame[message.kind, message.source_region, WRONGLY_REFUSED] += is_wrong

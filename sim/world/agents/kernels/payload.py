@@ -10,12 +10,12 @@ from __future__ import annotations
 
 from typing import Any
 
-from sim.world.agents import state
 from sim.world.agents.kernels.outcomes import count_delivered, count_duplicate
 from sim.world.agents.kernels.requests import answer, lose, request_of
 from sim.world.agents.kernels.transit import wire_bytes
 from sim.world.agents.kernels.ways import most_of
 from sim.world.agents.kinds import CRASH, NEVER, TRANSACTION
+from sim.world.agents.state import codes
 from sim.world.kernels.events import SLOT, TIME_SHIFT, order_keys
 from sim.world.kernels.shared import compiled, holds_gil, inlined, inner, prefetch
 
@@ -31,13 +31,13 @@ def collect(model: Any, batches: Any, closed: Any, t0: int, t1: int) -> int:
     [2, room, column]. `closed[0]` receives the batches, ordered by time and then by gateway, and
     `closed[1]` is scratch space.
     """
-    events = model.pending.due[state.TRANSACTIONS]
+    events = model.pending.due[codes.TRANSACTIONS]
     kind = model.kinds[TRANSACTION]
     loose = closed[1]
     count = 0
     i = 0
     for node in range(len(batches.items)):
-        while i < model.pending.size[state.TRANSACTIONS] and events[i].station == node:
+        while i < model.pending.size[codes.TRANSACTIONS] and events[i].station == node:
             slot = events[i].slot
             t = events[i].time_ns
             i = i + 1
@@ -55,7 +55,7 @@ def collect(model: Any, batches: Any, closed: Any, t0: int, t1: int) -> int:
             if batches.items[node] >= batches.most or batches.size[node] >= batches.most_bytes:
                 count = close(batches, node, t, loose, count)
         count = close_aged(batches, node, t1, loose, count)
-    model.pending.size[state.TRANSACTIONS] = 0
+    model.pending.size[codes.TRANSACTIONS] = 0
     for i in range(count):
         acknowledge(model, loose[i])
         model.keys[i] = (loose[i, CLOSED] - t0) << TIME_SHIFT | i

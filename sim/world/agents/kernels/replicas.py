@@ -9,13 +9,13 @@ from typing import Any
 
 import numpy as np
 
-from sim.world.agents import state
 from sim.world.agents.kernels.blame import wrong
 from sim.world.agents.kernels.requests import doubt_lease, fails_over, leased_at
 from sim.world.agents.kernels.ways import count_unqueued, link_delay
 from sim.world.agents.kinds import GRID_NS, LOOKUP_CAPABILITY, NEVER, PPB, RE_HOME
 from sim.world.agents.parameters import DENY, STALE_LIE
 from sim.world.agents.population import WRITTEN
+from sim.world.agents.state import codes
 from sim.world.agents.tables import FAILED_BACK, FAILED_OVER, LOST_WRITE, RE_HOMED, STALE
 from sim.world.kernels.events import SLOT, TIME_SHIFT, copy_entry, take_by_station
 from sim.world.kernels.shared import compiled, inlined, inner, jittered64, mix64, scaled64
@@ -115,7 +115,7 @@ def has_newest(model: Any, agent: int, node: int, t: int) -> bool:
     """Return whether a node has the newest version of a record at `t`."""
     record = model.registry.records[agent]
     links = model.links
-    if record.coordinator == state.EVERYONE or record.coordinator == node:
+    if record.coordinator == codes.EVERYONE or record.coordinator == node:
         return True
     if record.missed or record.confirmed:
         hosts = model.registry.hosts[row_of(model, agent)]
@@ -271,7 +271,7 @@ def publish_pass(model: Any, boundary_ns: int) -> None:
     order = model.order
     row = model.queries.row
     start_ns = boundary_ns - GRID_NS
-    count = take_by_station(model.pending, state.WRITES, row, start_ns, boundary_ns, 1, order)
+    count = take_by_station(model.pending, codes.WRITES, row, start_ns, boundary_ns, 1, order)
     for i in range(count):
         query = order.keys[i] & SLOT
         t = start_ns + (order.keys[i] >> TIME_SHIFT)
@@ -301,7 +301,7 @@ def publish_pass(model: Any, boundary_ns: int) -> None:
             agent.wronged = 0
         if fails_over(query_row.ident, query_row.kind):
             move(model, query_row.key, query_row.gateway, boundary_ns)
-        if query_row.live == state.UNPUBLISHED:
+        if query_row.live == codes.UNPUBLISHED:
             query_row.live = 0
             give_back(model.queries, query)
 
@@ -320,7 +320,7 @@ def drop_write(model: Any, query: int) -> None:
     query_row = model.queries.row[query]
     if query_row.kind == RE_HOME:
         model.registry.records[query_row.key].moving_until_ns = 0
-    if query_row.live == state.UNPUBLISHED:
+    if query_row.live == codes.UNPUBLISHED:
         query_row.live = 0
         give_back(model.queries, query)
 
@@ -330,7 +330,7 @@ def roll_back(model: Any, key: int, now_ns: int) -> None:
     """Roll an agent's record back to its previous version on all replicas."""
     record = model.registry.records[key]
     contact = model.contacts[key]
-    record.coordinator = state.EVERYONE
+    record.coordinator = codes.EVERYONE
     record.missed = 0
     if record.before_lease_ns < model.population[key].lease_until_ns:
         wrong(model.population[key], now_ns)
@@ -348,9 +348,9 @@ def crash_records(model: Any, node: int, now_ns: int) -> None:
         return
     pending = model.pending
     lost = 0
-    due = pending.due[state.WRITES]
+    due = pending.due[codes.WRITES]
     kept = 0
-    for i in range(pending.size[state.WRITES]):
+    for i in range(pending.size[codes.WRITES]):
         query = due[i].slot
         t = due[i].time_ns
         query_row = model.queries.row[query]
@@ -362,7 +362,7 @@ def crash_records(model: Any, node: int, now_ns: int) -> None:
         else:
             copy_entry(due, i, kept)
             kept += 1
-    pending.size[state.WRITES] = kept
+    pending.size[codes.WRITES] = kept
     for key in range(len(model.registry.records)):
         record = model.registry.records[key]
         if record.coordinator == node and alone(
@@ -380,9 +380,9 @@ def lose_shards(model: Any, struck: Any, nodes: Any, now_ns: int) -> None:
     `struck[shard]` is 2 if all its replicas are lost, 1 if some are, and 0 if none is.
     `nodes[node]` says whether that node lost its replicas.
     """
-    due = model.pending.due[state.WRITES]
+    due = model.pending.due[codes.WRITES]
     kept = 0
-    for i in range(model.pending.size[state.WRITES]):
+    for i in range(model.pending.size[codes.WRITES]):
         query = due[i].slot
         t = due[i].time_ns
         query_row = model.queries.row[query]
@@ -397,7 +397,7 @@ def lose_shards(model: Any, struck: Any, nodes: Any, now_ns: int) -> None:
         else:
             copy_entry(due, i, kept)
             kept += 1
-    model.pending.size[state.WRITES] = kept
+    model.pending.size[codes.WRITES] = kept
     for key in range(len(model.population)):
         shard = row_of(model, key)
         if struck[shard] == 2:
@@ -405,7 +405,7 @@ def lose_shards(model: Any, struck: Any, nodes: Any, now_ns: int) -> None:
         elif struck[shard] == 1:
             record = model.registry.records[key]
             node = record.coordinator
-            only_here = node != state.EVERYONE and nodes[node] != 0
+            only_here = node != codes.EVERYONE and nodes[node] != 0
             if only_here and alone(model, key, node, record.written_ns, record.missed, now_ns):
                 roll_back(model, key, now_ns)
                 model.counts.registry[node, LOST_WRITE, 0] += 1
@@ -421,15 +421,15 @@ def lose_record(model: Any, key: int, node: int, now_ns: int) -> None:
     agent.lease_until_ns = 0
     doubt_lease(model.contacts[key])
     if model.constants[0].recorded:
-        model.registry.records[key].coordinator = state.EVERYONE
+        model.registry.records[key].coordinator = codes.EVERYONE
         model.registry.records[key].missed = 0
 
 
 @compiled
 def send_missed(model: Any) -> None:
     """Replicate the writes that a blocked link held back, if that link is open again."""
-    due = model.pending.due[state.WRITES]
-    for i in range(model.pending.size[state.WRITES]):
+    due = model.pending.due[codes.WRITES]
+    for i in range(model.pending.size[codes.WRITES]):
         query_row = model.queries.row[due[i].slot]
         if query_row.missed:
             query_row.missed = still_missed(
@@ -458,4 +458,4 @@ def forget_missed(model: Any, changed: Any) -> None:
     for key in range(len(model.registry.records)):
         if changed[row_of(model, key)]:
             model.registry.records[key].missed = 0
-            model.registry.records[key].coordinator = state.EVERYONE
+            model.registry.records[key].coordinator = codes.EVERYONE

@@ -13,9 +13,10 @@ from typing import Any
 
 import numpy as np
 
-from sim.world.agents import kinds, state
+from sim.world.agents import kinds
 from sim.world.agents.kernels.stations import Completions
 from sim.world.agents.population import AWAY, LEASED, ONLINE, UNKNOWN, UNSURE, WRITTEN
+from sim.world.agents.state import codes
 from sim.world.kernels.events import NOTE_SHIFT, SLOT, TIME_SHIFT, schedule
 from sim.world.kernels.shared import choose, cold, compiled, inlined, noinline
 from sim.world.kernels.slots import take_free
@@ -81,7 +82,7 @@ def dated_ns(model: Any) -> int:
 def lose(model: Any, slot: int, t: int, reason: int) -> None:
     """Fail the current attempt of a message. `settle_pass` later retries or drops it."""
     model.messages.row[slot].reason = reason
-    schedule(model.pending, state.LOST, t, slot, 0, 0)
+    schedule(model.pending, codes.LOST, t, slot, 0, 0)
 
 
 @inlined
@@ -133,17 +134,17 @@ def share(model: Any, slot: int) -> int:
 @inlined
 def completions(model: Any, keys: Any, stage: int, node: int, t0: int, t1: int) -> Completions:
     """Return where a queue reports finished jobs: in `keys` up to `t1`, at `stage` after it."""
-    return Completions(keys, model.block.slot, model.pending, stage, state.REFUSED, node, t0, t1)
+    return Completions(keys, model.block.slot, model.pending, stage, codes.REFUSED, node, t0, t1)
 
 
 @noinline
 def lose_refused(model: Any, reason: int) -> None:
     """Fail the current attempt of each message that a queue has refused."""
     pending = model.pending
-    for i in range(pending.size[state.REFUSED]):
-        event = pending.due[state.REFUSED, i]
+    for i in range(pending.size[codes.REFUSED]):
+        event = pending.due[codes.REFUSED, i]
         lose(model, event.slot, event.time_ns, reason)
-    pending.size[state.REFUSED] = 0
+    pending.size[codes.REFUSED] = 0
 
 
 @noinline
@@ -256,7 +257,7 @@ def list_unsure(contacts: Any, agents: Any) -> None:
 @cold
 def hold(model: Any, gate: int, node: int, key: int, t0: int) -> None:
     """Hold the message of `key` at a gate."""
-    schedule(model.pending, state.HELD, t0 + (key >> TIME_SHIFT), key & SLOT, node, gate)
+    schedule(model.pending, codes.HELD, t0 + (key >> TIME_SHIFT), key & SLOT, node, gate)
 
 
 @cold
@@ -264,7 +265,7 @@ def hold_before_egress(model: Any, node: int, jobs: Any, t0: int) -> int:
     """Hold the new arrivals at egress. Move the others to the front, and return their number."""
     count = 0
     for key in jobs:
-        if (key >> NOTE_SHIFT) & state.HAS_CORE:
+        if (key >> NOTE_SHIFT) & codes.HAS_CORE:
             jobs[count] = key
             count += 1
         else:
@@ -278,7 +279,7 @@ def hold_before_uplink(model: Any, node: int, count: int, t0: int) -> int:
     block = model.block
     kept = 0
     for j in range(count):
-        if (block.key[j] >> NOTE_SHIFT) & state.HAS_LINK:
+        if (block.key[j] >> NOTE_SHIFT) & codes.HAS_LINK:
             block.key[kept] = block.key[j]
             block.access[kept] = block.access[j]
             block.ident[kept] = block.ident[j]

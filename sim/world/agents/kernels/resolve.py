@@ -16,23 +16,16 @@ from typing import Any
 
 import numpy as np
 
-from sim.world.agents import kinds, state
+from sim.world.agents import kinds
 from sim.world.agents.kernels.outcomes import flow_of
-from sim.world.agents.kernels.replicas import (
-    coordinator,
-)
+from sim.world.agents.kernels.replicas import coordinator
 from sim.world.agents.kernels.requests import fails_over, leased_at, lose
 from sim.world.agents.kernels.ways import count_unqueued, over_links, schedule_all
 from sim.world.agents.kinds import GRID_NS, NEVER
 from sim.world.agents.population import UNKNOWN
+from sim.world.agents.state import codes
 from sim.world.agents.tables import LIMITED
-from sim.world.kernels.events import (
-    SLOT,
-    TIME_SHIFT,
-    ask_near,
-    schedule,
-    take_due,
-)
+from sim.world.kernels.events import SLOT, TIME_SHIFT, ask_near, schedule, take_due
 from sim.world.kernels.shared import (
     NEAR,
     cold,
@@ -109,7 +102,7 @@ def ask_block(model: Any, gateway: int, count: int, t0: int) -> int:
             known.secondary = message.secondary
             known.key = key
             known.query = query
-            known.state = state.PENDING
+            known.state = codes.PENDING
             known.asked_ns = t
             known.known_ns = NEVER
         else:
@@ -138,18 +131,18 @@ def joins(model: Any, slot: int, gateway: int, t: int, entry: int) -> bool:
     suspect = constants.failover != 0 and is_unreachable
     if suspect or message.reason == kinds.MOVED or t >= known.asked_ns + constants.cache_ttl_ns:
         return False
-    if known.state == state.PENDING:
+    if known.state == codes.PENDING:
         if t >= known.known_ns:
             return False
         query_row = model.queries.row[known.query]
         if query_row.entry == entry and query_row.live == 1:
             wait_for(model, message, known.query, slot, t)
             return True
-        known.state = state.FOUND
+        known.state = codes.FOUND
         known.known_ns = query_row.arrival_ns if query_row.entry == entry else known.asked_ns
     if constants.moves:
         tell(message, known)
-    schedule(model.pending, state.RESOLVED, max(t, known.known_ns), slot, gateway, known.state)
+    schedule(model.pending, codes.RESOLVED, max(t, known.known_ns), slot, gateway, known.state)
     return True
 
 
@@ -169,7 +162,7 @@ def send_queries(model: Any, gateway: int, count: int) -> None:
     draws = model.draw[0]
     if model.constants[0].dht:
         for j in range(count):
-            schedule(model.pending, state.ROUTING, block.time_ns[j], block.slot[j], gateway, 0)
+            schedule(model.pending, codes.ROUTING, block.time_ns[j], block.slot[j], gateway, 0)
         return
     shard_key = draws.shard
     shards = len(model.registry.hosts)
@@ -185,7 +178,7 @@ def send_queries(model: Any, gateway: int, count: int) -> None:
     sent = over_links(model.links, block, gateway, count, draws.query_loss, draws.query_delay)
     for j in range(count):
         count_unqueued(model, gateway, block.to[j], model.constants[0].query_bytes, j < sent)
-    schedule_all(model.pending, state.ASKING, block, sent, 0)
+    schedule_all(model.pending, codes.ASKING, block, sent, 0)
     for j in range(sent, count):
         fail(model, block.slot[j], block.time_ns[j])
 
@@ -307,7 +300,7 @@ def fail(model: Any, query: int, t: int) -> None:
         model.cache[query_row.entry].known_ns = notice
     if query_row.kind == kinds.RE_HOME:
         model.registry.records[query_row.key].moving_until_ns = notice
-    schedule(model.pending, state.FAILING, notice, query, 0, 0)
+    schedule(model.pending, codes.FAILING, notice, query, 0, 0)
 
 
 @inlined
@@ -320,7 +313,7 @@ def release_query(model: Any, query: int) -> None:
 @inner
 def fail_pass(model: Any, t0: int, t1: int) -> None:
     """Lose the messages whose lookup is noticed to have failed in (t0, t1]."""
-    count = take_due(model.pending, state.FAILING, t0, t1, model.keys)
+    count = take_due(model.pending, codes.FAILING, t0, t1, model.keys)
     for i in range(count):
         query = model.keys[i] & SLOT
         lose_waiters(model, query, t0 + (model.keys[i] >> TIME_SHIFT), kinds.LOOKUP_FAILED)

@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import Any
 
 from sim.protocol.units import SECOND_NS
-from sim.world.agents import kinds, state
+from sim.world.agents import kinds
 from sim.world.agents.kernels.answers import shard_pass
 from sim.world.agents.kernels.attempts import settle_pass
 from sim.world.agents.kernels.egress import arrival_pass
@@ -22,6 +22,7 @@ from sim.world.agents.kernels.resolve import fail_pass
 from sim.world.agents.kernels.transit import entry_pass, locate_pass, relay_pass
 from sim.world.agents.kinds import GRID_NS
 from sim.world.agents.population import ALWAYS_NS
+from sim.world.agents.state import codes
 from sim.world.kernels.events import SLOT, TIME_SHIFT, schedule, take_due
 from sim.world.kernels.shared import compiled, inner, interpolate64, mix64, modulo64
 from sim.world.kernels.slots import rewind
@@ -77,7 +78,7 @@ def deliver(model: Any, t0: int, t1: int) -> None:
 @inner
 def session_pass(model: Any, t0: int, t1: int) -> None:
     """Start and end the sessions that change by `t1`, and handle the agents that return."""
-    count = take_due(model.sessions, state.SOON, t0, t1, model.keys)
+    count = take_due(model.sessions, codes.SOON, t0, t1, model.keys)
     for i in range(count):
         index = model.keys[i] & SLOT
         t = t0 + (model.keys[i] >> TIME_SHIFT)
@@ -94,7 +95,7 @@ def session_pass(model: Any, t0: int, t1: int) -> None:
         agent.session = (until << 1) | online
         if until <= model.horizon_ns[0]:
             soon = (until - 1) // SECOND_NS <= t0 // SECOND_NS
-            schedule(model.sessions, state.SOON if soon else state.LATER, until, index, 0, 0)
+            schedule(model.sessions, codes.SOON if soon else codes.LATER, until, index, 0, 0)
         if online:
             returned(model, index, t, number + 1)
         else:
@@ -124,4 +125,4 @@ def returned(model: Any, index: int, t: int, number: int) -> None:
         due = t + GRID_NS + modulo64(bits, constants.renew_within_ns)
         ident = kinds.RETURN_ID_BIT | (index << 24) | number
         slot = new_message(model, ident, kinds.RENEWAL, index, -1, constants.renew_bytes, due)
-        schedule(model.pending, state.RETURNS, due, slot, 0, 0)
+        schedule(model.pending, codes.RETURNS, due, slot, 0, 0)

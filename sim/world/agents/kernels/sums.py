@@ -15,7 +15,7 @@ import numpy as np
 
 from sim.world.agents.kernels.outcomes import OCTAVES, SUBS, count_waiting
 from sim.world.agents.population import ONLINE, UNSURE
-from sim.world.agents.state import RETURNS
+from sim.world.agents.state.codes import RETURNS
 from sim.world.agents.tables import CONNECTED
 from sim.world.kernels.shared import choose, compiled, holds_gil, inlined, prefetch, trailing_zeros
 from sim.world.kernels.slots import REACH, WORD

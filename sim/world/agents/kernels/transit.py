@@ -15,7 +15,7 @@ from typing import Any
 import numpy as np
 
 from sim.protocol.units import PPM
-from sim.world.agents import kinds, state
+from sim.world.agents import kinds
 from sim.world.agents.kernels.blame import is_answered_falsely
 from sim.world.agents.kernels.downlinks import NS_BITS, receive, wire_ns
 from sim.world.agents.kernels.lanes import book_through
@@ -23,6 +23,7 @@ from sim.world.agents.kernels.requests import completions, gateway_of, lose, los
 from sim.world.agents.kernels.stations import serve, set_service_times
 from sim.world.agents.kernels.ways import enter, over_links, paced_ns, schedule_all
 from sim.world.agents.kinds import MESSAGE
+from sim.world.agents.state import codes
 from sim.world.agents.tables import RECEIVED_BYTES, SENT_BYTES
 from sim.world.kernels.events import (
     AHEAD,
@@ -93,7 +94,7 @@ def locate_pass(model: Any, t0: int, t1: int) -> None:
     """Forward resolved requests: to their own gateway's egress, or in a batch over the uplink."""
     nodes = len(model.down)
     first = 0
-    take_by_station(model.pending, state.RESOLVED, model.messages.row, t0, t1, nodes, model.order)
+    take_by_station(model.pending, codes.RESOLVED, model.messages.row, t0, t1, nodes, model.order)
     size = resume(model, 0, t0, t1)
     for node in range(nodes):
         old = take_open(model, node, first, size)
@@ -142,7 +143,7 @@ def finish_locally(model: Any, node: int, key: int, t0: int) -> None:
     if is_answered_falsely(model, model.messages.row[slot], is_found, t):
         lose(model, slot, t, kinds.FALSE_ANSWER)
     elif model.messages.row[slot].kind != MESSAGE:
-        schedule(model.pending, state.EGRESS, t, slot, node, 0)
+        schedule(model.pending, codes.EGRESS, t, slot, node, 0)
     elif not is_found:
         lose(model, slot, t, kinds.UNKNOWN_TARGET)
     else:
@@ -191,7 +192,7 @@ def put_in_batches(model: Any, count: int, t0: int, n: int) -> int:
         if place + 1 >= constants.batch_count or size >= constants.batch_bytes:
             filling.closes_ns = 0
             batch_row.arrival_ns = t
-        if place < state.MEMBERS:
+        if place < codes.MEMBERS:
             batch_row.members[place] = slot
         else:
             model.messages.row[slot].following = batch_row.others
@@ -208,8 +209,8 @@ def resume(model: Any, leg: int, t0: int, t1: int) -> int:
     """
     pending = model.pending
     keys = model.keys
-    stage = state.OPEN + leg * state.LEG
-    for i in range(take_due(pending, state.UPLINKED + leg * state.LEG, t0, t1, keys)):
+    stage = codes.OPEN + leg * codes.LEG
+    for i in range(take_due(pending, codes.UPLINKED + leg * codes.LEG, t0, t1, keys)):
         depart_all(model, leg, model.batches.row[keys[i] & SLOT].gateway, keys[i : i + 1], t0)
     size = pending.size[stage]
     for i in range(size):
@@ -246,7 +247,7 @@ def send_off(model: Any, leg: int, node: int, old: int, n: int, t0: int, t1: int
     pending = model.pending
     row = model.batches.row
     keys = model.opened
-    bps = model.link_bps[state.UP + 2 * leg, node]
+    bps = model.link_bps[codes.UP + 2 * leg, node]
     # A division costs as much as the rest of the loop, and most rates divide NS_BITS evenly.
     whole = NS_BITS // bps if NS_BITS % bps == 0 else 0
     closed = 0
@@ -263,7 +264,7 @@ def send_off(model: Any, leg: int, node: int, old: int, n: int, t0: int, t1: int
         t = batch_row.arrival_ns
         model.filling[batch_row.host].closes_ns = 0
         if t > t1:
-            schedule(pending, state.OPEN + leg * state.LEG, t, batch, node, 0)
+            schedule(pending, codes.OPEN + leg * codes.LEG, t, batch, node, 0)
         else:
             size = np.int64(batch_row.size_bytes)
             batch_row.work_ns = size * whole if whole else wire_ns(bps, size)
@@ -271,7 +272,7 @@ def send_off(model: Any, leg: int, node: int, old: int, n: int, t0: int, t1: int
             closed += 1
     order_keys(keys, 0, closed, row)
     uplink = model.relay_uplink if leg else model.uplink
-    stage = state.UPLINKED + leg * state.LEG
+    stage = codes.UPLINKED + leg * codes.LEG
     ends = completions(model, model.keys, stage, node, t0, t1)
     down = model.down[node]
     n = serve(uplink.state[node], uplink.free_ns[node], row, keys[:closed], down, ends, 0)
@@ -286,13 +287,13 @@ def depart_all(model: Any, leg: int, node: int, keys: Any, t0: int) -> None:
     block = model.block
     constants = model.constants[0]
     draws = model.draw[0]
-    up_bps = model.link_bps[state.UP + 2 * leg, node]
-    down_bps = model.link_bps[state.DOWN + 2 * leg]
+    up_bps = model.link_bps[codes.UP + 2 * leg, node]
+    down_bps = model.link_bps[codes.DOWN + 2 * leg]
     counts = model.counts.batches[leg, model.links.region[node]]
     region = model.links.region
     is_paced = len(model.links.flow_bps) > 0
     for key in keys[: len(keys) if constants.metered else 0]:
-        book_through(model.use, state.UP, node, row[key & SLOT], t0 + (key >> TIME_SHIFT), t0)
+        book_through(model.use, codes.UP, node, row[key & SLOT], t0 + (key >> TIME_SHIFT), t0)
     for low in range(0, len(keys), BLOCK):
         count = min(BLOCK, len(keys) - low)
         sent_bytes = np.int64(0)
@@ -321,9 +322,9 @@ def depart_all(model: Any, leg: int, node: int, keys: Any, t0: int) -> None:
         sent = over_links(model.links, block, node, count, loss, jitter)
         for j in range(sent if is_paced else 0):
             block.delay[j] += row[block.slot[j]].arrival_ns - block.time_ns[j]
-        schedule_all(model.pending, state.WIRE + leg * state.LEG, block, sent, 0)
+        schedule_all(model.pending, codes.WIRE + leg * codes.LEG, block, sent, 0)
         for j in range(sent, count):
-            reason = kinds.LINK_BLOCKED if block.delay[j] == state.BLOCKED else kinds.LINK_LOSS
+            reason = kinds.LINK_BLOCKED if block.delay[j] == codes.BLOCKED else kinds.LINK_LOSS
             lose_batch(model, block.slot[j], block.time_ns[j], reason)
 
 
@@ -350,7 +351,7 @@ def over_downlink(model: Any, leg: int, node: int, t0: int, t1: int) -> int:
     """
     row = model.batches.row
     down = model.down[node]
-    stage = state.DOWNLINKED + leg * state.LEG
+    stage = codes.DOWNLINKED + leg * codes.LEG
     jobs = model.order.keys[due_at(model.order, node)]
     for key in jobs[:NEAR]:
         prefetch_near(row, key & SLOT)
@@ -360,20 +361,20 @@ def over_downlink(model: Any, leg: int, node: int, t0: int, t1: int) -> int:
     if model.constants[0].metered:
         for j in range(n):
             t = t0 + (model.opened[j] >> TIME_SHIFT)
-            book_through(model.use, state.DOWN, node, row[model.opened[j] & SLOT], t, t0)
+            book_through(model.use, codes.DOWN, node, row[model.opened[j] & SLOT], t, t0)
     return int(n)
 
 
 @noinline
 def unpack_carried_over(model: Any, leg: int, t0: int, t1: int) -> None:
     """Unpack the batches that were on a downlink when the interval began and finish in it."""
-    n = take_due(model.pending, state.DOWNLINKED + leg * state.LEG, t0, t1, model.keys)
+    n = take_due(model.pending, codes.DOWNLINKED + leg * codes.LEG, t0, t1, model.keys)
     for j in range(n):
         batch = model.keys[j] & SLOT
         t = t0 + (model.keys[j] >> TIME_SHIFT)
         if model.constants[0].metered:
             batch_row = model.batches.row[batch]
-            book_through(model.use, state.DOWN, batch_row.host, batch_row, t, t0)
+            book_through(model.use, codes.DOWN, batch_row.host, batch_row, t, t0)
         unpack(model, batch, t)
 
 
@@ -381,7 +382,7 @@ def unpack_carried_over(model: Any, leg: int, t0: int, t1: int) -> None:
 def entry_pass(model: Any, t0: int, t1: int) -> None:
     """Take message batches over the entry gateways' downlinks (the first hop), and unpack them."""
     nodes = len(model.down)
-    take_by_station(model.pending, state.WIRE, model.batches.row, t0, t1, nodes, model.order)
+    take_by_station(model.pending, codes.WIRE, model.batches.row, t0, t1, nodes, model.order)
     unpack_carried_over(model, 0, t0, t1)
     for node in range(nodes):
         n = over_downlink(model, 0, node, t0, t1)
@@ -403,7 +404,7 @@ def unpack_all(model: Any, node: int, n: int, keys: Any) -> int:
     received_bytes = np.int64(0)
     for j in range(n):
         batch_row = model.batches.row[model.opened[j] & SLOT]
-        second_line = choose(batch_row.count > state.FIRST_MEMBERS, state.FIRST_MEMBERS, 0)
+        second_line = choose(batch_row.count > codes.FIRST_MEMBERS, codes.FIRST_MEMBERS, 0)
         prefetch_near(batch_row.members, second_line)
         received_bytes += batch_row.size_bytes
     model.counts.machines[node, RECEIVED_BYTES] += received_bytes
@@ -418,9 +419,9 @@ def unpack_all(model: Any, node: int, n: int, keys: Any) -> int:
         at = key & ~KEY_END
         count = int(batch_row.count)
         # Always copy as many members as most batches have, to avoid a branch.
-        for i in range(state.FIRST_MEMBERS):
+        for i in range(codes.FIRST_MEMBERS):
             keys[arrived + i] = at | batch_row.members[i]
-        if count > state.FIRST_MEMBERS:
+        if count > codes.FIRST_MEMBERS:
             list_members(rows, batch_row, keys[arrived:], at)
         arrived += count
     give_back_all(model.batches, model.opened[:n])
@@ -433,10 +434,10 @@ def unpack_all(model: Any, node: int, n: int, keys: Any) -> int:
 @noinline
 def list_members(rows: Any, batch_row: Any, keys: Any, at: int) -> None:
     """Fill `keys` with the messages of a batch, each at the time of the key `at`."""
-    for i in range(min(batch_row.count, state.MEMBERS)):
+    for i in range(min(batch_row.count, codes.MEMBERS)):
         keys[i] = at | batch_row.members[i]
     slot = batch_row.others
-    for i in range(state.MEMBERS, batch_row.count):
+    for i in range(codes.MEMBERS, batch_row.count):
         keys[i] = at | slot
         slot = rows[slot].following
 
@@ -451,7 +452,7 @@ def unpack(model: Any, batch: int, t: int) -> None:
     list_members(rows, batch_row, model.members, 0)
     for slot in model.members[: batch_row.count]:
         onward = relays and gateway_of(rows[slot]) != batch_row.host
-        stage = state.RELAYING if onward else state.EGRESS
+        stage = codes.RELAYING if onward else codes.EGRESS
         schedule(model.pending, stage, t, slot, batch_row.host, 0)
     give_back(model.batches, batch)
 
@@ -466,15 +467,15 @@ def relay_pass(model: Any, t0: int, t1: int) -> None:
     block = model.block
     keys = model.keys
     first = 0
-    take_by_station(pending, state.RELAYING, row, t0, t1, nodes, model.order)
-    take_by_station(pending, state.RELAYED, row, t0, t1, nodes, model.carried)
+    take_by_station(pending, codes.RELAYING, row, t0, t1, nodes, model.order)
+    take_by_station(pending, codes.RELAYED, row, t0, t1, nodes, model.carried)
     size = resume(model, 1, t0, t1)
     for node in range(nodes):
         jobs = model.order.keys[due_at(model.order, node)]
         down = model.down[node]
         n = copy_due(model.carried, node, keys)
         set_service_times(row, jobs, constants.relay_work_ns, constants.relay_per_kib_ns)
-        ends = completions(model, keys, state.RELAYED, node, t0, t1)
+        ends = completions(model, keys, codes.RELAYED, node, t0, t1)
         n = serve(model.relay.state[node], model.relay.free_ns[node], row, jobs, down, ends, n)
         lose_refused(model, kinds.GATEWAY_DOWN if down else kinds.RELAY_FULL)
         order_keys(keys, 0, n, row)
@@ -496,9 +497,9 @@ def relay_pass(model: Any, t0: int, t1: int) -> None:
 def lose_refused_batches(model: Any, reason: int) -> None:
     """Lose the batches that a link has refused."""
     pending = model.pending
-    for event in pending.due[state.REFUSED, : pending.size[state.REFUSED]]:
+    for event in pending.due[codes.REFUSED, : pending.size[codes.REFUSED]]:
         lose_batch(model, event.slot, event.time_ns, reason)
-    pending.size[state.REFUSED] = 0
+    pending.size[codes.REFUSED] = 0
 
 
 @cold

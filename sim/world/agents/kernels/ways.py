@@ -10,7 +10,7 @@ from typing import Any
 
 from sim.world.agents.kernels.downlinks import wire_ns
 from sim.world.agents.kinds import PPB
-from sim.world.agents.state import BLOCKED, LOST_ON_LINK
+from sim.world.agents.state.codes import BLOCKED, LOST_ON_LINK
 from sim.world.agents.tables import RECEIVED_BYTES, SENT_BYTES
 from sim.world.kernels.events import DUE, write_event
 from sim.world.kernels.shared import (

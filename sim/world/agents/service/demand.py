@@ -7,7 +7,8 @@ from typing import Any
 import numpy as np
 
 from sim.world.agents.kinds import GRID_NS, KINDS
-from sim.world.agents.state import OFFERED_COLUMN, AgentModelState
+from sim.world.agents.state.codes import OFFERED_COLUMN
+from sim.world.agents.state.model import AgentModelState
 from sim.world.chance import I64
 
 

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 import numpy as np
 
-from sim.world.agents.state import Histogram, TrafficCounts
+from sim.world.agents.state.counts import Histogram, TrafficCounts
 from sim.world.agents.tables import FINE_BUCKETS
 from sim.world.chance import I64
 

@@ -14,7 +14,8 @@ from sim.protocol.units import SECOND_NS
 from sim.world.agents import kinds, tables
 from sim.world.agents.kinds import GRID_NS
 from sim.world.agents.parameters import AgentParameters
-from sim.world.agents.state import SETBACK_ROW, AgentModelState, TrafficCounts, retry_waits
+from sim.world.agents.state.counts import SETBACK_ROW, TrafficCounts
+from sim.world.agents.state.model import AgentModelState, retry_waits
 from sim.world.chance import I64
 
 Mask: TypeAlias = NDArray[np.bool_]

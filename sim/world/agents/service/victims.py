@@ -17,7 +17,7 @@ from sim.world.agents import kinds, tables
 from sim.world.agents.parameters import AgentParameters, AttackParameters, DhtAttack, Flood
 from sim.world.agents.population import Population
 from sim.world.agents.service.setbacks import Requests, SetbackJudge
-from sim.world.agents.state import AgentModelState
+from sim.world.agents.state.model import AgentModelState
 from sim.world.chance import I64, Chance, mix_array
 
 _IDENT = tables.SAMPLES.index("message")

@@ -17,12 +17,7 @@ import numpy as np
 
 from sim.world.kernels.shared import inlined, prefetch
 from sim.world.routing.kernels.contacts import node_at
-from sim.world.routing.kernels.recursive import (
-    ask_other_holders,
-    choose_contact,
-    end_path,
-    forward,
-)
+from sim.world.routing.kernels.recursive import ask_other_holders, choose_contact, end_path, forward
 from sim.world.routing.kernels.tables import ring_number
 from sim.world.routing.nodes import CACHED_NODES
 from sim.world.routing.parameters import POISONED

@@ -29,14 +29,7 @@ from sim.world.routing.kernels.wire import (
     others,
 )
 from sim.world.routing.nodes import SHORTLIST_FACTOR
-from sim.world.routing.parameters import (
-    FOUND,
-    HONEST,
-    NOT_FOUND,
-    POISON,
-    POISONED,
-    TIMED_OUT,
-)
+from sim.world.routing.parameters import FOUND, HONEST, NOT_FOUND, POISON, POISONED, TIMED_OUT
 
 UNASKED, ASKED, ANSWERED, SILENT = range(4)
 

@@ -43,14 +43,7 @@ from sim.world.routing.kernels.wire import (
     reaches,
     unmark,
 )
-from sim.world.routing.parameters import (
-    FOUND,
-    HONEST,
-    NOT_FOUND,
-    POISON,
-    POISONED,
-    TIMED_OUT,
-)
+from sim.world.routing.parameters import FOUND, HONEST, NOT_FOUND, POISON, POISONED, TIMED_OUT
 
 NOBODY = -1
 """What `try_contacts` returns if no contact answers."""

@@ -16,14 +16,7 @@ from typing import Any
 
 import numpy as np
 
-from sim.world.kernels.shared import (
-    choose,
-    compiled,
-    inlined,
-    leading_zeros,
-    mix64,
-    noinline,
-)
+from sim.world.kernels.shared import choose, compiled, inlined, leading_zeros, mix64, noinline
 from sim.world.routing.kernels.contacts import (
     alive,
     bound,
@@ -33,13 +26,7 @@ from sim.world.routing.kernels.contacts import (
     plant,
     prefer_own_region,
 )
-from sim.world.routing.nodes import (
-    BUCKETS,
-    CONTACT_DRAW,
-    CONTACTS,
-    SHORT,
-    STALE,
-)
+from sim.world.routing.nodes import BUCKETS, CONTACT_DRAW, CONTACTS, SHORT, STALE
 
 _ZERO = np.uint64(0)
 _ONE = np.uint64(1)

@@ -1,4 +1,4 @@
-"""Count the work of the lanes for transaction batches in the seconds in which it is done."""
+"""Attribute the busy time of transaction batch lanes to the seconds in which they transmit."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ class BusyLanes:
         self._before: Unfinished = {}
 
     def spread(self, rows: dict[str, I64], second: int, after: Unfinished) -> dict[str, I64]:
-        """Return the rows of the lanes for a second, at whose end `after` is unfinished."""
+        """Return a second's lane rows, deferring the unfinished work `after` to later seconds."""
         before = self._before
         self._before = after
         if before == after:

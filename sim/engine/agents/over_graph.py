@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 
 class GatewayPaths:
-    """The open paths between all gateways, as the agent model has last been told of them."""
+    """The usable paths between all gateways, as last applied to the agent model."""
 
     def __init__(self, transport: Transport, agent_model: AgentModel, sites: Sequence[str]) -> None:
         assert transport.paths.overlay is not None, "only a graph of peers has paths"

@@ -73,7 +73,7 @@ def agent_parameters(
     agents = scenario.agents
     if agents is None:
         return None
-    gateways = _gateways(scenario, agents, census)
+    gateways = _gateway_nodes(scenario, agents, census)
     network = scenario.network
     hardware = hardware_of(network, scenario.validators)
     straight, spread, relay = _lanes(network, agents, hardware)
@@ -89,20 +89,20 @@ def agent_parameters(
         access=agents.access,
         ingress=agents.ingress,
         egress=agents.egress,
-        working_servers=_working_servers(scenario, len(census.regions)),
+        working_servers=_servers_by_station(scenario, len(census.regions)),
         uplink=model.Link(bits_per_s=straight),
         downlink=model.Link(bits_per_s=straight),
         relay=relay,
         directory=agents.directory,
         shards=_shards(agents.directory.shards, gateways, census),
-        dht=_dht(agents.directory, gateways, census),
+        dht=_dht_parameters(agents.directory, gateways, census),
         batch=agents.batch,
         dissemination=model.Dissemination(
             batch=agents.transaction_batch,
             uplink_bps=spread,
             downlink_bps=spread,
             verify_ns=costs.verify_ns,
-            workers=_shared(tuple(each.agent_workers for each in hardware)),
+            workers=_common_or_each(tuple(each.agent_workers for each in hardware)),
             added_bytes=certificates.per_copy_bytes,
             added_ns=certificates.per_copy_ns,
             fanout=agents.transaction_fanout or 0,
@@ -130,10 +130,13 @@ def agent_parameters(
     )
 
 
-def _working_servers(scenario: Scenario, nodes: int) -> tuple[tuple[str, model.PerNode], ...]:
+def _servers_by_station(scenario: Scenario, nodes: int) -> tuple[tuple[str, model.PerNode], ...]:
     servers = Servers(scenario)
     return tuple(
-        (station, _shared(tuple(servers.at(station, "agents", node) for node in range(nodes))))
+        (
+            station,
+            _common_or_each(tuple(servers.at(station, "agents", node) for node in range(nodes))),
+        )
         for station in GATEWAY_STATIONS
     )
 
@@ -152,7 +155,7 @@ def _agents_by_region(agents: Agents, tables: NetworkTables) -> tuple[int, ...]:
     return tuple(by_region)
 
 
-def _gateways(scenario: Scenario, agents: Agents, census: Census) -> tuple[int, ...]:
+def _gateway_nodes(scenario: Scenario, agents: Agents, census: Census) -> tuple[int, ...]:
     if agents.gateways is None:
         return tuple(range(scenario.validators.count))
     return census.select(agents.gateways, "agents/gateways")
@@ -172,7 +175,7 @@ def registration_bytes(agents: Agents) -> int:
 def shard_hosts(scenario: Scenario, census: Census) -> tuple[int, ...]:
     """Return the first host of each shard of the agents' directory."""
     assert scenario.agents is not None
-    gateways = _gateways(scenario, scenario.agents, census)
+    gateways = _gateway_nodes(scenario, scenario.agents, census)
     return _shards(scenario.agents.directory.shards, gateways, census)
 
 
@@ -190,7 +193,7 @@ def _lanes(
     hop = agents.next_hop
     rates = [lane_bits_per_s(network, agents, each.bandwidth_bits_per_s) for each in hardware]
     lanes = (tuple(own[lane] for own in rates) for lane in ("agents", "batches", "relay"))
-    straight, spread, onward = map(_shared, lanes)
+    straight, spread, onward = map(_common_or_each, lanes)
     if isinstance(hop, Direct):
         return straight, spread, None
     link = model.Link(bits_per_s=onward)
@@ -203,12 +206,14 @@ def _most_bits_per_s(network: NetworkSettings, hardware: tuple[Hardware, ...]) -
     return max(each.bandwidth_bits_per_s for each in hardware) * share_ppm // PPM
 
 
-def _shared(values: tuple[int, ...]) -> model.PerNode:
+def _common_or_each(values: tuple[int, ...]) -> model.PerNode:
     """Return the value that all nodes share or, if they differ, the value of each."""
     return values[0] if len(set(values)) == 1 else values
 
 
-def _dht(directory: Directory, gateways: tuple[int, ...], census: Census) -> model.Dht | None:
+def _dht_parameters(
+    directory: Directory, gateways: tuple[int, ...], census: Census
+) -> model.Dht | None:
     asked = directory.routing
     if isinstance(asked, OneHop):
         return None
@@ -303,11 +308,11 @@ def _traffic(agents: Agents) -> tuple[model.Traffic, ...]:
 
 
 def agent_model_inputs(
-    scenario: Scenario, chance: Chance
+    scenario: Scenario, streams: Chance
 ) -> tuple[model.AgentParameters, NetworkTables]:
     """Return the agent model's parameters and link delays, for use without a complete run."""
     tables = network_tables(scenario)
-    census = census_of(scenario, chance)
+    census = census_of(scenario, streams)
     costs = load_costs(scenario.crypto.costs, scenario.crypto.suite)
     parameters = agent_parameters(scenario, tables, census, costs)
     assert parameters is not None

@@ -19,11 +19,11 @@ _INTERVAL_NS = 5 * GRID_NS
 
 
 def schedule_resending(env: Loop, agent_model: AgentModel) -> None:
-    """Schedule the next round, which schedules the one after it."""
-    env.at(env.now + _INTERVAL_NS, _resend, (env, agent_model))
+    """Schedule the periodic retransmission of lost transaction batches."""
+    env.at(env.now + _INTERVAL_NS, _resend_lost_batches, (env, agent_model))
 
 
-def _resend(run: tuple[Loop, AgentModel]) -> None:
+def _resend_lost_batches(run: tuple[Loop, AgentModel]) -> None:
     env, agent_model = run
     agent_model.advance(env.now)
     agent_model.resend(env.now - _INTERVAL_NS)

@@ -27,7 +27,7 @@ Columns = dict[str, Any]
 def record_rows(
     rows: DrainedTables, recorder: Sink, *, directory: Directory, batches: bool
 ) -> None:
-    """Append the rows that were drained from the agent model, but for those of `record_lanes`.
+    """Record the rows drained from the agent model, except those of `record_lanes`.
 
     `directory` has the sizes of records and answers. `batches` says whether the table `batches` is
     kept.
@@ -48,7 +48,7 @@ def record_rows(
         ("traffic", {**rows.copies, "kind": rows.copies["kind"] + len(KINDS), "lane": "batches"}),
         *(("traffic", _between_gateways(*each)) for each in between_gateways),
         ("stations", {**rows.stations, "lane": "agents"}),
-        ("stations", {**_where(rows.copy_stations, checks), "lane": "agents"}),
+        ("stations", {**_filter_rows(rows.copy_stations, checks), "lane": "agents"}),
         ("latency", rows.latency),
         ("lookups", lookups),
         ("lookup_latency", rows.lookup_latency),
@@ -57,7 +57,7 @@ def record_rows(
         ("demand", rows.demand),
         ("setbacks", rows.setbacks),
         ("duplicates", rows.duplicates),
-        ("machines", _of_machines(rows.machines)),
+        ("machines", _machine_rows(rows.machines)),
         ("attack_traffic", rows.attack_traffic),
         ("attack_latency", rows.attack_latency),
         ("blame", rows.blame),
@@ -68,7 +68,7 @@ def record_rows(
         if len(columns["second" if "second" in columns else "time_ns"]):
             recorder.append(name, columns)
     if len(rows.samples["message"]) and recorder.keeps("samples"):
-        recorder.append("samples", rows.samples | _sampled(rows.samples))
+        recorder.append("samples", rows.samples | _convert_samples(rows.samples))
 
 
 def record_lanes(
@@ -76,7 +76,7 @@ def record_lanes(
 ) -> None:
     """Append the rows of `stations` for the links that carry copies of transaction batches."""
     links = rows.copy_stations["class"] != STATION_CLASSES.index("cpu")
-    columns = lanes.spread(_where(rows.copy_stations, links), second, after)
+    columns = lanes.spread(_filter_rows(rows.copy_stations, links), second, after)
     if len(columns["second"]):
         recorder.append("stations", {**columns, "lane": "batches"})
 
@@ -84,20 +84,20 @@ def record_lanes(
 def _between_gateways(kind: str, rows: Columns, messages: Any, size_bytes: Any) -> Columns:
     """Return rows of `traffic` for what gateways have sent each other."""
     columns = {name: rows[name] for name in ("second", *REGIONS)}
-    columns = _where(columns | {"messages": messages, "bytes": size_bytes}, messages > 0)
+    columns = _filter_rows(columns | {"messages": messages, "bytes": size_bytes}, messages > 0)
     return columns | {"lane": "gateways", "kind": kind, "outcome": "offered", "reason": ""}
 
 
-def _of_machines(rows: Columns) -> Columns:
-    """Return rows of `machines`. The capacity of a link is not the agent model's to state."""
+def _machine_rows(rows: Columns) -> Columns:
+    """Return rows of `machines`, without link capacities, which the agent model does not own."""
     return rows | {"link_bytes": np.zeros_like(rows["node"])}
 
 
-def _where(columns: Columns, chosen: Any) -> Columns:
+def _filter_rows(columns: Columns, chosen: Any) -> Columns:
     return {name: column[chosen] for name, column in columns.items()}
 
 
-def _sampled(samples: Columns) -> Columns:
+def _convert_samples(samples: Columns) -> Columns:
     """Return the columns of samples that need converting for the recorder, and their outcomes."""
     delivered = samples["reason"] == DELIVERED
     return {

@@ -4,8 +4,11 @@
 exact rules, which the reference model in `sim.engine.reference` also follows, and explains the
 names used in this package. The most frequent are:
 
-- cell: a time step of 100 ms (`GRID_NS`).
-- slice: an interval (t0, t1] within one time step, which is simulated in one go.
+- step: a time step of 100 ms (`GRID_NS`).
+- interval: a span (t0, t1] within one time step, which is simulated in one go.
 - station: a FIFO queue with servers.
-- block: a chunk of up to 256 jobs that are processed together.
+- job: a message, query or batch that is being processed.
+- chunk, `block`: up to `BLOCK` (256) jobs that are processed together.
+- contact row: a cache of an agent's gateways and of whether it is online.
+- `ask_far`: prefetches the rows of events that are served later.
 """

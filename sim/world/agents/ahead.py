@@ -24,7 +24,7 @@ Halves: TypeAlias = tuple[Callable[[int, int], I64 | None], Callable[[int, int],
 """The two functions that simulate a time step: the part that the caller waits for, and the rest.
 The first returns None if it declines the step, which the caller must then simulate itself."""
 
-_CELLS_KEPT = 12
+_STEPS_KEPT = 12
 """The largest number of time steps that are drawn in advance: a little more than one second."""
 
 
@@ -57,7 +57,7 @@ class WorkAhead:
         self._taken = number + 1
         return self._drawn.pop(number)
 
-    def forget(self) -> None:
+    def discard_arrivals(self) -> None:
         """Stop drawing and discard what was drawn in advance, because the workload will change."""
         self._round += 1
         if self._idling is not None:
@@ -70,10 +70,12 @@ class WorkAhead:
         self._round += 1
         for t0 in range(from_ns, to_ns, GRID_NS):
             self._submitted.append(Future())
-            self._solving.append(self._thread.submit(_solve, halves, t0, self._submitted[-1]))
-        self._idling = self._thread.submit(self._idle, self._round)
+            self._solving.append(
+                self._thread.submit(_simulate_step, halves, t0, self._submitted[-1])
+            )
+        self._idling = self._thread.submit(self._draw_while_idle, self._round)
 
-    def submitted(self) -> I64:
+    def take_batches(self) -> I64:
         """Wait for the first half of the next time step, and return the batches that it closed."""
         self.wait_for_next()
         closed = self._submitted.popleft().result()
@@ -91,28 +93,28 @@ class WorkAhead:
 
     def wait_for_next(self) -> None:
         """Wait for the first half of the next time step, and raise any error up to that point."""
-        self._result(self._submitted[0])
+        self._draw_until_done(self._submitted[0])
         while self._solving and self._solving[0].done():
             self._solving.popleft().result()
 
     def join(self) -> None:
         """Wait until all submitted time steps have been simulated."""
         while self._solving:
-            self._result(self._solving.popleft())
+            self._draw_until_done(self._solving.popleft())
 
-    def _result(self, work: Future[T]) -> T:
+    def _draw_until_done(self, work: Future[T]) -> T:
         while not work.done() and self._draw_next():
             pass
         return work.result()
 
-    def _idle(self, number: int) -> None:
+    def _draw_while_idle(self, number: int) -> None:
         while self._round == number and self._draw_next():
             pass
 
     def _draw_next(self) -> bool:
         """Draw the arrivals of one more time step. Return False if no more are needed."""
         with self._drawing:
-            if not self._taken or len(self._drawn) >= _CELLS_KEPT:
+            if not self._taken or len(self._drawn) >= _STEPS_KEPT:
                 return False
             try:
                 self._drawn[self._next] = self._draw(self._next)
@@ -122,7 +124,7 @@ class WorkAhead:
             return True
 
 
-def _solve(halves: Halves, t0: int, submitted: Future[I64 | None]) -> None:
+def _simulate_step(halves: Halves, t0: int, submitted: Future[I64 | None]) -> None:
     first, second = halves
     try:
         submitted.set_result(first(t0, t0 + GRID_NS))

@@ -75,7 +75,7 @@ class TunnelWaits:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MachineBacklogs:
-    """Say at a step boundary how far the machines are `behind`, by [part][node].
+    """The backlog (`behind`) of each link and CPU at a step boundary, by [part][node].
 
     `capacity` is what a part can do in the next step. Both are in bytes for a link, and in
     nanoseconds of one core. While any message waits, this must be applied at every boundary.

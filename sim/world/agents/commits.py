@@ -24,7 +24,7 @@ from sim.world.agents.state.counts import TrafficCounts, empty_counts
 from sim.world.agents.state.model import AgentModelState
 from sim.world.agents.state.rows import I32, JobBlock, empty_block
 from sim.world.agents.tables import Counters
-from sim.world.agents.traffic_rows import Rows, message_rows
+from sim.world.agents.traffic_rows import Rows, take_message_rows
 from sim.world.chance import I64
 from sim.world.kernels.compiler import by_address
 from sim.world.kernels.events import Pending
@@ -73,7 +73,7 @@ class Commits:
         return self._state.counts
 
     def kernel_calls(self, state: AgentModelState) -> Iterator[KernelCall]:
-        """Yield an example of each call of a kernel that counting and freeing make."""
+        """Yield an example of each kernel call that counting and freeing make."""
         rows = state.messages.row
         yield commit_batches, self._state, rows, state.shared, self._totals, state.keys, 0
         yield free_committed, state, state.keys, 0, 0
@@ -106,10 +106,9 @@ class Commits:
             self.freed += counted
 
     def close(self, state: AgentModelState, before: int) -> None:
-        """Turn the running sums into table rows if they belong to a second earlier than
-        `before`."""
+        """Turn the running sums into rows if they belong to a second earlier than `before`."""
         if self.second < before:
-            rows = message_rows(self._state.counts, self.second, self._totals)
+            rows = take_message_rows(self._state.counts, self.second, self._totals)
             rows["setbacks"] = self._judge.take_ended(state, self._state.counts, self.second)
             self._closed.append(rows)
             self.second = before
@@ -120,7 +119,7 @@ class Commits:
         self._closed = []
         return taken
 
-    def added_to(self, totals: Counters, freed: int) -> Counters:
+    def add_to_counters(self, totals: Counters, freed: int) -> Counters:
         """Add all commits so far to the model's counters, read when `freed` rows had been freed."""
         delivered = list(totals.delivered)
         in_flight = list(totals.in_flight)

@@ -23,7 +23,7 @@ from sim.world.agents.state import codes
 from sim.world.agents.state.counts import SUMS_ROW
 from sim.world.agents.state.model import AgentModelState, bytes_of
 from sim.world.agents.state.rows import I32, U8, JobBlock, empty_block
-from sim.world.agents.traffic_rows import Rows, taken
+from sim.world.agents.traffic_rows import Rows, take_sums
 from sim.world.chance import I64
 from sim.world.kernels.compiler import by_address
 from sim.world.kernels.events import Order, Pending, empty_pending, orders, widened
@@ -43,8 +43,7 @@ class CopyQueues(NamedTuple):
 
     batches: Any
     held: I64
-    """When each validator holds each batch, as [place, validator]; UNDER_WAY or NEVER until
-    then."""
+    """When each batch is held, by [place, validator]; UNDER_WAY or NEVER until then."""
     copies: Any
     unused: I32
     """A stack of the rows of `copies` that are free."""
@@ -84,8 +83,7 @@ class CopyQueues(NamedTuple):
     avoid_ns: I64
     """By [gateway, validator]: the time until which the gateway avoids that relay."""
     zone: I64
-    """Each validator's zone, as a number below that of the validators; empty unless zones have
-    relays."""
+    """Each validator's zone, numbered below the validator count; empty without zone relays."""
     relay_of: I64
     tail_of: I64
     """Scratch space, like `relay_of`: by region or zone, the relay's copy and its last child."""
@@ -152,10 +150,10 @@ class BatchNetwork:
     def kernel_calls(
         self, model: AgentModelState, closed: I64, places: I32
     ) -> Iterator[KernelCall]:
-        """Yield an example of each call of a kernel that the network may make."""
+        """Yield an example of each kernel call that the network may make."""
         yield copies.solve, model, self._net, closed, places, 0, 0
-        yield copies.want, self._net, places, 0, 0
-        yield copies.want_from, self._net, places, self._net.order, self._net.order, 0
+        yield copies.add_pulls, self._net, places, 0, 0
+        yield copies.add_pulls_from, self._net, places, self._net.order, self._net.order, 0
         yield copies.crash, model, self._net, 0, 0
 
     @property
@@ -218,11 +216,11 @@ class BatchNetwork:
     def pull(self, validator: int, places: I32, overdue: int) -> None:
         """At the next step boundary, request the batches that a validator lacks."""
         self._make_room(len(places))
-        copies.want(self._net, places, validator, overdue)
+        copies.add_pulls(self._net, places, validator, overdue)
 
     def fetch(self, places: I32, validators: I64, signers: I64) -> None:
         """At the next step boundary, have each validator ask one signer for one batch."""
-        self._want_from(places, validators, signers, copies.FROM_SIGNER)
+        self._add_pulls_from(places, validators, signers, copies.FROM_SIGNER)
 
     def resend(self, model: AgentModelState, places: I32, gateways: I64) -> None:
         """At the next step boundary, have gateways resend the lost copies of their batches.
@@ -234,16 +232,15 @@ class BatchNetwork:
         is_open = (np.asarray(links.special) == 0) | (np.asarray(links.loss_ppb) <= PPB)
         is_usable = is_open & is_open.T & is_up & is_up[:, None]
         rows, validators = np.nonzero((self._net.held[places] == NEVER) & is_usable[gateways])
-        self._want_from(places[rows], validators.copy(), gateways[rows], copies.FROM_GATEWAY)
+        self._add_pulls_from(places[rows], validators.copy(), gateways[rows], copies.FROM_GATEWAY)
 
-    def _want_from(self, places: I32, receivers: I64, senders: I64, asks: int) -> None:
+    def _add_pulls_from(self, places: I32, receivers: I64, senders: I64, asks: int) -> None:
         if len(places):
             self._make_room(len(places))
-            copies.want_from(self._net, places, receivers, senders, asks)
+            copies.add_pulls_from(self._net, places, receivers, senders, asks)
 
     def throttle(self, node: int, service_ppm: int, links_ppm: int) -> None:
-        """Slow down a validator's signature checks and transmissions, starting with the next
-        job."""
+        """Slow down a validator's signature checks and transmissions, from the next job on."""
         self._net.queues["factor_ppm"][:, node] = links_ppm, links_ppm, service_ppm
 
     def set_rates(self, uplink_ppm: I64, downlink_ppm: I64) -> None:
@@ -282,19 +279,19 @@ class BatchNetwork:
         net = self._net
         if not len(net.copies):
             return
-        self._note_unfinished(second)
+        self._record_uplink_backlogs(second)
         self._closed_bytes = self.bytes_between()
         self._checked_ns = self.work()[-1]
-        words = np.asarray(net.queues).view(np.int64).reshape(*net.queues.shape, -1)
-        at, queue, node, served, busy_ns, waited_ns, dropped = taken(words, second, QUEUE_SUMS)
+        int64s = np.asarray(net.queues).view(np.int64).reshape(*net.queues.shape, -1)
+        at, queue, node, served, busy_ns, waited_ns, dropped = take_sums(int64s, second, QUEUE_SUMS)
         busy_ns *= np.where(queue == CPU, net.rates[CPU, node], 1)
         loads = (served, busy_ns, waited_ns, np.full(len(at), tables.NOT_MEASURED), dropped)
         sums = np.asarray(net.traffic).view(np.int64).reshape(*net.traffic.shape, -1)
         stations = np.stack((at, _CLASS_OF_QUEUE[queue], node, *loads))
-        rows = {"copies": taken(sums, second), "copy_stations": stations}
+        rows = {"copies": take_sums(sums, second), "copy_stations": stations}
         self._closed.append(rows | {"copy_links": self._link_rows(second)})
 
-    def _note_unfinished(self, second: int) -> None:
+    def _record_uplink_backlogs(self, second: int) -> None:
         left_ns = self._net.queues["free_ns"][UPLINK] - (second + 1) * SECOND_NS
         uplink = int(_CLASS_OF_QUEUE[UPLINK])
         busy = np.flatnonzero(left_ns > 0).tolist()
@@ -307,7 +304,7 @@ class BatchNetwork:
         self._carried_bytes = np.array(self._net.queues["carried_bytes"][[UPLINK, DOWNLINK]])
         sums = np.zeros((before.shape[1], len(tables.MACHINE_SUMS)), np.int64)
         sums[:, [tables.SENT_BYTES, tables.RECEIVED_BYTES]] = (self._carried_bytes - before).T
-        return taken(sums, second, range(len(tables.MACHINE_SUMS)))
+        return take_sums(sums, second, range(len(tables.MACHINE_SUMS)))
 
     def take(self) -> list[Rows]:
         """Remove and return the rows of the closed seconds."""

@@ -53,47 +53,51 @@ class Router:
     def __reduce__(self) -> tuple[Any, ...]:
         return type(self), ()
 
-    def route(self, state: AgentModelState, bundle: Bundle, askers: LookupOrigins) -> Any:
+    def route(self, state: AgentModelState, dht_arrays: Bundle, askers: LookupOrigins) -> Any:
         """Return a LOOKUP record for each query of the interval. The next call overwrites them."""
         count = int(state.pending.size[ROUTING])
         if count > len(self._requests):
             self._requests = records(np.zeros(2 * count, dtype=REQUEST))
             self._results = records(np.zeros(2 * count, dtype=LOOKUP))
-        costly = len(bundle.node) > CACHED_NODES or bundle.constants["iterative"][0]
+        costly = len(dht_arrays.node) > CACHED_NODES or dht_arrays.constants["iterative"][0]
         done = 0
         # The interpreted lookups of one time step can take minutes, so each may be the last.
         while done < count and is_interpreted():
             with patient():
-                self._run(state, bundle, askers, iter([slice(done, done + 1)]))
+                self._route_chunks(state, dht_arrays, askers, iter([slice(done, done + 1)]))
             done += 1
         if done or count <= _CHUNK or not costly:
-            self._run(state, bundle, askers, iter([slice(done, count)]))
+            self._route_chunks(state, dht_arrays, askers, iter([slice(done, count)]))
             return self._results[:count]
-        if self._bundles is None or self._bundles[0] is not bundle:
-            self._bundles = bundle, for_another_thread(bundle)
+        if self._bundles is None or self._bundles[0] is not dht_arrays:
+            self._bundles = dht_arrays, for_another_thread(dht_arrays)
         second = self._bundles[1]
         chunks = iter([slice(i, min(i + _CHUNK, count)) for i in range(0, count, _CHUNK)])
-        helping = self._thread.submit(self._run, state, second, askers, chunks)
-        self._run(state, bundle, askers, chunks)
+        helping = self._thread.submit(self._route_chunks, state, second, askers, chunks)
+        self._route_chunks(state, dht_arrays, askers, chunks)
         if not helping.cancel():
             helping.result()
-        bundle.tally[:] += second.tally
+        dht_arrays.tally[:] += second.tally
         second.tally[:] = 0
         return self._results[:count]
 
-    def _run(
-        self, state: AgentModelState, bundle: Bundle, askers: LookupOrigins, chunks: Iterator[slice]
+    def _route_chunks(
+        self,
+        state: AgentModelState,
+        dht_arrays: Bundle,
+        askers: LookupOrigins,
+        chunks: Iterator[slice],
     ) -> None:
         """Run chunks of lookups until none is left; both threads take from the same iterator."""
         for chunk in chunks:
-            list_requests(state, bundle, askers, chunk.start, self._requests[chunk])
-            route_all(bundle, self._requests[chunk], self._results[chunk])
+            list_requests(state, dht_arrays, askers, chunk.start, self._requests[chunk])
+            route_all(dht_arrays, self._requests[chunk], self._results[chunk])
 
 
 class DhtDirectory(DhtNodes):
     """The DHT's nodes and lookups. A join or departure takes effect at the next step boundary."""
 
-    anyone = True
+    needs_full_scan = True
     """Whether any agent may have joined or left, not only those whose session was due to change."""
     _near = np.zeros(0, dtype=np.int64)
     _near_until_ns = 0
@@ -103,7 +107,7 @@ class DhtDirectory(DhtNodes):
         return Router()
 
     def kernel_calls(self, state: AgentModelState) -> Iterator[KernelCall]:
-        """Yield an example of each call of a kernel that lookups make."""
+        """Yield an example of each kernel call that lookups make."""
         requests = np.zeros(0, REQUEST)
         results = np.zeros(0, LOOKUP)
         yield list_requests, state, self.bundle, self.askers, 0, requests
@@ -114,20 +118,20 @@ class DhtDirectory(DhtNodes):
         """Find the host for each query raised in this interval, and send the query there."""
         send_queries(state, self.bundle, self._router.route(state, self.bundle, self.askers))
 
-    def look(self, state: AgentModelState, boundary_ns: int) -> None:
+    def update_liveness(self, state: AgentModelState, boundary_ns: int) -> None:
         """Update which nodes are up, at a step boundary."""
         if not self.agents:
-            self.look_at_hosts(state.down, boundary_ns)
+            self.set_host_liveness(state.down, boundary_ns)
             return
         session = state.population["session"]
-        if self.anyone or boundary_ns > self._near_until_ns:
+        if self.needs_full_scan or boundary_ns > self._near_until_ns:
             members = np.arange(len(session))
             self._near_until_ns = boundary_ns + _NEAR_NS
             self._near = np.flatnonzero(session >> 1 <= self._near_until_ns)
-            self.anyone = False
+            self.needs_full_scan = False
         else:
             members = self._near
-        self.look_at((session[members] & 1).astype(np.uint8), members, boundary_ns)
+        self.set_liveness((session[members] & 1).astype(np.uint8), members, boundary_ns)
 
     def shares_ppm(self) -> tuple[int, int]:
         """Return the shares of short buckets and of stale contacts that lookups met."""

@@ -46,22 +46,22 @@ class DhtNodes:
         network: NetworkTables,
         population: Population,
         keys: dict[str, int],
-        chance: Chance,
+        streams: Chance,
     ) -> None:
         dht = parameters.dht
         assert dht is not None
         self.agents = dht.nodes == DHT_AGENTS
         neighbours = Neighbours(parameters, network.median_ns.tolist())
-        members = _members(parameters, dht, population, neighbours)
+        members = _dht_members(parameters, dht, population, neighbours)
         site = np.asarray(parameters.node_region)
         region = population.region if self.agents else site[members.host]
-        self._byzantine = ByzantineNodes(parameters, dht, members, region, population, chance)
+        self._byzantine = ByzantineNodes(parameters, dht, members, region, population, streams)
         self.bundle: Bundle = nodes.build(
             replace(dht.routing, holders=parameters.directory.replicas),
             members,
             parameters.node_region,
             network,
-            chance,
+            streams,
             host_zone=dht.zones or None,
             ids=self._byzantine.ids,
         )
@@ -79,7 +79,7 @@ class DhtNodes:
             np.array([region_of[region] for region in served_by], dtype=np.int16),
         )
 
-    def look_at(self, up: NDArray[Any], members: NDArray[Any], boundary_ns: int) -> None:
+    def set_liveness(self, up: NDArray[Any], members: NDArray[Any], boundary_ns: int) -> None:
         """Record at a step boundary whether each of `members` is up (1) or down (0)."""
         change_states(self.bundle, self.bundle.node_of[members], up, boundary_ns)
 
@@ -91,12 +91,12 @@ class DhtNodes:
 
     def attack(self, on: Collection[int]) -> None:
         """Make the nodes of the attacks in `on` misbehave, and all other nodes behave honestly."""
-        self.bundle = self._byzantine.applied(self.bundle, on)
+        self.bundle = self._byzantine.apply_attacks(self.bundle, on)
 
-    def look_at_hosts(self, down: NDArray[np.uint8], boundary_ns: int) -> None:
+    def set_host_liveness(self, down: NDArray[np.uint8], boundary_ns: int) -> None:
         """Mark gateway or router nodes as up or down according to the validators that host them."""
         up = (down[self._host] == 0).astype(np.uint8)
-        self.look_at(up, np.arange(len(up)), boundary_ns)
+        self.set_liveness(up, np.arange(len(up)), boundary_ns)
 
 
 class ByzantineNodes:
@@ -112,43 +112,43 @@ class ByzantineNodes:
         members: nodes.Members,
         region: NDArray[Any],
         population: Population,
-        chance: Chance,
+        streams: Chance,
     ) -> None:
         self._found = {
             place: attack for place, attack in enumerate(p.attacks) if isinstance(attack, DhtAttack)
         }
         self._agents = members.agents
         self._shift = np.uint64(64 - dht.routing.id_bits)
-        self._key = chance.key(f"routing/{nodes.PURPOSES[nodes.AGENT_KEY]}")
+        self._key = streams.key(f"routing/{nodes.PURPOSES[nodes.AGENT_KEY]}")
         self.ids: U64 | None = None
         if not self._found:
             return
-        ids = nodes.own_ids(dht.routing, members, chance)
+        ids = nodes.own_ids(dht.routing, members, streams)
         self._owned = {
-            place: self._selected(attack.who, ids, (region, members.host), chance, place)
+            place: self._select_attackers(attack.who, ids, (region, members.host), streams, place)
             for place, attack in self._found.items()
         }
         self._victims = {
-            place: victims_of(attack, place, population, chance)
+            place: victims_of(attack, place, population, streams)
             for place, attack in self._found.items()
             if attack.victims is not None
         }
         for place, attack in self._found.items():
             if attack.adjacent:
-                self.ids = ids = self._moved(ids, place)
+                self.ids = ids = self._move_near_victims(ids, place)
         self._aims = {place: self._keys(who, ids) for place, who in self._victims.items()}
 
-    def _selected(
+    def _select_attackers(
         self,
         who: RowSelection,
         ids: U64,
         where: tuple[NDArray[Any], NDArray[Any]],
-        chance: Chance,
+        streams: Chance,
         place: int,
     ) -> I64:
         """Return the members that an attack controls."""
         if who.near is None:
-            return who.rows(*where, chance.key(f"agents/assault/{place}"))
+            return who.rows(*where, streams.key(f"agents/assault/{place}"))
         near = np.array([who.near])
         order = np.argsort(ids ^ self._keys(near, ids), kind="stable")
         # When agents are nodes, the victim must not be chosen as one of its own attackers.
@@ -161,7 +161,7 @@ class ByzantineNodes:
             return ids[agents]
         return (mix_array(self._key, agents) >> self._shift) << self._shift
 
-    def _moved(self, ids: U64, place: int) -> U64:
+    def _move_near_victims(self, ids: U64, place: int) -> U64:
         """Return the ids after moving the attackers to the free ids next to the victims' keys."""
         victims = self._victims[place]
         taken = np.sort(ids)
@@ -183,15 +183,15 @@ class ByzantineNodes:
             moved[member] = ident
         return moved
 
-    def applied(self, bundle: Bundle, on: Collection[int]) -> Bundle:
+    def apply_attacks(self, dht_arrays: Bundle, on: Collection[int]) -> Bundle:
         """Return the DHT's arrays with the attacks in `on` active; untargeted ones prevail."""
-        behaviour = np.zeros(len(bundle.node), dtype=np.uint8)
-        planted = np.zeros(len(bundle.node), dtype=np.bool_)
+        behaviour = np.zeros(len(dht_arrays.node), dtype=np.uint8)
+        planted = np.zeros(len(dht_arrays.node), dtype=np.bool_)
         aims = [np.zeros(0, dtype=np.uint64)]
         planted_ppm = 0
         for place in sorted(place for place in self._found if place in on):
             attack = self._found[place]
-            own = bundle.node_of[self._owned[place]]
+            own = dht_arrays.node_of[self._owned[place]]
             code = attack.behaviour
             if place in self._aims:
                 code |= AIMED
@@ -203,11 +203,15 @@ class ByzantineNodes:
                 planted[own] = True
                 planted_ppm = max(planted_ppm, attack.planted_ppm)
         return nodes.with_behaviours(
-            bundle, behaviour, aims=np.concatenate(aims), planted=planted, planted_ppm=planted_ppm
+            dht_arrays,
+            behaviour,
+            aims=np.concatenate(aims),
+            planted=planted,
+            planted_ppm=planted_ppm,
         )
 
 
-def _members(
+def _dht_members(
     p: AgentParameters, dht: Dht, population: Population, neighbours: Neighbours
 ) -> nodes.Members:
     if dht.nodes == DHT_AGENTS:
@@ -219,13 +223,13 @@ def _members(
     return nodes.gateways(p.gateways)
 
 
-def _own_nodes(p: AgentParameters, dht: Dht, bundle: Bundle) -> NDArray[np.int32]:
+def _own_nodes(p: AgentParameters, dht: Dht, dht_arrays: Bundle) -> NDArray[np.int32]:
     """Return each gateway's node: itself, a router that it hosts, else one of its region's."""
     own = np.full(len(p.node_region), -1, dtype=np.int32)
     if dht.nodes == DHT_AGENTS:
         return own
     if dht.nodes != DHT_ROUTERS:
-        own[list(p.gateways)] = bundle.node_of
+        own[list(p.gateways)] = dht_arrays.node_of
         return own
     first: dict[int, int] = {}
     place: dict[int, int] = {}
@@ -235,5 +239,5 @@ def _own_nodes(p: AgentParameters, dht: Dht, bundle: Bundle) -> NDArray[np.int32
         region = p.node_region[gateway]
         turn = place.get(region, 0)
         place[region] = turn + 1
-        own[gateway] = bundle.node_of[first[region] + turn % dht.per_region]
+        own[gateway] = dht_arrays.node_of[first[region] + turn % dht.per_region]
     return own

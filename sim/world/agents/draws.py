@@ -30,10 +30,10 @@ _LONGEST_UNITS = 1 << 46
 Table = tuple[int, ...]
 
 
-def keys_of(chance: Chance) -> dict[str, int]:
+def keys_of(streams: Chance) -> dict[str, int]:
     """Return the key of each purpose."""
     names = {name: name.strip("_").replace("_", ".") for name in PURPOSES}
-    return {purpose: chance.key(f"agents/{name}") for purpose, name in names.items()}
+    return {purpose: streams.key(f"agents/{name}") for purpose, name in names.items()}
 
 
 def below(bits: int, ppb: int) -> bool:
@@ -71,7 +71,7 @@ def weibull_table(shape: float, scale_ns: float) -> Table:
     quantiles = scale_ns * low ** (1.0 / shape)
     tail = np.linspace(low[-1], low[-1] + 80.0, 80_001)
     mean = np.trapezoid(scale_ns * tail ** (1.0 / shape) * np.exp(low[-1] - tail), tail)
-    return _table(quantiles, float(mean))
+    return _quantile_table_us(quantiles, float(mean))
 
 
 def weibull_residual_table(shape: float, scale_ns: float) -> Table:
@@ -90,7 +90,7 @@ def weibull_residual_table(shape: float, scale_ns: float) -> Table:
     inside = cumulative >= (_CELLS - 1) / _CELLS
     weights = np.diff(cumulative[inside])
     middles = 0.5 * (lives[inside][1:] + lives[inside][:-1])
-    return _table(quantiles, float((weights * middles).sum() / weights.sum()))
+    return _quantile_table_us(quantiles, float((weights * middles).sum() / weights.sum()))
 
 
 def exponential_table(mean_ns: int) -> Table:
@@ -98,7 +98,9 @@ def exponential_table(mean_ns: int) -> Table:
     return weibull_table(1.0, float(mean_ns))
 
 
-def _table(quantiles: np.ndarray[tuple[int], np.dtype[np.float64]], tail_mean: float) -> Table:
+def _quantile_table_us(
+    quantiles: np.ndarray[tuple[int], np.dtype[np.float64]], tail_mean: float
+) -> Table:
     last = max(2.0 * tail_mean - float(quantiles[-1]), float(quantiles[-1]))
     values = [round(float(q) / _TABLE_UNIT_NS) for q in quantiles] + [round(last / _TABLE_UNIT_NS)]
     if values[-1] > _LONGEST_UNITS:

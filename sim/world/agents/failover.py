@@ -1,4 +1,4 @@
-"""Time the registrations with which agents move to another gateway, and back to their first.
+"""Schedule the registrations with which agents fail over to another gateway, and fail back.
 
 This runs at step boundaries. The registrations that it schedules pass the same stages as all other
 messages.
@@ -47,14 +47,14 @@ class FailoverTimers:
         """Note that a fault may have changed some agents' gateways."""
         self._moved_ns = -1
 
-    def follow(self, state: AgentModelState, leaving: I64, boundary_ns: int) -> int:
+    def update_searches(self, state: AgentModelState, leaving: I64, boundary_ns: int) -> int:
         """Start and end searches, and return how many send a registration in the next time step.
 
         `leaving` lists the online agents whose gateways fail them now, in ascending order.
         """
         agents = leaving
         if self._rules.failback_ns is not None:
-            agents = np.union1d(leaving, self._returning(state, boundary_ns))
+            agents = np.union1d(leaving, self._returning_agents(state, boundary_ns))
         if not np.array_equal(agents, self._agents):
             self._replace_agents(state, agents, boundary_ns)
         return int(np.count_nonzero(self._searches[_DUE_NS] <= boundary_ns + GRID_NS))
@@ -65,7 +65,7 @@ class FailoverTimers:
         places = np.flatnonzero(self._searches[_DUE_NS] <= boundary_ns + GRID_NS)
         agents = self._agents[places]
         (due_ns, wait_ns, number, requests) = np.ascontiguousarray(self._searches[:, places])
-        gateways = self._gateways(agents, number, step)
+        gateways = self._draw_gateways(agents, number, step)
         if self._rules.failback_ns is not None:
             homes = state.registry.first_gateways[agents, 0]
             is_away = state.contacts["home"][agents] != homes
@@ -86,7 +86,7 @@ class FailoverTimers:
         """Return for each node whether it has worked long enough for its agents to return."""
         return boundary_ns - self._failed_ns >= (self._rules.failback_ns or 0)
 
-    def _returning(self, state: AgentModelState, boundary_ns: int) -> I64:
+    def _returning_agents(self, state: AgentModelState, boundary_ns: int) -> I64:
         """Return the online agents that have left a gateway which is ready for them again."""
         registry = state.registry
         homes = registry.first_gateways[:, 0]
@@ -134,7 +134,7 @@ class FailoverTimers:
         rounds, place = np.divmod(number, groups[region])
         return np.asarray((rounds + np.maximum(place - 1, 0)) % HOST_TURNS)
 
-    def _gateways(self, agents: I64, number: I64, step: int) -> I64:
+    def _draw_gateways(self, agents: I64, number: I64, step: int) -> I64:
         """Draw the gateway of each agent's registration. `number` counts its earlier ones."""
         bits = mix_array(self._keys["failover_gateway"], agents, step)
         region = self._starts.searchsorted(agents, side="right") - 1

@@ -1,4 +1,4 @@
-"""Measure what the gateways take of their machines' links and cores in each time step."""
+"""Measure the gateways' link and CPU usage in each time step."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from sim.world.agents.state.model import AgentModelState
 from sim.world.chance import I64
 
 _LARGE_SHARE = 3
-"""The gateway's own work is large if it takes more than one part in so many of a link or cores."""
+"""A gateway's own work is large above 1 / `_LARGE_SHARE` of its link or CPU capacity."""
 
 
 class GatewayWork(NamedTuple):
@@ -53,29 +53,29 @@ class GatewayMeter:
             link_bytes = int(self._capacity[0, node])
             self._large[:CORES, node] = link_bytes * PPM // links_ppm // _LARGE_SHARE
 
-    def _busy_ns(self, world: AgentModelState, now_ns: int | None) -> I64:
+    def _busy_ns(self, state: AgentModelState, now_ns: int | None) -> I64:
         """Return the servers' running sum of time, without any part that lies after `now_ns`."""
         total_ns = np.zeros_like(self._seen_ns)
-        classes = (world.ingress, world.egress, world.shard, world.relay) if self._has_cores else ()
+        classes = (state.ingress, state.egress, state.shard, state.relay) if self._has_cores else ()
         for stations in classes:
             total_ns += np.asarray(stations.state)["busy_ns"]
             if now_ns is not None:
                 total_ns -= np.maximum(stations.free_ns - now_ns, 0).sum(axis=1)
         return total_ns
 
-    def before_reset(self, world: AgentModelState) -> None:
-        """Allow for the running sums being set to 0, as they are when a second is closed."""
+    def before_reset(self, state: AgentModelState) -> None:
+        """Adjust the baselines, because closing a second is about to reset the running sums."""
         if self._capacity is not None:
-            self._seen -= world.counts.machines
-            self._seen_ns -= self._busy_ns(world, None)
+            self._seen -= state.counts.machines
+            self._seen_ns -= self._busy_ns(state, None)
 
-    def end_step(self, world: AgentModelState, now_ns: int) -> None:
+    def end_step(self, state: AgentModelState, now_ns: int) -> None:
         """Add the time step that ends now to `steps`."""
         if self._capacity is None:
             return
-        sums = (world.counts.machines - self._seen).T
-        self._seen = world.counts.machines.copy()
-        busy_ns = self._busy_ns(world, now_ns)
+        sums = (state.counts.machines - self._seen).T
+        self._seen = state.counts.machines.copy()
+        busy_ns = self._busy_ns(state, now_ns)
         users = sums[tables.TO_USERS_BYTES], sums[tables.FROM_USERS_BYTES]
         own = np.array((*users, busy_ns - self._seen_ns))
         self._seen_ns = busy_ns
@@ -108,12 +108,12 @@ class LinkUse:
 
     def crash(self, state: AgentModelState, node: int, now_ns: int) -> None:
         """Keep what a crashing node has sent, and cancel what was booked for later time steps."""
-        cell = (now_ns - 1) // GRID_NS
-        if cell < self._open:
+        step = (now_ns - 1) // GRID_NS
+        if step < self._open:
             # The crash came right after a boundary, at which all usage was already returned.
             state.use.bits[:, node, :] = 0
             return
         book_running(state, node, now_ns)
-        sent = state.use.bits[:, node, cell % CELLS].copy()
+        sent = state.use.bits[:, node, step % CELLS].copy()
         state.use.bits[:, node, :] = 0
-        state.use.bits[:, node, cell % CELLS] = sent
+        state.use.bits[:, node, step % CELLS] = sent

@@ -1,4 +1,4 @@
-"""The messages that wait at the gates of machines whose link or cores are behind.
+"""Queue the agents' messages at machines whose link or CPU is backlogged.
 
 The engine knows what the validators use of a machine, and says at step boundaries how far each part
 is behind. `sim/engine/reference/README.md` states the rules under "Whole machines".
@@ -48,37 +48,37 @@ class HeldMessages:
         self._queues: dict[tuple[int, int], I64] = {}
         """The queues that are not empty, by gate and node."""
 
-    def _collect(self, world: AgentModelState) -> None:
+    def _collect(self, state: AgentModelState) -> None:
         """Move the messages that kernels have held to the ends of their queues."""
-        events = np.asarray(world.pending.due)[codes.HELD, : world.pending.size[codes.HELD]]
+        events = np.asarray(state.pending.due)[codes.HELD, : state.pending.size[codes.HELD]]
         if not len(events):
             return
-        world.pending.size[codes.HELD] = 0
-        rows = np.asarray(world.messages.row)[events["slot"]]
+        state.pending.size[codes.HELD] = 0
+        rows = np.asarray(state.messages.row)[events["slot"]]
         places = events["station"].astype(np.int64) * len(_NEXT) + events["note"]
         order = np.lexsort((rows["attempt"], rows["ident"], events["time_ns"], places))
         for chosen in np.split(order, np.flatnonzero(np.diff(places[order])) + 1):
             node, gate = divmod(int(places[chosen[0]]), len(_NEXT))
-            work = self._work(world, gate, node, rows[chosen])
+            work = self._work(state, gate, node, rows[chosen])
             queue = np.column_stack((events["slot"][chosen], work, events["time_ns"][chosen]))
             if (gate, node) in self._queues:
                 queue = np.concatenate((self._queues[gate, node], queue))
             self._queues[gate, node] = queue
 
-    def _work(self, world: AgentModelState, gate: int, node: int, rows: Any) -> I64:
-        """Return what the messages of some rows need of the part for which a gate holds them."""
+    def _work(self, state: AgentModelState, gate: int, node: int, rows: Any) -> I64:
+        """Return the link bytes or CPU time that the messages held at a gate need."""
         size_bytes: I64 = rows["size_bytes"].astype(np.int64)
         if gate in (EGRESS_GATE, UPLINK_GATE):
             size_bytes[rows["kind"] != MESSAGE] = self._answer_bytes
         if (station := self._stations.get(gate)) is None:
             return size_bytes
         work_ns = station.service_ns + station.service_per_kib_ns * size_bytes // 1024
-        return work_ns * int(world.ingress.state["factor_ppm"][node]) // PPM
+        return work_ns * int(state.ingress.state["factor_ppm"][node]) // PPM
 
-    def backlog(self, world: AgentModelState, now_ns: int) -> tuple[I64, I64]:
+    def backlog(self, state: AgentModelState, now_ns: int) -> tuple[I64, I64]:
         """Return the work that is held, and the longest wait so far, each by [part, node]."""
-        self._collect(world)
-        work = np.zeros((len(MACHINE_PARTS), len(world.down)), np.int64)
+        self._collect(state)
+        work = np.zeros((len(MACHINE_PARTS), len(state.down)), np.int64)
         waits_ns = np.zeros_like(work)
         for (gate, node), queue in self._queues.items():
             part = _PART_OF[gate]
@@ -93,19 +93,19 @@ class HeldMessages:
             waits_ns[node] = max(waits_ns[node], now_ns - queue[0, _SINCE_NS])
         return waits_ns
 
-    def release(self, world: AgentModelState, change: MachineBacklogs, now_ns: int) -> None:
+    def release(self, state: AgentModelState, change: MachineBacklogs, now_ns: int) -> None:
         """Schedule the messages whose turn comes in the next time step, and set the gates."""
-        self._collect(world)
+        self._collect(state)
         for part, gates in enumerate(GATES_OF_PARTS):
             for node, capacity in enumerate(change.capacity[part]):
                 ahead = change.behind[part][node]
                 for gate in gates:
                     if (gate, node) in self._queues:
-                        ahead = self._let_pass(world, (gate, node), ahead, capacity, now_ns)
-                    world.holds[gate, node] = ahead > capacity or (gate, node) in self._queues
+                        ahead = self._release_at_gate(state, (gate, node), ahead, capacity, now_ns)
+                    state.holds[gate, node] = ahead > capacity or (gate, node) in self._queues
 
-    def _let_pass(
-        self, world: AgentModelState, place: tuple[int, int], ahead: int, capacity: int, now_ns: int
+    def _release_at_gate(
+        self, state: AgentModelState, place: tuple[int, int], ahead: int, capacity: int, now_ns: int
     ) -> int:
         """Release messages while the work `ahead` of them is below `capacity`; return that work."""
         gate, node = place
@@ -116,24 +116,24 @@ class HeldMessages:
             self._queues[place] = queue[count:]
         times_ns = [now_ns + 1 + work * GRID_NS // capacity for work in before[:count].tolist()]
         stage, note = _NEXT[gate]
-        _schedule(world, stage, queue[:count, _SLOT], times_ns, node, note)
+        _schedule_at_stage(state, stage, queue[:count, _SLOT], times_ns, node, note)
         return ahead + int(queue[:count, _WORK].sum())
 
-    def crash(self, world: AgentModelState, node: int, now_ns: int) -> None:
+    def crash(self, state: AgentModelState, node: int, now_ns: int) -> None:
         """Hand the messages that wait at a node to the kernel `crash`, which loses them."""
-        self._collect(world)
+        self._collect(state)
         for gate in _NEXT:
             if (queue := self._queues.pop((gate, node), None)) is not None:
-                _schedule(world, codes.LOST, queue[:, _SLOT], [now_ns] * len(queue), 0, 0)
+                _schedule_at_stage(state, codes.LOST, queue[:, _SLOT], [now_ns] * len(queue), 0, 0)
 
 
-def _schedule(
-    world: AgentModelState, stage: int, slots: I64, times_ns: list[int], node: int, note: int
+def _schedule_at_stage(
+    state: AgentModelState, stage: int, slots: I64, times_ns: list[int], node: int, note: int
 ) -> None:
-    first = world.pending.size[stage]
-    events = np.asarray(world.pending.due)[stage, first : first + len(slots)]
+    first = state.pending.size[stage]
+    events = np.asarray(state.pending.due)[stage, first : first + len(slots)]
     events["time_ns"] = times_ns
     events["slot"] = slots
     events["station"] = node
     events["note"] = note
-    world.pending.size[stage] += len(slots)
+    state.pending.size[stage] += len(slots)

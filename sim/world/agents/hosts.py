@@ -25,13 +25,13 @@ class Hosts:
         self._troubled = False
         """Whether any node may be down or still be recorded as down."""
 
-    def crashed(self, state: AgentModelState, node: int, now_ns: int) -> None:
+    def on_crash(self, state: AgentModelState, node: int, now_ns: int) -> None:
         """Record when a node crashed. Call this before the node is marked as down."""
         self._troubled = True
         if not state.down[node]:
             self._down_since_ns[node] = now_ns
 
-    def look(self, state: AgentModelState, boundary_ns: int) -> None:
+    def update_liveness(self, state: AgentModelState, boundary_ns: int) -> None:
         """At a step boundary, update which nodes are known to be down, and replace those hosts."""
         known = state.registry.known_down
         self._troubled = self._troubled and bool(state.down.any() or known.any())
@@ -45,9 +45,9 @@ class Hosts:
         state.registry.deserted[0] = self._p.directory.re_home and found.any()
         state.registry.nearest[:] = -1
         if self._p.directory.replicas > 1:
-            self._rebalance(state, boundary_ns)
+            self._replace_failed_hosts(state, boundary_ns)
 
-    def lose(self, state: AgentModelState, change: CopiesLost, now_ns: int) -> None:
+    def lose_replicas(self, state: AgentModelState, change: CopiesLost, now_ns: int) -> None:
         """Delete some hosts' replicas. Restore those that another host has, and count the bytes."""
         hosts = state.registry.hosts
         struck = np.zeros(len(hosts), dtype=np.uint8)
@@ -57,7 +57,7 @@ class Hosts:
         for shard in change.shards:
             struck[shard] = int(hit[shard].any()) + int(hit[shard][hosts[shard] >= 0].all())
         lose_shards(state, struck, nodes, now_ns)
-        records = self._records(state, now_ns)
+        records = self._records_by_shard(state, now_ns)
         for shard in np.flatnonzero(struck == 1).tolist():
             source = int(hosts[shard][~hit[shard]][0])
             for host in hosts[shard][hit[shard]].tolist():
@@ -69,12 +69,12 @@ class Hosts:
         state.counts.registry[target, MOVED_IN] += (records, records * self._record_bytes)
         state.counts.records[region[source], region[target], 0] += records
 
-    def _rebalance(self, state: AgentModelState, boundary_ns: int) -> None:
+    def _replace_failed_hosts(self, state: AgentModelState, boundary_ns: int) -> None:
         p = self._p
         before = self._current
         down = np.flatnonzero(state.registry.known_down).tolist()
         after = repaired(before, self._base, p.gateways, p.node_region, down=down)
-        records = self._records(state, boundary_ns).tolist()
+        records = self._records_by_shard(state, boundary_ns).tolist()
         for move in hand_over(before, after, records, self._record_bytes, down=down):
             state.counts.registry[move.target, TAKEN_OVER, 0] += 1
             self._count_move(state, move.source, move.target, move.records)
@@ -83,7 +83,7 @@ class Hosts:
         forget_missed(state, changed)
         self._current = after
 
-    def _records(self, state: AgentModelState, now_ns: int) -> I64:
+    def _records_by_shard(self, state: AgentModelState, now_ns: int) -> I64:
         """Return the number of registered agents in each shard."""
         agents = np.flatnonzero(state.population["lease_until_ns"] > now_ns)
         bits = mix_array(int(state.draw["shard"][0]), agents)

@@ -11,8 +11,7 @@ SHARE_STEPS = 1_024
 LONGEST_COST_NS = 10_000_000_000
 """The most of a gateway's budget that counts towards an agent's share, so that it fits 64 bits."""
 WINDOW_BYTES = 65_535
-"""What an agent can send of a request before its gateway asks for more. It is the first window of a
-stream in HTTP/2."""
+"""How much of a request an agent can send unprompted: HTTP/2's initial stream window."""
 NEVER = 1 << 62
 """A time later than any in a run."""
 UNDER_WAY = NEVER - 1
@@ -22,8 +21,7 @@ MESSAGE, LOOKUP_ID, LOOKUP_CAPABILITY, TRANSACTION, REGISTRATION, RENEWAL = rang
 KINDS = ("message", "lookup_id", "lookup_capability", "transaction", "registration", "renewal")
 
 RE_HOME = len(KINDS)
-"""The query by which a gateway becomes an agent's new home. It is not one of `KINDS`, because no
-agent sends it."""
+"""The query that makes a gateway an agent's new home. No agent sends it, so `KINDS` omits it."""
 QUERY_KINDS = (*KINDS, "re_home")
 """The kinds of directory query, by code. Transactions raise no query."""
 WRITING = (REGISTRATION, RENEWAL, RE_HOME)

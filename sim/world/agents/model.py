@@ -73,18 +73,18 @@ class AgentModel:
             )
             workload = WorkloadDraws(parameters, population, keys, chance)
         state = building.result()
-        self._payload = PayloadBook(
+        self._payload = payload = PayloadBook(
             parameters.dissemination, len(parameters.node_region), len(network.regions)
         )
-        self._copies = self._payload.network
-        self._payload.fit(len(state.keys))
-        self._arrays = GrowingState(state, self._payload)
+        self._copies = payload.network
+        payload.fit(len(state.keys))
+        self._arrays = arrays = GrowingState(state, payload)
         self._traffic = TrafficRows(state, self._judge)
         self._commits = Commits(state, self._judge)
         self._link_use = LinkUse()
         self._held = HeldMessages(parameters)
         self._meter = GatewayMeter(len(parameters.node_region))
-        self._ahead = WorkAhead(workload.cell)
+        self._ahead = ahead = WorkAhead(workload.cell)
         self._dht: DhtDirectory | None = None
         if parameters.dht is not None:
             from sim.world.agents.dht_directory import DhtDirectory
@@ -92,46 +92,32 @@ class AgentModel:
             self._dht = DhtDirectory(parameters, network, population, keys, chance)
         start_closed_loops(state, parameters, keys)
         failover = FailoverTimers(parameters, network, keys) if parameters.failover else None
-        self._build_parts(workload, failover, groups, keys)
-        self.precompile()
-
-    def _build_parts(
-        self,
-        workload: WorkloadDraws,
-        failover: FailoverTimers | None,
-        groups: list[I64],
-        keys: dict[str, int],
-    ) -> None:
-        """Build the row collector, the fault handler, the compiler and the clock."""
-        p = self.parameters
-        arrays = self._arrays
-        payload = self._payload
-        meter = self._meter
-        hosts = Hosts(p)
-        outages = Outages(p)
-        requests = RequestTimers(p, arrays, payload, outages)
-        sessions = SessionTimers(arrays, p.directory.replication_lag_ns)
+        outages = Outages(parameters)
         victims = [VictimRequests(group, self._judge) for group in groups]
-        sampling = keys["sample"], p.sample_ppm
+        sampling = keys["sample"], parameters.sample_ppm
         self._rows = RowCollector(
-            self._traffic, self._commits, self._copies, outages, meter, victims, *sampling
+            self._traffic, self._commits, self._copies, outages, self._meter, victims, *sampling
         )
-        agents = workload, self._ahead, sessions, failover
-        gateways = payload, hosts, self._dht, self._held, outages, meter
-        stepper = Stepper(p, arrays, *agents, *gateways, requests, self._commits, self._rows)
-        self._faults = FaultHandler(
-            p, arrays, *agents, *gateways, self._link_use, keys["disconnect"]
-        )
-        callers = stepper, self._faults, payload, self._commits, self._traffic
-        self._compiler = KernelCompiler(callers)
+
+        requests = RequestTimers(parameters, arrays, payload, outages)
+        sessions = SessionTimers(arrays, parameters.directory.replication_lag_ns)
+        # Steps and faults both act on the agents and on their gateways.
+        agents = workload, ahead, sessions, failover
+        gateways = payload, Hosts(parameters), self._dht, self._held, outages, self._meter
+        simulated = parameters, arrays, *agents, *gateways
+        stepper = Stepper(*simulated, requests, self._commits, self._rows)
+        self._faults = FaultHandler(*simulated, self._link_use, keys["disconnect"])
+        compiler = KernelCompiler([stepper, self._faults, payload, self._commits, self._traffic])
         self._clock = AgentClock(
-            p, arrays, stepper, self._ahead, requests, payload, meter, self._rows, self._compiler
+            parameters, arrays, stepper, ahead, requests, payload, self._meter, self._rows, compiler
         )
+        self._compiler = compiler
+        self.precompile()
 
     def __getstate__(self) -> dict[str, Any]:
         """Stop the second thread before any part is pickled."""
         self._clock.join()
-        self._ahead.forget()
+        self._ahead.discard_arrivals()
         return vars(self)
 
     def _joined_state(self) -> AgentModelState:
@@ -229,7 +215,7 @@ class AgentModel:
         self._payload.pull(validator, refs, overdue)
 
     def held_ns(self, refs: Sequence[PayloadRef]) -> I64:
-        """Return the times of `held_by_all` for each batch by itself, by [batch, validator]."""
+        """Return when each validator holds each batch, by [batch, validator]."""
         return self._payload.held_ns(refs)
 
     def fetch(self, refs: Sequence[PayloadRef], validators: I64, signers: I64) -> None:
@@ -274,7 +260,7 @@ class AgentModel:
         return self._meter.steps.popleft()
 
     def copy_work(self) -> I64:
-        """Return what transaction batches have taken of each [part, node] since the start."""
+        """Return the link bytes and CPU time that batches have used so far, by [part, node]."""
         return self._copies.work()
 
     def sealed_bytes(self) -> list[int]:
@@ -283,7 +269,7 @@ class AgentModel:
         return list(self._copies.sealed_bytes.tolist())
 
     def held_work(self) -> tuple[I64, I64]:
-        """Return the work that waits at the gates, and its longest wait, each by [part, node]."""
+        """Return the work queued for links and CPUs, and its longest wait, by [part, node]."""
         return self._held.backlog(self._joined_state(), self.now_ns)
 
     # -- results -----------------------------------------------------------------------------------
@@ -303,13 +289,13 @@ class AgentModel:
         return [*fine_latencies(self._joined_state().counts), *fine_latencies(self._commits.counts)]
 
     def unfinished_copies(self, second: int) -> dict[tuple[int, int], int]:
-        """Return `BatchNetwork.unfinished` for a second that has just been drained."""
+        """Return each uplink's batch backlog in ns at the end of a second that was just drained."""
         return self._copies.unfinished.get(second, {})
 
     def counters(self) -> Counters:
         """Return how many messages of each kind have had each outcome since the start."""
         totals = self._clock.totals()
-        return self._commits.added_to(totals.counters, totals.freed)
+        return self._commits.add_to_counters(totals.counters, totals.freed)
 
     def over_quota(self) -> dict[int, int]:
         """Return the agents whose attempts a quota has refused most often, with these numbers."""
@@ -339,7 +325,7 @@ class AgentModel:
         return dict(zip(SETBACKS, np.hstack(columns), strict=True))
 
     def victim_outcomes(self) -> list[VictimOutcomes]:
-        """Return how the requests to the victims have fared, for each attack that names any."""
+        """Return the outcomes of the requests to victims, for each attack that names any."""
         if not self._rows.victims:
             return []
         return self._rows.victim_outcomes(self._joined_state(), self.now_ns)

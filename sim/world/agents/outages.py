@@ -1,4 +1,4 @@
-"""Judge at each step boundary which gateways agents want to leave, and count the agents cut off.
+"""Detect failing gateways at each step boundary, and count the agents that are cut off.
 
 A gateway is *silent* if it is down or too slow to answer. Its agents' retries then reach their
 secondary gateways. It is *useless* if it answers, but is cut off from the network, lies, or has
@@ -32,7 +32,7 @@ NOBODY = np.zeros(0, dtype=np.int64)
 
 
 class Failures(NamedTuple):
-    """The gateways that fail their agents, by one standard."""
+    """The gateways that are unresponsive (`silent`), or respond but cannot serve (`useless`)."""
 
     silent: Mask
     useless: Mask
@@ -71,7 +71,7 @@ class _CutOffRows:
 
 
 class Outages:
-    """The agents that their gateways fail, and the rows about those that are cut off."""
+    """Tracks which agents have a failing gateway, and records those that are cut off."""
 
     def __init__(self, parameters: AgentParameters) -> None:
         self._p = parameters
@@ -79,7 +79,7 @@ class Outages:
         self._weights = np.array(parameters.weights, dtype=np.float64)
         self._cut_off = _CutOffRows(parameters)
         self._isolated: Mask = np.zeros(nodes, dtype=np.bool_)
-        self._unbearable = Failures(self._isolated, self._isolated)
+        self._failures = Failures(self._isolated, self._isolated)
         """The gateways that agents want to leave."""
         self.commit_waits_ns = np.zeros(nodes, dtype=np.int64)
         """How long each gateway's oldest batch had waited for its commit when this step began."""
@@ -93,7 +93,7 @@ class Outages:
         self._isolated = 2 * (reaches @ self._weights) <= self._weights.sum()
 
     def count(self, state: AgentModelState, held: HeldMessages, boundary_ns: int) -> None:
-        """Judge the gateways, and count the agents for the time step that ends now."""
+        """Detect failing gateways, and count the agents cut off in the step that ends now."""
         self._found = {}
         retries = self._p.retries
         down = state.down != 0
@@ -104,12 +104,12 @@ class Outages:
 
         silent = down | (waits_ns > retries.timeout_ns)
         stalled = self.commit_waits_ns >= (retries.commit_timeout_ns or NEVER)
-        self._unbearable = Failures(silent, self._isolated | lying | stalled)
-        state.registry.failing[:] = silent | self._unbearable.useless
+        self._failures = Failures(silent, self._isolated | lying | stalled)
+        state.registry.failing[:] = silent | self._failures.useless
 
-    def leaving(self, state: AgentModelState) -> I64:
+    def leaving_agents(self, state: AgentModelState) -> I64:
         """Return the online agents that want to leave their gateways, as last judged."""
-        return self._failed_by(state, self._unbearable, falls_back=self._p.retries.limit > 0)
+        return self._failed_by(state, self._failures, falls_back=self._p.retries.limit > 0)
 
     def _failed_by(self, state: AgentModelState, failures: Failures, *, falls_back: bool) -> I64:
         """Return the online agents whom their gateways fail, in ascending order.

@@ -287,8 +287,7 @@ class AgentParameters:
     capabilities: int = 64
     batch_header_bytes: int = 64
     relay: RelayParameters | None = None
-    """The resources of entry gateways, or None if messages go directly to the receiver's
-    gateway."""
+    """The resources of entry gateways; None if messages go straight to the receiver's gateway."""
     sample_ppm: int = 0
     """Share of messages whose exact times are kept as rows."""
     deadline_ns: int = NEVER

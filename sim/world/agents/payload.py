@@ -23,9 +23,9 @@ from sim.world.agents.kernels.payload import (
     GATEWAY,
     HEAD,
     SIZE,
+    compact_rows,
     enter_all,
     hand_over,
-    keep,
     lose_open,
     release_places,
 )
@@ -111,15 +111,14 @@ class PayloadBook:
         self._refs: dict[int, PayloadRef] = {}
         """`_numbers` and `_refs` map between references and numbers of uncommitted batches."""
         self._index: dict[tuple[int, ...], int] = {}
-        """The row of each reference. It is built only when a committed batch is asked for, which is
-        rare."""
+        """The row of each reference, built only on the rare request for a committed batch."""
         self._done = [0] * nodes
         """For each validator, the batch number below which nothing remains to be given to it."""
         self.awaiting = 0
         """The number of transactions in closed batches that are not yet committed."""
 
     def kernel_calls(self, state: AgentModelState) -> Iterator[KernelCall]:
-        """Yield an example of each call of a kernel that the book and its network may make."""
+        """Yield an example of each kernel call that the book and its network may make."""
         book = self._book
         held = self.network.held
         closed = self.closed[0]
@@ -129,14 +128,13 @@ class PayloadBook:
         yield hand_over, book, held, 0, 0, 0, 0, book.before
         yield lose_open, state, self.open, 0, 0
         for name in _COLUMNS:
-            yield keep, getattr(book, name)[:1].reshape(1, -1), book.handed[0]
+            yield compact_rows, getattr(book, name)[:1].reshape(1, -1), book.handed[0]
         yield from self.network.kernel_calls(state, closed, places)
 
     # -- simulation --------------------------------------------------------------------------------
 
     def fit(self, transactions: int) -> None:
-        """Grow `closed` to hold the batches that this many transactions can close in one
-        interval."""
+        """Grow `closed` to hold the batches that `transactions` can close in one interval."""
         room = transactions + self._nodes
         if self.closed.shape[1] < room:
             self.closed = np.zeros((2, room * 3 // 2, len(COLUMNS)), dtype=np.int64)
@@ -144,7 +142,7 @@ class PayloadBook:
     def solve(self, state: AgentModelState, closed: I64, t0: int, t1: int) -> None:
         """Record the batches that closed in (t0, t1], and advance all copies to `t1`."""
         count = len(closed)
-        self._make_room(count, t1)
+        self._make_room_for_batches(count, t1)
         places = self._free[:count]
         self._free = self._free[count:]
         self.network.solve(state, closed, places, t0, t1)
@@ -159,9 +157,9 @@ class PayloadBook:
         self.awaiting += sum(columns[COUNT])
         self._size += count
 
-    def _make_room(self, count: int, now_ns: int) -> None:
+    def _make_room_for_batches(self, count: int, now_ns: int) -> None:
         if self._size + count > len(self._book.batch):
-            self._widen((self._size + count) * 2)
+            self._grow_batch_table((self._size + count) * 2)
         if len(self._free) >= count:
             return
         self._release(now_ns - GRID_NS)
@@ -171,7 +169,7 @@ class PayloadBook:
             fresh = np.arange(places, len(self.network.held), dtype=np.int32)
             self._free = np.concatenate((self._free, fresh))
 
-    def _widen(self, rows: int) -> None:
+    def _grow_batch_table(self, rows: int) -> None:
         for name in _COLUMNS:
             old: NDArray[Any] = getattr(self._book, name)
             fresh = np.zeros((rows, *old.shape[1:]), dtype=old.dtype)
@@ -244,14 +242,16 @@ class PayloadBook:
         The time is NEVER if a batch must be pulled, and otherwise UNDER_WAY if one is still in
         transit. A batch that was dropped from memory was committed long ago, and counts as held.
         """
-        return np.asarray(self.network.held[self._places(refs)].max(axis=0, initial=0), np.int64)
+        return np.asarray(
+            self.network.held[self._places_in_network(refs)].max(axis=0, initial=0), np.int64
+        )
 
     def pull(self, validator: int, refs: tuple[PayloadRef, ...], overdue: int) -> None:
         """At the next step boundary, request those of `refs` that a validator lacks."""
-        self.network.pull(validator, self._places(refs), overdue)
+        self.network.pull(validator, self._places_in_network(refs), overdue)
 
     def held_ns(self, refs: Sequence[PayloadRef]) -> I64:
-        """Return when each validator holds each batch, as `held_by_all` does for all together."""
+        """Return when each validator holds each batch; see `held_by_all` for special times."""
         places = self._each_place(refs)
         held_ns = self.network.held[places]
         held_ns[places < 0] = 0
@@ -276,7 +276,7 @@ class PayloadBook:
         rows = np.array([-1 if row is None else row for row in map(self._row, refs)], np.int64)
         return np.asarray(np.where(rows < 0, -1, self._book.place[rows]), np.int32)
 
-    def _places(self, refs: tuple[PayloadRef, ...]) -> I32:
+    def _places_in_network(self, refs: tuple[PayloadRef, ...]) -> I32:
         places = self._book.place[self._rows(refs)]
         return np.asarray(places[places >= 0])
 
@@ -294,7 +294,7 @@ class PayloadBook:
         batches = self._book.batch[rows]
         self.awaiting -= int(batches[:, COUNT].sum())
         if self._size > _FEW_ROWS:
-            self._forget(now_ns - self._retain_ns)
+            self._prune_committed(now_ns - self._retain_ns)
         return batches
 
     def _first_duplicate(self, refs: tuple[PayloadRef, ...]) -> PayloadRef:
@@ -305,7 +305,7 @@ class PayloadBook:
                 return ref
         raise AssertionError("none of them")
 
-    def _forget(self, before_ns: int) -> None:
+    def _prune_committed(self, before_ns: int) -> None:
         """Drop batches committed before `before_ns`, once they make up half of the table.
 
         A batch that is never committed, or of which a copy is still in transit, is kept. It does
@@ -335,7 +335,7 @@ class PayloadBook:
         self._done = [base + (int(ranks[row - 1]) if row > 0 else 0) for row in starts]
         for name in _COLUMNS:
             column: NDArray[Any] = getattr(self._book, name)
-            keep(column.reshape(len(column), -1), stays)
+            compact_rows(column.reshape(len(column), -1), stays)
         waiting = renumbered(np.fromiter(self._refs, np.int64)).tolist()
         self._refs = dict(zip(waiting, self._refs.values(), strict=True))
         self._numbers = dict(zip(self._refs.values(), waiting, strict=True))
@@ -347,9 +347,9 @@ class PayloadBook:
         """Return those of `refs` that name batches which a gateway really closed."""
         if all(map(self._numbers.__contains__, refs)):
             return refs
-        return tuple(filter(self._is_made, refs))
+        return tuple(filter(self._is_real_batch, refs))
 
-    def _is_made(self, ref: PayloadRef) -> bool:
+    def _is_real_batch(self, ref: PayloadRef) -> bool:
         try:
             self._row(ref)
         except ValueError:
@@ -357,16 +357,14 @@ class PayloadBook:
         return True
 
     def _rows(self, refs: tuple[PayloadRef, ...]) -> I64:
-        """Return the rows of those batches that are still in memory. Raises ValueError as `_row`
-        does."""
+        """Return the rows of the batches still in memory. Raises ValueError as `_row` does."""
         try:
             return np.fromiter(map(self._numbers.__getitem__, refs), np.int64) - self._base
         except KeyError:
             return np.array([row for row in map(self._row, refs) if row is not None], np.int64)
 
     def _row(self, ref: PayloadRef) -> int | None:
-        """Return a batch's row, or None if it was dropped. Raises ValueError if it never
-        existed."""
+        """Return a batch's row, or None if pruned. Raises ValueError if it never existed."""
         number = self._numbers.get(ref)
         if number is not None:
             return number - self._base

@@ -27,8 +27,7 @@ from sim.world.network.tables import NetworkTables
 ALWAYS_NS = 1 << 61
 """The time of the next session change of an agent that is always online."""
 FIRST_TOGGLE = 2
-"""The number of the first session draw. Draws 0 and 1 give the initial state and its remaining
-time."""
+"""The first session draw. Draws 0 and 1 give the initial state and its remaining time."""
 _DRAWN_AT_ONCE = 1 << 14
 """The number of agents drawn at a time. Temporaries of this size fit the CPU cache, which is
 several times faster than allocating them for all agents."""
@@ -168,11 +167,11 @@ def draw_population(
     count = parameters.agents
     row = aligned_rows(AGENT_ROW, count)
     contacts = aligned_rows(CONTACT_ROW, count)
-    _place(contacts, parameters, network)
+    _assign_gateways(contacts, parameters, network)
     for first in range(0, count, _DRAWN_AT_ONCE):
         end = min(count, first + _DRAWN_AT_ONCE)
         index = np.arange(first, end, dtype=np.int64)
-        _draw(row[first:end], contacts[first:end], index, parameters, keys)
+        _draw_attributes(row[first:end], contacts[first:end], index, parameters, keys)
     columns = (
         (contacts if name in (CONTACT_ROW.names or ()) else row)[name]
         for name in Population._fields[2:]
@@ -180,17 +179,19 @@ def draw_population(
     return Population(row, contacts, *columns)
 
 
-def _draw(
+def _draw_attributes(
     row: NDArray[Any], contacts: NDArray[Any], index: I64, p: AgentParameters, keys: dict[str, int]
 ) -> None:
     """Fill in the random attributes of the agents in `index`."""
     key = keys["population"]
     lease_ns = p.directory.lease_ns
     shares = np.cumsum([c.share_ppm for c in p.access])
-    contacts["access"] = shares.searchsorted(_below(mix_array(key, index, 1), PPM), side="right")
+    contacts["access"] = shares.searchsorted(
+        _scale_random_bits(mix_array(key, index, 1), PPM), side="right"
+    )
     row["ident"] = mix_array(key, index, 0)
-    row["capability"] = _below(mix_array(key, index, 2), p.capabilities)
-    row["session"] = _sessions(p.sessions, keys["session"], index)
+    row["capability"] = _scale_random_bits(mix_array(key, index, 2), p.capabilities)
+    row["session"] = _draw_initial_sessions(p.sessions, keys["session"], index)
     row["toggles"] = FIRST_TOGGLE
     row["lease_until_ns"] = NEVER
     row["stored_head"] = -1
@@ -222,8 +223,7 @@ class Neighbours:
         """For each region, the region whose gateways serve it."""
         self.own = [len(by_region[order[0]]) for order in near]
         self.order = [[g for r in order for g in by_region[r]] for order in near]
-        """For each region, all gateways in fallback order. The first `own` of them serve the
-        region."""
+        """For each region, all gateways in fallback order. The first `own` serve the region."""
         allowed = parameters.failover_regions
         self.refuges = [
             [by_region[r] for r in order if allowed is None or r in allowed or r == order[0]]
@@ -284,7 +284,9 @@ def registered_count(parameters: AgentParameters) -> int:
     return parameters.agents * parameters.directory.registered_ppm // PPM
 
 
-def _place(contacts: NDArray[Any], parameters: AgentParameters, network: NetworkTables) -> None:
+def _assign_gateways(
+    contacts: NDArray[Any], parameters: AgentParameters, network: NetworkTables
+) -> None:
     """Spread each region's agents evenly over its gateways, in order.
 
     The secondary is in another zone of the region, else in the same zone, else in the nearest other
@@ -308,7 +310,7 @@ def _place(contacts: NDArray[Any], parameters: AgentParameters, network: Network
             here["secondary"] = other[np.arange(agents) % len(other)]
 
 
-def _sessions(sessions: WeibullSessions | None, key: int, index: I64) -> I64:
+def _draw_initial_sessions(sessions: WeibullSessions | None, key: int, index: I64) -> I64:
     if sessions is None:
         return np.full(len(index), (ALWAYS_NS << 1) | 1, dtype=np.int64)
     tables = session_tables(sessions)
@@ -343,5 +345,5 @@ def past_sessions(
     return since, since - drawn(tables.whole, online == 0, 1)
 
 
-def _below(bits: U64, bound: int) -> I64:
+def _scale_random_bits(bits: U64, bound: int) -> I64:
     return (((bits >> np.uint64(32)) * np.uint64(bound)) >> np.uint64(32)).astype(np.int64)

@@ -30,7 +30,7 @@ class RequiredRows(NamedTuple):
 
 
 @inlined
-def needs(model: Any, fresh: int, idle: int, released: int) -> RequiredRows:
+def required_rows(model: Any, fresh: int, idle: int, released: int) -> RequiredRows:
     """Return the table sizes for an interval with `fresh` new and `released` stored messages.
 
     At least `idle` messages only wait for their commit. Every other message in flight may need a
@@ -56,7 +56,7 @@ def needs(model: Any, fresh: int, idle: int, released: int) -> RequiredRows:
 
 
 @holds_gil
-def slice_adds(model: Any, arrivals: int, idle: int, t1: int) -> tuple[bool, int, int]:
+def interval_growth(model: Any, arrivals: int, idle: int, t1: int) -> tuple[bool, int, int]:
     """Return whether the tables suffice until `t1`, and the `fresh` and `released` counts."""
     fresh = arrivals + model.thinkers.size[0]
     released = 0
@@ -65,7 +65,7 @@ def slice_adds(model: Any, arrivals: int, idle: int, t1: int) -> tuple[bool, int
         if event.time_ns <= t1:
             fresh += 1
             released += int(model.population[event.slot].stored)
-    need = needs(model, fresh, idle, released)
+    need = required_rows(model, fresh, idle, released)
     fits = (
         need.messages < len(model.messages.row)
         and need.offline_store < len(model.offline_store.row)
@@ -89,7 +89,9 @@ class GrowingState:
 
     def make_room_until(self, t1: int) -> None:
         """Grow the tables to hold whatever the interval up to `t1` may add."""
-        fits, fresh, released = slice_adds(self.state, self.arrivals, self._payload.awaiting, t1)
+        fits, fresh, released = interval_growth(
+            self.state, self.arrivals, self._payload.awaiting, t1
+        )
         if not fits:
             self.make_room(fresh, released)
 
@@ -101,7 +103,9 @@ class GrowingState:
     def make_room(self, fresh: int, released: int) -> None:
         """Grow the tables for `fresh` new messages and `released` ones from the offline store."""
         state = self.state
-        need = RequiredRows._make(map(int, needs(state, fresh, self._payload.awaiting, released)))
+        need = RequiredRows._make(
+            map(int, required_rows(state, fresh, self._payload.awaiting, released))
+        )
         for name in ("messages", "offline_store", "queries", "batches"):
             table = getattr(state, name)
             if (longer := grown(table, getattr(need, name))) is not table:

@@ -24,8 +24,7 @@ SAMPLES = (
     *("message", "kind", "source", "destination", *REGIONS),
     *("created_ns", "finished_ns", "reason", "attempts", "size_bytes"),
 )
-"""`reason` is `kinds.DELIVERED` or the reason for the drop. `destination` is -1 if there is
-none."""
+"""`reason` is `kinds.DELIVERED` or the drop reason. `destination` is -1 if there is none."""
 
 LOOKUP_SUMS = (
     *("lookups", "depth", "rounds", "rpcs", "messages", "bytes", "crossings", "timeouts"),

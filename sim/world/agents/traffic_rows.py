@@ -1,5 +1,4 @@
-"""Turn the agent model's running sums into table rows at the end of each second, and keep
-totals."""
+"""Turn the agent model's running sums into table rows after each second, and keep totals."""
 
 from __future__ import annotations
 
@@ -67,13 +66,13 @@ class TrafficRows:
         self._closed: deque[tuple[int, Rows]] = deque()
 
     def kernel_calls(self, state: AgentModelState) -> Iterator[KernelCall]:
-        """Yield an example of each call of a kernel that turns sums into rows."""
+        """Yield an example of each kernel call that turns sums into rows."""
         table = self._totals
-        words = self._lost_writes
+        int64s = self._lost_writes
         places = np.empty(0, np.int32)
-        yield count_running, state, table, words
+        yield count_running, state, table, int64s
         yield list_entries, table, 0, 0, places
-        yield take_entries, table, 0, places, 0, words, table
+        yield take_entries, table, 0, places, 0, int64s, table
         yield list_octaves, state.counts.latency, places
         yield take_latencies, state.counts.latency, places, 0, 0, table
 
@@ -82,23 +81,23 @@ class TrafficRows:
         counts = state.counts
         regions = state.counts.lookups.shape[1]
         self._between += self._sent_between(counts)
-        rows = message_rows(counts, second, self._totals)
+        rows = take_message_rows(counts, second, self._totals)
         rows["demand"] = self.demand.take()
         rows["setbacks"] = self._judge.take_ended(state, counts, second)
         stations = []
         for place, name in enumerate(STATIONS):
-            words = np.asarray(getattr(state, name).state).view(np.int64)
-            stations.append(taken(words.reshape(1, len(state.down), -1), second, SUMS))
+            int64s = np.asarray(getattr(state, name).state).view(np.int64)
+            stations.append(take_sums(int64s.reshape(1, len(state.down), -1), second, SUMS))
             stations[-1][1] = place
         rows["stations"] = np.concatenate(stations, axis=1)
         self._lost_writes += counts.registry[:, tables.LOST_WRITE, 0]
-        rows["lookup_latency"] = _latency_rows(counts.answers, regions, second)
-        rows["registry"] = taken(counts.registry, second)
-        rows["batches"] = taken(counts.batches, second)
-        rows["machines"] = taken(counts.machines, second, range(len(tables.MACHINE_SUMS)))
-        rows["blame"] = taken(counts.blame, second, range(len(tables.BLAME_SUMS)))
-        rows["records"] = taken(counts.records, second, range(counts.records.shape[-1]))
-        rows["lookups"] = taken(
+        rows["lookup_latency"] = _take_latency_rows(counts.answers, regions, second)
+        rows["registry"] = take_sums(counts.registry, second)
+        rows["batches"] = take_sums(counts.batches, second)
+        rows["machines"] = take_sums(counts.machines, second, range(len(tables.MACHINE_SUMS)))
+        rows["blame"] = take_sums(counts.blame, second, range(len(tables.BLAME_SUMS)))
+        rows["records"] = take_sums(counts.records, second, range(counts.records.shape[-1]))
+        rows["lookups"] = take_sums(
             counts.lookups if self._dht else _by_flow(counts.asked, regions), second
         )
         self._closed.append((second, rows))
@@ -151,23 +150,23 @@ class TrafficRows:
         return sum(part.nbytes for _, rows in self._closed for part in rows.values())
 
 
-def message_rows(counts: TrafficCounts, second: int, totals: I64) -> Rows:
+def take_message_rows(counts: TrafficCounts, second: int, totals: I64) -> Rows:
     """Move traffic, latencies and samples from `counts` into rows, and add to `totals`."""
     regions = counts.lookups.shape[1]
-    traffic = taken(_by_flow(counts.traffic, regions), second)
+    traffic = take_sums(_by_flow(counts.traffic, regions), second)
     np.add.at(totals, (traffic[2], traffic[1]), traffic[5])
     samples = counts.samples[: counts.sampled.item()].T.copy()
     counts.sampled[0] = 0
-    latency = _latency_rows(counts.latency, regions, second)
+    latency = _take_latency_rows(counts.latency, regions, second)
     rows = {"traffic": traffic, "latency": latency, "samples": samples}
-    rows["duplicates"] = taken(counts.duplicates, second)
+    rows["duplicates"] = take_sums(counts.duplicates, second)
     if counts.attack_traffic.size:
-        rows["attack_traffic"] = taken(_by_flow(counts.attack_traffic, regions), second)
-        rows["attack_latency"] = _latency_rows(counts.attack_latency, regions, second)
+        rows["attack_traffic"] = take_sums(_by_flow(counts.attack_traffic, regions), second)
+        rows["attack_latency"] = _take_latency_rows(counts.attack_latency, regions, second)
     return rows
 
 
-def drained(seconds: list[Rows]) -> DrainedTables:
+def combine_seconds(seconds: list[Rows]) -> DrainedTables:
     """Combine the rows of several seconds into tables."""
     parts = {
         name: [rows[name] for rows in seconds if name in rows] for name in DrainedTables._fields
@@ -177,10 +176,10 @@ def drained(seconds: list[Rows]) -> DrainedTables:
             np.stack((second, *flow, _OUTCOME[column], _REASON[column], messages, size))
             for second, column, *flow, messages, size in parts[name]
         ]
-    return DrainedTables(*map(_table, tables.COLUMNS, parts.values()))
+    return DrainedTables(*map(_concatenate_rows, tables.COLUMNS, parts.values()))
 
 
-def _latency_rows(histogram: Histogram, regions: int, second: int) -> I64:
+def _take_latency_rows(histogram: Histogram, regions: int, second: int) -> I64:
     """Return the non-empty buckets of a histogram as rows for `second`, and reset them."""
     histogram.single["second"][histogram.dated.item() : histogram.counted.item()] = second
     histogram.dated[:] = histogram.counted
@@ -213,23 +212,23 @@ def _by_flow(sums: NDArray[Any], regions: int) -> I64:
     return np.asarray(sums).view(np.int64).reshape(*sums.shape[:-1], -1, regions, regions, 2)
 
 
-def taken(table: I64, second: int, columns: range | None = None) -> I64:
+def take_sums(table: I64, second: int, columns: range | None = None) -> I64:
     """Return the non-zero entries of int64[..., sums] as (second, indices, sums), and reset them.
 
     `columns` says which columns are sums. By default all are, and an entry counts as non-zero if
     its first sum is.
     """
-    words = table.reshape(-1, table.shape[-1])
+    int64s = table.reshape(-1, table.shape[-1])
     shape = np.array(table.shape[:-1])
-    first, count = (columns.start, len(columns)) if columns else (0, words.shape[1])
-    places = np.empty(len(words), dtype=np.int32)
-    places = places[: list_entries(words, first, count if columns else 1, places)]
+    first, count = (columns.start, len(columns)) if columns else (0, int64s.shape[1])
+    places = np.empty(len(int64s), dtype=np.int32)
+    places = places[: list_entries(int64s, first, count if columns else 1, places)]
     rows = np.empty((1 + len(shape) + count, len(places)), dtype=np.int64)
-    take_entries(words, first, places, second, shape, rows)
+    take_entries(int64s, first, places, second, shape, rows)
     return rows
 
 
-def _table(names: tuple[str, ...], parts: list[I64]) -> dict[str, I64]:
+def _concatenate_rows(names: tuple[str, ...], parts: list[I64]) -> dict[str, I64]:
     if not parts:
         return {name: np.empty(0, dtype=np.int64) for name in names}
     whole = parts[0] if len(parts) == 1 else np.concatenate(parts, axis=1)

@@ -33,7 +33,7 @@ from sim.world.agents.kernels.offered import (
     PopulationArrays,
     alias_columns,
     alias_table,
-    draw_cell,
+    draw_step,
     draw_times,
     draw_uniform,
 )
@@ -54,7 +54,7 @@ from sim.world.kernels.shared import BLOCK, zeros
 
 _NHZ_NS = 1e18
 """The product of a rate in nanohertz and a time in nanoseconds that equals one event."""
-_CELLS_AT_A_TIME = 64
+_STEPS_AT_A_TIME = 64
 
 
 class Arrivals(NamedTuple):
@@ -70,7 +70,7 @@ class Arrivals(NamedTuple):
     size_bytes: NDArray[np.int32]
 
 
-def room_for(count: int) -> Arrivals:
+def empty_arrivals(count: int) -> Arrivals:
     """Allocate columns for `count` arrivals."""
     time_ns = np.empty(count, dtype=np.int64)
     kind = np.empty(count, dtype=np.uint8)
@@ -112,15 +112,15 @@ class WorkloadDraws:
         parameters: AgentParameters,
         population: Population,
         keys: dict[str, int],
-        chance: Chance,
+        streams: Chance,
     ) -> None:
         self._parameters = parameters
         self._longitudes_udeg = parameters.longitudes_udeg
-        self._chance = chance
+        self._streams = streams
         self._agents = parameters.agents
         self._open = [t for t in parameters.traffic if not isinstance(t.arrivals, ClosedLoop)]
         self._bursts = {
-            t.kind: BurstTimeline(t.arrivals, chance, KINDS[t.kind])
+            t.kind: BurstTimeline(t.arrivals, streams, KINDS[t.kind])
             for t in self._open
             if isinstance(t.arrivals, Bursts)
         }
@@ -128,39 +128,39 @@ class WorkloadDraws:
             t.kind: read_load(t.arrivals) for t in self._open if isinstance(t.arrivals, LoadTable)
         }
         exponents = sorted({_exponent_micro(traffic) for traffic in self._open} - {0})
-        self._crowd = _crowd(parameters, keys, chance, len(exponents))
+        self._population = _population_arrays(parameters, keys, streams, len(exponents))
         self._unfilled = dict(enumerate(exponents))
         """The Zipf exponents of the alias tables that the first draw fills, with a kernel."""
         self._plans = {t.kind: _plan(t, self._senders(t)[0], exponents) for t in self._open}
         self._surges: dict[int, Surge] = {}
-        self._redraft()
+        self._rebuild_drafts()
         self._attacks: dict[int, Senders] = {}
         self._floods = {
-            place: _senders(parameters, population, keys["shard"], chance, place, attack)
+            place: _flood_senders(parameters, population, keys["shard"], streams, place, attack)
             for place, attack in enumerate(parameters.attacks)
             if isinstance(attack, Flood)
         }
 
     def kernel_calls(self) -> Iterator[KernelCall]:
-        """Yield an example of each call of a kernel that the draws may make."""
+        """Yield an example of each kernel call that the draws may make."""
         key = np.uint64(0)
-        columns = room_for(0)
-        words = columns.time_ns
+        columns = empty_arrivals(0)
+        int64s = columns.time_ns
         agents = columns.source
-        yield draw_cell, self._crowd, self._arrays, words, np.empty(0, np.bool_), 0, columns
-        yield draw_times, key, 0, words
-        yield draw_uniform, key, 0, 0, 0, 0, words
+        yield draw_step, self._population, self._arrays, int64s, np.empty(0, np.bool_), 0, columns
+        yield draw_times, key, 0, int64s
+        yield draw_uniform, key, 0, 0, 0, 0, int64s
         yield draw_uniform, key, 0, 0, 0, 0, agents
-        yield alias_columns, np.empty(0), words, agents, agents, agents
+        yield alias_columns, np.empty(0), int64s, agents, agents, agents
 
     def surge(self, change: Surge) -> None:
         """Start or stop a surge with the next time step that is drawn."""
         self._surges.pop(change.place, None)
         if change.factor_ppm > PPM:
             self._surges[change.place] = change
-        self._redraft()
+        self._rebuild_drafts()
 
-    def _redraft(self) -> None:
+    def _rebuild_drafts(self) -> None:
         """List the streams to draw: one for each kind of traffic, and those that surges add.
 
         A surge is drawn for all agents, and then restricted to its regions.
@@ -189,19 +189,19 @@ class WorkloadDraws:
         if on and place in self._floods:
             self._attacks[place] = self._floods[place]
 
-    def cell(self, number: int) -> Arrivals:
-        """Draw the arrivals of time step `number`. Their ids start at number << ID_INDEX_BITS."""
+    def cell(self, step: int) -> Arrivals:
+        """Draw the arrivals of time step `step`. Their ids start at number << ID_INDEX_BITS."""
         while self._unfilled:
             row, exponent_micro = self._unfilled.popitem()
             weights = np.arange(1, self._agents + 1, dtype=np.float64) ** -(exponent_micro / PPM)
-            self._crowd.popular[row] = alias_table(weights / weights.sum())
-        block, place = divmod(number, _CELLS_AT_A_TIME)
+            self._population.popular[row] = alias_table(weights / weights.sum())
+        block, place = divmod(step, _STEPS_AT_A_TIME)
         if block != self._counted:
-            self._counts = self._count(block * _CELLS_AT_A_TIME)
+            self._counts = self._draw_counts(block * _STEPS_AT_A_TIME)
             self._counted = block
         most = self._counts[place]
         floods = [
-            (self._flood_count(senders, number, place), senders)
+            (self._draw_flood_count(senders, step, place), senders)
             for place, senders in sorted(self._attacks.items())
         ]
         room = sum(most.tolist() + [count for count, _ in floods])
@@ -209,29 +209,31 @@ class WorkloadDraws:
             raise ValueError(
                 f"{room} arrivals in one 100 ms time step are too many: lower the rates"
             )
-        columns = room_for(room)
-        stays = self._thin(most, number, room)
-        size = draw_cell(self._crowd, self._arrays, most, stays, number, columns)
+        columns = empty_arrivals(room)
+        stays = self._thin(most, step, room)
+        size = draw_step(self._population, self._arrays, most, stays, step, columns)
         for count, senders in floods:
-            self._flood(senders, number, part(columns, size, size + count))
+            self._draw_flood(senders, step, part(columns, size, size + count))
             size += count
         return columns if size == room else part(columns, 0, size)
 
-    def flooded(self, number: int) -> int:
-        """Return how many of the last arrivals of `cell(number)` belong to floods."""
-        return sum(self._flood_count(each, number, place) for place, each in self._attacks.items())
+    def flooded(self, step: int) -> int:
+        """Return how many of a time step's arrivals, the last ones, belong to floods."""
+        return sum(
+            self._draw_flood_count(each, step, place) for place, each in self._attacks.items()
+        )
 
-    def _count(self, first: int) -> I64:
+    def _draw_counts(self, first: int) -> I64:
         """Draw the number of candidates, at each stream's peak rate, for a group of time steps."""
-        cells = range(first, first + _CELLS_AT_A_TIME)
+        steps = range(first, first + _STEPS_AT_A_TIME)
         names = []
         means = []
         for traffic, name, factor_ppm, _ in self._drafts:
             rates = self._senders(traffic)[1] * self._highest_nhz(traffic, first)
-            names += [f"agents/workload/{name}/{cell}" for cell in cells]
+            names += [f"agents/workload/{name}/{step}" for step in steps]
             means += (rates * GRID_NS / _NHZ_NS * (factor_ppm / PPM)).tolist()
-        counts = np.array(self._chance.poissons(names, means), np.int64)
-        return counts.reshape(-1, len(cells)).T.copy()
+        counts = np.array(self._streams.poissons(names, means), np.int64)
+        return counts.reshape(-1, len(steps)).T.copy()
 
     def _senders(self, traffic: Traffic) -> tuple[int, int]:
         """Return the first rank, in registration order, and the number of a kind's senders.
@@ -245,22 +247,22 @@ class WorkloadDraws:
         )
         return (late, self._agents - late) if late < self._agents else (0, self._agents)
 
-    def _flood_count(self, senders: Senders, number: int, place: int) -> int:
-        rng = self._chance.stream(f"agents/assault/{place}/{number}")
+    def _draw_flood_count(self, senders: Senders, step: int, place: int) -> int:
+        rng = self._streams.stream(f"agents/assault/{place}/{step}")
         mean = len(senders.owned) * float(senders.flood.rate_nhz) * GRID_NS / _NHZ_NS
         return int(rng.poisson(mean))
 
-    def _flood(self, senders: Senders, number: int, columns: Arrivals) -> None:
+    def _draw_flood(self, senders: Senders, step: int, columns: Arrivals) -> None:
         """Draw a flood's arrivals in one time step, with uniform senders and receivers."""
         flood, key, owned, to = senders
         time_ns, kind, source, target, size_bytes = columns
-        draw_times(key, number, time_ns)
-        draw_uniform(key, number, SOURCE, 0, len(owned), source)
+        draw_times(key, step, time_ns)
+        draw_uniform(key, step, SOURCE, 0, len(owned), source)
         source.sort()
         source[:] = owned[source]
         target[:] = -1
         if flood.kind in (MESSAGE, kinds.LOOKUP_ID):
-            draw_uniform(key, number, PEER, 0, len(to) or self._agents, target)
+            draw_uniform(key, step, PEER, 0, len(to) or self._agents, target)
             if len(to):
                 target[:] = to[target]
             target[:] = np.where(target == source, (target + 1) % self._agents, target)
@@ -273,57 +275,54 @@ class WorkloadDraws:
         sending = [[not d.regions or region in d.regions for region in regions] for d in drafts]
         return Drafts(
             keys=np.array(
-                [self._chance.key(f"agents/workload/{d.name}") for d in drafts], np.uint64
+                [self._streams.key(f"agents/workload/{d.name}") for d in drafts], np.uint64
             ),
             plans=np.array([self._plans[d.traffic.kind] for d in drafts], np.int64, ndmin=2),
             rates=np.empty((len(drafts), len(regions) + 1)),
             regions=np.array(sending, np.bool_, ndmin=2),
         )
 
-    def _thin(self, most: I64, number: int, room: int) -> NDArray[np.bool_]:
-        """Set the regions' rates for a step, and return which candidates survive thinning by
-        time."""
+    def _thin(self, most: I64, step: int, room: int) -> NDArray[np.bool_]:
+        """Set the regions' rates for a step; return which candidates survive thinning by time."""
         stays = np.empty(room, np.bool_)
         for row in self._thinned:
             arrivals = self._drafts[row].traffic.arrivals
             if isinstance(arrivals, Diurnal) and arrivals.clock:
-                self._arrays.rates[row] = self._local_rates(arrivals, number)[
-                    number % _CELLS_AT_A_TIME
-                ]
+                self._arrays.rates[row] = self._local_rates(arrivals, step)[step % _STEPS_AT_A_TIME]
             else:
                 first = most[:row].sum()
                 count = int(most[row])
-                stays[first : first + count] = self._stays(row, count, number)
+                stays[first : first + count] = self._thin_by_time(row, count, step)
         return stays
 
     def _highest_nhz(self, traffic: Traffic, first: int) -> NDArray[np.float64]:
         """Return the candidate rate of each step in a group, per sender."""
         if profile := self._profiles.get(traffic.kind):
-            edges_ns = range(first * GRID_NS, (first + _CELLS_AT_A_TIME + 1) * GRID_NS, GRID_NS)
+            edges_ns = range(first * GRID_NS, (first + _STEPS_AT_A_TIME + 1) * GRID_NS, GRID_NS)
             means_nhz = np.array([profile.mean_nhz(*ends) for ends in pairwise(edges_ns)])
             return np.asarray(means_nhz / self._senders(traffic)[1])
         if isinstance(traffic.arrivals, Diurnal) and traffic.arrivals.clock:
             return np.asarray(self._local_rates(traffic.arrivals, first)[:, -1])
-        return np.full(_CELLS_AT_A_TIME, _peak_nhz(traffic))
+        return np.full(_STEPS_AT_A_TIME, _peak_nhz(traffic))
 
-    def _local_rates(self, arrivals: Diurnal, number: int) -> Any:
-        """Return the regions' rates (nHz) at the middle of each step in the group of `number`."""
-        return _local_rates(arrivals, self._longitudes_udeg, number // _CELLS_AT_A_TIME)
+    def _local_rates(self, arrivals: Diurnal, step: int) -> Any:
+        """Return the regions' rates (nHz) at the middle of each step in the group of `step`."""
+        return _local_rates(arrivals, self._longitudes_udeg, step // _STEPS_AT_A_TIME)
 
-    def _stays(self, row: int, most: int, number: int) -> NDArray[np.bool_]:
+    def _thin_by_time(self, row: int, most: int, step: int) -> NDArray[np.bool_]:
         """Thin arrivals by the rate at their times (Lewis and Shedler 1979)."""
         draft = self._drafts[row]
         key = self._arrays.keys[row]
         time_ns, thin = np.empty((2, most), dtype=np.int64)
-        draw_times(key, number, time_ns)
-        draw_uniform(key, number, THIN, 0, PPM, thin)
+        draw_times(key, step, time_ns)
+        draw_uniform(key, step, THIN, 0, PPM, thin)
         arrivals = draft.traffic.arrivals
         if isinstance(arrivals, Bursts):
             burst = self._bursts[draft.traffic.kind].burst_at(time_ns)
             rates = np.where(burst, float(arrivals.burst_rate_nhz), float(arrivals.rate_nhz))
         else:
             assert isinstance(arrivals, Diurnal)
-            rates = _daily(arrivals, time_ns)
+            rates = _diurnal_rate_nhz(arrivals, time_ns)
         return np.asarray(thin * (_peak_nhz(draft.traffic) / PPM) < rates)
 
 
@@ -334,15 +333,15 @@ def _exponent_micro(traffic: Traffic) -> int:
     return to.exponent_micro if addressed and not isinstance(to, Uniform) else 0
 
 
-def _crowd(
-    p: AgentParameters, keys: dict[str, int], chance: Chance, tables: int
+def _population_arrays(
+    p: AgentParameters, keys: dict[str, int], streams: Chance, tables: int
 ) -> PopulationArrays:
     digit_bits = (p.agents.bit_length() + 1) // 2
     return PopulationArrays(
         starts=np.concatenate(([0], np.cumsum(p.placement))).astype(np.int64),
-        registration=_words(registration_order(p, keys)),
-        mates=_words(affine(chance.key("agents/communities"), 0, p.agents)),
-        ranks=_words(affine(chance.key("agents/popularity"), 0, p.agents)),
+        registration=_permutation_array(registration_order(p, keys)),
+        mates=_permutation_array(affine(streams.key("agents/communities"), 0, p.agents)),
+        ranks=_permutation_array(affine(streams.key("agents/popularity"), 0, p.agents)),
         popular=zeros((tables, p.agents), np.int64),
         capabilities=p.capabilities,
         digit_bits=digit_bits,
@@ -368,13 +367,13 @@ def _plan(traffic: Traffic, first: int, exponents: list[int]) -> tuple[int, ...]
 @lru_cache(maxsize=2 * len(KINDS))
 def _local_rates(arrivals: Diurnal, longitudes_udeg: tuple[int, ...], block: int) -> Any:
     """Return the rates of a group of steps by [step, region], with the maximum as last column."""
-    numbers = block * _CELLS_AT_A_TIME + np.arange(_CELLS_AT_A_TIME)[:, None]
+    numbers = block * _STEPS_AT_A_TIME + np.arange(_STEPS_AT_A_TIME)[:, None]
     ahead_ns = np.array(longitudes_udeg) / 360e6 * arrivals.period_ns
-    rates = _daily(arrivals, (numbers + 0.5) * GRID_NS + ahead_ns)
+    rates = _diurnal_rate_nhz(arrivals, (numbers + 0.5) * GRID_NS + ahead_ns)
     return np.column_stack((rates, rates.max(axis=1)))
 
 
-def _daily(arrivals: Diurnal, time_ns: NDArray[Any]) -> NDArray[np.float64]:
+def _diurnal_rate_nhz(arrivals: Diurnal, time_ns: NDArray[Any]) -> NDArray[np.float64]:
     """Return the diurnal rate (nHz) at the given times."""
     since_peak = (time_ns - arrivals.peak_ns) % arrivals.period_ns
     angle = since_peak * (2.0 * math.pi / arrivals.period_ns)
@@ -393,34 +392,34 @@ def _peak_nhz(traffic: Traffic) -> float:
     return float(arrivals.rate_nhz)
 
 
-def _senders(
+def _flood_senders(
     p: AgentParameters,
     population: Population,
     shard_key: int,
-    chance: Chance,
+    streams: Chance,
     place: int,
     flood: Flood,
 ) -> Senders:
     """Select the attackers and the targets of the flood at index `place` of the attacks."""
-    key = chance.key(f"agents/assault/{place}")
+    key = streams.key(f"agents/assault/{place}")
     owned = flood.who.rows(population.region, population.home, key)
     if flood.shard is not None:
         bits = mix_array(shard_key, owned) >> np.uint64(32)
         shard = (bits * np.uint64(len(p.shards))) >> np.uint64(32)
         owned = owned[shard.astype(np.int64) == flood.shard]
-    return Senders(flood, np.uint64(key), owned, victims_of(flood, place, population, chance))
+    return Senders(flood, np.uint64(key), owned, victims_of(flood, place, population, streams))
 
 
-def _words(permutation: Affine) -> I64:
-    words = (permutation.factor, permutation.inverse, permutation.offset)
-    return np.array(words, dtype=np.int64)
+def _permutation_array(permutation: Affine) -> I64:
+    int64s = (permutation.factor, permutation.inverse, permutation.offset)
+    return np.array(int64s, dtype=np.int64)
 
 
 class BurstTimeline:
     """The switching times of a two-state Markov-modulated Poisson process, drawn on demand."""
 
-    def __init__(self, bursts: Bursts, chance: Chance, name: str) -> None:
-        self._rng = chance.stream(f"agents/bursts/{name}")
+    def __init__(self, bursts: Bursts, streams: Chance, name: str) -> None:
+        self._rng = streams.stream(f"agents/bursts/{name}")
         whole = bursts.calm_ns + bursts.burst_ns
         self._burst_first = bool(self._rng.random() * whole < bursts.burst_ns)
         means = (bursts.burst_ns, bursts.calm_ns)

@@ -302,12 +302,12 @@ class AgentRegistry:
 
         The rate limits of the gateway and of the whole registry are checked first.
         """
-        self._check(home, region, capability)
+        self._check_indices(home, region, capability)
         self._store.row_of(ident)
-        self._advance(now_ns)
+        self._advance_clock(now_ns)
         verdict = self._meter.admit(home, now_ns)
         if verdict != ADMITTED:
-            return self._refused(VERDICTS[verdict])
+            return self._refuse_write(VERDICTS[verdict])
         lease_until_ns = self.parameters.lease_until(now_ns)
         new = AgentRecord(ident, home, region, capability, lease_until_ns, 0)
         return self._write(new, REGISTERED, home, attempt)
@@ -315,20 +315,20 @@ class AgentRegistry:
     def renew(self, ident: int, *, now_ns: int, attempt: int = 0) -> WriteReceipt:
         """Renew a lease that has not ended, so that it runs for a full lease time from now."""
         until_ns = self.parameters.lease_until(now_ns)
-        return self._changed(ident, RENEWED, now_ns, attempt, lease_until_ns=until_ns)
+        return self._update_record(ident, RENEWED, now_ns, attempt, lease_until_ns=until_ns)
 
     def re_home(self, ident: int, *, home: int, now_ns: int, attempt: int = 0) -> WriteReceipt:
         """Move an agent to the gateway `home`, which sends the write. The lease is unchanged."""
-        self._check(home, 0, 0)
-        return self._changed(ident, RE_HOMED, now_ns, attempt, home=home)
+        self._check_indices(home, 0, 0)
+        return self._update_record(ident, RE_HOMED, now_ns, attempt, home=home)
 
     def leave(self, ident: int, *, now_ns: int, attempt: int = 0) -> WriteReceipt:
         """Delete an agent's record."""
-        return self._changed(ident, LEFT, now_ns, attempt, lease_until_ns=0)
+        return self._update_record(ident, LEFT, now_ns, attempt, lease_until_ns=0)
 
     def expire(self, now_ns: int) -> U64:
         """Drop the records whose lease has ended, on all replicas; return their identities."""
-        self._advance(now_ns)
+        self._advance_clock(now_ns)
         ended, idents = self._store.drop_ended(now_ns)
         for row in ended.tolist():
             self._replicas.forget(row)
@@ -354,13 +354,13 @@ class AgentRegistry:
         each retry. It answers with its own version (`reads: nearest`), or with the newest in its
         quorum.
         """
-        self._check(gateway, 0, 0)
-        self._advance(now_ns)
+        self._check_indices(gateway, 0, 0)
+        self._advance_clock(now_ns)
         shard = self.shard_of(ident)
         self._reads[shard] += 1
-        host = self._coordinator(shard, gateway, attempt)
+        host = self._choose_coordinator(shard, gateway, attempt)
         if not self._replicas.serves(shard, host):
-            return self._counted(ReadAnswer(None, HOST_DOWN, host))
+            return self._count_answer(ReadAnswer(None, HOST_DOWN, host))
         asked = [host]
         wait_ns = 0
         if self.parameters.reads == "quorum":
@@ -368,7 +368,7 @@ class AgentRegistry:
             _, trips = self._round_trips(shard, host)
             wait = quorum_wait_ns(list(trips.values()), self.parameters.replicas)
             if wait is None:
-                return self._counted(ReadAnswer(None, NO_QUORUM, host))
+                return self._count_answer(ReadAnswer(None, NO_QUORUM, host))
             asked = [host, *self._fastest(trips)]
             wait_ns = wait
         row = self._store.row_of(ident)
@@ -378,7 +378,7 @@ class AgentRegistry:
         if record and not record.alive_at(now_ns):
             reason = LEASE_ENDED
         stale = any(write.acknowledged_ns <= now_ns for write in lacking)
-        return self._counted(ReadAnswer(record, reason, host, len(lacking), stale, wait_ns))
+        return self._count_answer(ReadAnswer(record, reason, host, len(lacking), stale, wait_ns))
 
     def find(
         self,
@@ -394,7 +394,7 @@ class AgentRegistry:
         With `alive_at_ns`, only agents whose lease lasts beyond that time are returned. The index
         is read cyclically from position `turn`, so different turns find different agents.
         """
-        self._check(0, region or 0, capability)
+        self._check_indices(0, region or 0, capability)
         if limit < 1 or turn < 0:
             raise ValueError(f"limit {limit}, turn {turn}; need limit >= 1 and turn >= 0")
         return self._store.find(capability, region, limit, alive_at_ns, turn)
@@ -407,7 +407,7 @@ class AgentRegistry:
         alive_at_ns: int = ANY_TIME_NS,
     ) -> int:
         """Count records by capability, region, both or neither; see `find` for `alive_at_ns`."""
-        self._check(0, region or 0, capability or 0)
+        self._check_indices(0, region or 0, capability or 0)
         return self._store.count(capability, region, alive_at_ns)
 
     def hot_shards(self, top: int = 10, *, by: str = "operations") -> list[ShardLoad]:
@@ -432,15 +432,15 @@ class AgentRegistry:
 
     def crash(self, node: int, now_ns: int) -> HostCrash:
         """Crash a node, and return the writes that this undoes. See `Replicas.crash`."""
-        self._check(node, 0, 0)
-        self._advance(now_ns)
-        return self._undone(self._replicas.crash(node, now_ns))
+        self._check_indices(node, 0, 0)
+        self._advance_clock(now_ns)
+        return self._roll_back(self._replicas.crash(node, now_ns))
 
     def recover(self, node: int, now_ns: int) -> HostCrash:
         """Restart a node, and return the writes that this undoes. See `Replicas.recover`."""
-        self._check(node, 0, 0)
-        self._advance(now_ns)
-        return self._undone(self._replicas.recover(node, now_ns))
+        self._check_indices(node, 0, 0)
+        self._advance_clock(now_ns)
+        return self._roll_back(self._replicas.recover(node, now_ns))
 
     def rebalance(
         self, now_ns: int, *, record_bytes: int, left: Sequence[int] = ()
@@ -451,7 +451,7 @@ class AgentRegistry:
         becomes a host again. Returns the transfers. They take effect immediately, and it is up to
         the caller to account for their time and bytes.
         """
-        self._advance(now_ns)
+        self._advance_clock(now_ns)
         p = self.parameters
         before = self._replicas.hosts
         down = self._replicas.long_down(now_ns)
@@ -484,7 +484,7 @@ class AgentRegistry:
 
     # Helpers.
 
-    def _check(self, node: int, region: int, capability: int) -> None:
+    def _check_indices(self, node: int, region: int, capability: int) -> None:
         p = self.parameters
         for what, value, bound in (
             ("node", node, len(p.node_region)),
@@ -494,7 +494,7 @@ class AgentRegistry:
             if not 0 <= value < bound:
                 raise ValueError(f"{what} {value} does not exist: 0 to {bound - 1}")
 
-    def _advance(self, now_ns: int) -> None:
+    def _advance_clock(self, now_ns: int) -> None:
         if now_ns < self.now_ns:
             raise ValueError(f"time goes back: {now_ns} ns after {self.now_ns} ns")
         self.now_ns = now_ns
@@ -502,7 +502,7 @@ class AgentRegistry:
             if self._store.record(row) is None:
                 self._store.free_row(row)
 
-    def _coordinator(self, shard: int, gateway: int, attempt: int) -> int:
+    def _choose_coordinator(self, shard: int, gateway: int, attempt: int) -> int:
         hosts = self._replicas.hosts[shard]
         region = self.parameters.node_region
         near = [0] * len(hosts)
@@ -512,16 +512,16 @@ class AgentRegistry:
         known = [self._replicas.known_down(shard, host, self.now_ns) for host in hosts]
         return coordinator(hosts, near, known, attempt)
 
-    def _changed(
+    def _update_record(
         self, ident: int, what: str, now_ns: int, attempt: int, **changes: int
     ) -> WriteReceipt:
         """Write `changes` to a record, provided that it exists and its lease has not ended."""
-        self._advance(now_ns)
+        self._advance_clock(now_ns)
         old = self.get(ident)
         if old is None:
-            return self._refused(NOT_REGISTERED)
+            return self._refuse_write(NOT_REGISTERED)
         if not old.alive_at(now_ns):
-            return self._refused(LEASE_ENDED)
+            return self._refuse_write(LEASE_ENDED)
         new = old._replace(**changes)
         return self._write(new, what, new.home, attempt)
 
@@ -531,9 +531,9 @@ class AgentRegistry:
         now_ns = self.now_ns
         shard = self.shard_of(new.ident)
         self._writes[shard] += 1
-        host = self._coordinator(shard, gateway, attempt)
+        host = self._choose_coordinator(shard, gateway, attempt)
         if not self._replicas.serves(shard, host):
-            return self._refused(HOST_DOWN, host)
+            return self._refuse_write(HOST_DOWN, host)
         self._number += 1
         out, trips = self._round_trips(shard, host)
         acknowledged_ns = now_ns
@@ -541,7 +541,7 @@ class AgentRegistry:
         if p.writes == "quorum":
             wait = quorum_wait_ns(list(trips.values()), p.replicas)
             if wait is None:
-                return self._refused(NO_QUORUM, host)
+                return self._refuse_write(NO_QUORUM, host)
             acknowledged_ns += wait
             first = self._fastest(trips)
             lagging = [other for other in out if other not in first]
@@ -583,8 +583,7 @@ class AgentRegistry:
         return out, trips
 
     def _fastest(self, trips: dict[int, int]) -> list[int]:
-        """Return the fastest hosts that complete the coordinator's quorum. Ties keep their
-        order."""
+        """Return the fastest hosts that complete the coordinator's quorum, in stable order."""
         up = [other for other, trip in trips.items() if trip != DOWN_NS]
         return sorted(up, key=lambda other: trips[other])[: self.parameters.quorum - 1]
 
@@ -598,7 +597,7 @@ class AgentRegistry:
         bits = mix(key, number, (source << 16) | target)
         return self._network.delay_ns(region[source], region[target], bits)
 
-    def _undone(self, undone: Sequence[UndoneWrite]) -> HostCrash:
+    def _roll_back(self, undone: Sequence[UndoneWrite]) -> HostCrash:
         """Restore the records that undone writes had replaced, and count those writes."""
         gone: dict[bool, list[tuple[int, int]]] = {True: [], False: []}
         for write in undone:
@@ -611,10 +610,10 @@ class AgentRegistry:
         self.counts.update(lost=len(crash.lost), failed=len(crash.failed))
         return crash
 
-    def _refused(self, reason: str, host: int = -1) -> WriteReceipt:
+    def _refuse_write(self, reason: str, host: int = -1) -> WriteReceipt:
         self.counts[reason] += 1
         return WriteReceipt(False, reason, 0, host, self.now_ns)
 
-    def _counted(self, answer: ReadAnswer) -> ReadAnswer:
+    def _count_answer(self, answer: ReadAnswer) -> ReadAnswer:
         self.counts.update([answer.reason] + ["stale"] * answer.stale)
         return answer

@@ -77,8 +77,7 @@ class RegistrationMeter:
         self.registry_due_ns: I64 = np.zeros(1, dtype=np.int64)
 
     def admit(self, gateway: int, now_ns: int) -> int:
-        """Return the verdict on one request. Only an admitted one takes a token from both
-        buckets."""
+        """Return the verdict on a request. Only if admitted does it take from both buckets."""
         own = self.limits.gateway
         whole = self.limits.registry
         own_due = int(self.gateway_due_ns[gateway])

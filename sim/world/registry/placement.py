@@ -52,7 +52,7 @@ def place(
 
     Raises ValueError if there are more replicas than regions with gateways.
     """
-    by_region = _by_region(gateways, node_region)
+    by_region = _gateways_by_region(gateways, node_region)
     if not 1 <= replicas <= len(by_region):
         raise ValueError(
             f"replicas: {replicas}; gateways are in {len(by_region)} regions and no two copies "
@@ -98,11 +98,11 @@ def repaired(
     gone = frozenset(down) | frozenset(left)
     live = {
         region: [host for host in hosts if host not in gone]
-        for region, hosts in _by_region(gateways, node_region).items()
+        for region, hosts in _gateways_by_region(gateways, node_region).items()
     }
     load = _Load({region: hosts for region, hosts in live.items() if hosts})
     kept = [
-        _kept(row, home, gone, frozenset(down), node_region)
+        _surviving_hosts(row, home, gone, frozenset(down), node_region)
         for row, home in zip(current, base, strict=True)
     ]
     for row in kept:
@@ -176,14 +176,16 @@ def coordinator(
     return hosts[choice[attempt % len(choice)]]
 
 
-def _by_region(gateways: Sequence[int], node_region: Sequence[int]) -> dict[int, list[int]]:
+def _gateways_by_region(
+    gateways: Sequence[int], node_region: Sequence[int]
+) -> dict[int, list[int]]:
     by_region: dict[int, list[int]] = {}
     for gateway in gateways:
         by_region.setdefault(node_region[gateway], []).append(gateway)
     return by_region
 
 
-def _kept(
+def _surviving_hosts(
     row: Sequence[int],
     home: Sequence[int],
     gone: Collection[int],
@@ -218,7 +220,7 @@ class _Load:
         """Choose a gateway from the first region in `near` that has one, or else call `take`."""
         for region in near:
             if region in self._hosts:
-                return self._least(region)
+                return self._take_least_loaded(region)
         return self.take(used, turn)
 
     def take(self, used: Collection[int], turn: int, heir_of: tuple[int, int] | None = None) -> int:
@@ -243,9 +245,9 @@ class _Load:
             return -1
         if heir_of:
             self._heirs[(*heir_of, best)] = self._heirs.get((*heir_of, best), 0) + 1
-        return self._least(best)
+        return self._take_least_loaded(best)
 
-    def _least(self, region: int) -> int:
+    def _take_least_loaded(self, region: int) -> int:
         host = min(self._hosts[region], key=lambda one: (self._copies[one], one))
         self.add(host, region)
         return host

@@ -204,7 +204,7 @@ class Replicas:
             chains = pending.get(shard, [])
             sources = self.live(shard)
             group = [other for other in row if self.up(other)]
-            if not sources and self._complete(shard, group, chains, now_ns):
+            if not sources and self._has_all_writes(shard, group, chains, now_ns):
                 sources = group
             if not sources:
                 continue
@@ -214,7 +214,7 @@ class Replicas:
                 self._catch_up(other, sources, list(joined(*chains)), now_ns)
         return self._take_over(host, now_ns)
 
-    def _complete(
+    def _has_all_writes(
         self, shard: int, group: Sequence[int], chains: Sequence[list[PendingWrite]], now_ns: int
     ) -> bool:
         """Return whether a group of hosts together has every write that must not be lost.
@@ -255,7 +255,7 @@ class Replicas:
             for host in old:
                 if host not in new:
                     write.visible_ns.pop(host, None)
-        self._reconsider()
+        self._requeue_writes()
 
     def _writes(self, host: int) -> Iterator[PendingWrite]:
         """Yield the pending writes of a host's shards, with each row's newest write first."""
@@ -275,13 +275,15 @@ class Replicas:
             live = self.live(write.shard)
             holders = [other for other in live if write.at(other, now_ns)]
             if holders:
-                self._send(write, holders[0], live, now_ns)
+                self._send_to_lacking_hosts(write, holders[0], live, now_ns)
             elif len(live) >= self.needed and all(write.unsent(other) for other in live):
                 undone += self._undo(write, now_ns)
-        self._reconsider()
+        self._requeue_writes()
         return undone
 
-    def _send(self, write: PendingWrite, source: int, live: Sequence[int], now_ns: int) -> None:
+    def _send_to_lacking_hosts(
+        self, write: PendingWrite, source: int, live: Sequence[int], now_ns: int
+    ) -> None:
         for host in live:
             if write.unsent(host):
                 delay_ns = self.copy_delay(write.number, source, host)
@@ -313,7 +315,7 @@ class Replicas:
                 write.visible_ns[host] = now_ns
                 write.sender[host] = host
 
-    def _reconsider(self) -> None:
+    def _requeue_writes(self) -> None:
         """Queue all remaining writes for `settle` again, including those that were stuck."""
         waiting = [write for write in joined(self._stuck, self._line) if not write.gone]
         self._stuck.clear()

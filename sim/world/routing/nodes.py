@@ -102,7 +102,7 @@ def build(
         ids = own_ids(parameters, members, chance)
     order = np.argsort(ids)
     node = aligned_rows(NODE_ROW, count)
-    _fill_nodes(node, members, order, ids, np.asarray(host_site), network)
+    _init_node_rows(node, members, order, ids, np.asarray(host_site), network)
     if count > 1 and (node["ident"][1:] == node["ident"][:-1]).any():
         raise ValueError("routing: two members have the same id")
     phases = mix_array(int(draw[REFRESH_DRAW]), node["ident"]) % np.uint64(parameters.refresh_ns)
@@ -121,13 +121,13 @@ def build(
     node_of = np.empty(count, dtype=np.int32)
     node_of[order] = np.arange(count, dtype=np.int32)
     return Bundle(
-        constants=_constants(parameters, count, regions, zones, members.agents),
+        constants=_kernel_constants(parameters, count, regions, zones, members.agents),
         draw=draw,
         node=node,
         ids=ring_ids,
         at=positions,
         region=node["region"].astype(np.uint8),
-        states=words_of(node)[positions],
+        states=packed_states(node)[positions],
         places=places,
         rings=rings,
         cells=cells,
@@ -209,7 +209,7 @@ def with_states(bundle: Bundle, up: Any, since_ns: Any, before_ns: Any) -> Bundl
     bundle.node["up"] = up
     bundle.node["since_ns"] = since_ns
     bundle.node["before_ns"] = before_ns
-    bundle.states[:] = words_of(bundle.node)[bundle.at]
+    bundle.states[:] = packed_states(bundle.node)[bundle.at]
     always = (bundle.node["up"] == 1) & (bundle.node["since_ns"] == ALWAYS_NS)
     bundle.constants["changed"] = int(not always.all())
     return bundle
@@ -224,7 +224,7 @@ def change_states(bundle: Bundle, nodes: NDArray[Any], up: Any, t_ns: int) -> No
         rows["before_ns"][which] = rows["since_ns"][which]
         rows["since_ns"][which] = t_ns
         rows["up"][which] = np.asarray(up)[changed]
-        bundle.states[bundle.places[:, which]] = words_of(rows[which])
+        bundle.states[bundle.places[:, which]] = packed_states(rows[which])
         bundle.constants["changed"] = 1
 
 
@@ -244,8 +244,7 @@ class TableState:
 
 
 def declare(bundle: Bundle) -> TableState:
-    """Summarise the tables that all lookups so far have seen. Without lookups they are
-    converged."""
+    """Summarise the routing tables that lookups have seen; converged if there were no lookups."""
     buckets = int(bundle.tally[BUCKETS])
     contacts = int(bundle.tally[CONTACTS])
     short = int(bundle.tally[SHORT])
@@ -327,8 +326,7 @@ NODE_ROW = line_dtype(
 RING_ROW = np.dtype(
     [("first", np.int64), ("last", np.int64), ("cells", np.int64), ("bits", np.int64)]
 )
-"""One ring, at positions first .. last - 1. Its prefix index starts at `cells` and resolves `bits`
-bits."""
+"""One ring, at positions [first, last). Its prefix index of `bits` bits starts at `cells`."""
 
 CONSTANTS = (
     *(field.name for field in fields(RoutingParameters)),
@@ -438,7 +436,7 @@ class Bundle(NamedTuple):
     region: NDArray[np.uint8]
     """A compact copy of each node's region, because choosing contacts reads many of them."""
     states: I32
-    """A compact copy of the state of the node at each position; see `words_of`."""
+    """A compact copy of the state of the node at each position; see `packed_states`."""
     places: I32
     """The position of each node in each kind of ring, indexed by [kind, node]."""
     rings: Any
@@ -486,37 +484,37 @@ class Bundle(NamedTuple):
     """The lanes whose paths have not ended."""
 
 
-def words_of(node: Any) -> NDArray[np.int32]:
+def packed_states(node: Any) -> NDArray[np.int32]:
     """Pack each node's state as: previous state's moment << 16 | current moment << 1 | up."""
     before, since = (
         np.clip((node[name] >> MOMENT_SHIFT) + MOMENT_ZERO, 0, MOMENT_LAST).astype(np.int32)
         for name in ("before_ns", "since_ns")
     )
-    words: NDArray[np.int32] = (before << 16) | (since << 1) | node["up"].astype(np.int32)
-    return words
+    packed: NDArray[np.int32] = (before << 16) | (since << 1) | node["up"].astype(np.int32)
+    return packed
 
 
 def _scratch(nodes: int, k: int) -> dict[str, Any]:
     """Return the fields of a bundle that lookups write."""
     return {
-        "tally": _unshared(np.int64, len(TALLY)),
-        "running": _unshared(RUNNING, 1),
+        "tally": _padded_zeros(np.int64, len(TALLY)),
+        "running": _padded_zeros(RUNNING, 1),
         "stamp": np.zeros(nodes, dtype=np.int64),
-        "seen": _unshared(np.uint64, SEEN_WORDS),
-        "found": _unshared(np.int64, 2 * MAX_K),
-        "near": _unshared(np.int64, 2 * MAX_K + 2 * SPARE_DRAWS),
-        "distance": _unshared(np.uint64, 2 * MAX_K),
-        "heard": _unshared(HEARD, SHORTLIST_FACTOR * k + 1),
-        "known": _unshared(HEARD, 3 * MAX_K),
-        "liars": _unshared(HEARD, MAX_K + 1),
-        "flights": _unshared(FLIGHT, MAX_ALPHA),
-        "path": _unshared(PATH, LANES),
-        "bucket": _unshared(np.int32, LANES * k).reshape(LANES, k),
-        "active": _unshared(np.int64, LANES),
+        "seen": _padded_zeros(np.uint64, SEEN_WORDS),
+        "found": _padded_zeros(np.int64, 2 * MAX_K),
+        "near": _padded_zeros(np.int64, 2 * MAX_K + 2 * SPARE_DRAWS),
+        "distance": _padded_zeros(np.uint64, 2 * MAX_K),
+        "heard": _padded_zeros(HEARD, SHORTLIST_FACTOR * k + 1),
+        "known": _padded_zeros(HEARD, 3 * MAX_K),
+        "liars": _padded_zeros(HEARD, MAX_K + 1),
+        "flights": _padded_zeros(FLIGHT, MAX_ALPHA),
+        "path": _padded_zeros(PATH, LANES),
+        "bucket": _padded_zeros(np.int32, LANES * k).reshape(LANES, k),
+        "active": _padded_zeros(np.int64, LANES),
     }
 
 
-def _unshared(dtype: Any, count: int) -> NDArray[Any]:
+def _padded_zeros(dtype: Any, count: int) -> NDArray[Any]:
     """Return zeros that share no cache line with other arrays, which another thread may use."""
     margin = -(-LINE_BYTES // np.dtype(dtype).itemsize)
     array = np.zeros(count + 2 * margin, dtype=dtype)[margin:-margin]
@@ -532,8 +530,7 @@ def _places(positions: I32, count: int) -> I32:
 
 
 def _unique_bits(ids: U64, rings: Any) -> I32:
-    """Return for each position how many leading bits distinguish its id from its ring
-    neighbours."""
+    """Return for each position how many leading bits make its id unique in its ring."""
     differing = ids[1:] ^ ids[:-1]
     # Clear the bit below each set bit, so that rounding to a float cannot change the bit length.
     lengths = np.frexp((differing & ~(differing >> np.uint64(1))).astype(np.float64))[1]
@@ -574,7 +571,7 @@ def _site_regions(network: NetworkTables) -> list[int]:
     return [names.setdefault(split_site(site)[0], len(names)) for site in network.regions]
 
 
-def _fill_nodes(
+def _init_node_rows(
     node: Any,
     members: Members,
     order: NDArray[Any],
@@ -638,7 +635,9 @@ def _rings(node: Any, regions: int, zones: int) -> tuple[I32, Any, I32]:
     return positions, rings, np.concatenate(cells)
 
 
-def _constants(p: RoutingParameters, count: int, regions: int, zones: int, are_agents: bool) -> Any:
+def _kernel_constants(
+    p: RoutingParameters, count: int, regions: int, zones: int, are_agents: bool
+) -> Any:
     constants = records(np.zeros(1, dtype=CONSTANTS_ROW))
     inner = WORLD
     if p.kind == HIERARCHICAL:

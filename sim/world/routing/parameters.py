@@ -14,8 +14,7 @@ OUTCOMES = ("found", "not_found", "timed_out", "poisoned")
 
 HONEST, DROP, POISON = range(3)
 BEHAVIOURS = ("honest", "drop", "poison")
-"""How a node treats queries: it answers, stays silent, or names the colluders nearest to the
-key."""
+"""How a node treats queries: it answers, stays silent, or names the key's nearest colluders."""
 AIMED = 4
 """A flag added to a node's behaviour: it misbehaves only for the targeted keys."""
 

@@ -95,8 +95,7 @@ class Paths:
         self.ids = [int(ident) for ident in bundle.node["ident"]]
         self.region = [int(region) for region in bundle.node["region"]]
         self.planted = [int(place) for place in bundle.planted if place < len(self.ids)]
-        """The nodes that an attacker has planted in routing tables, as positions in the world
-        ring."""
+        """The nodes that an attacker planted in routing tables, as global ring positions."""
         self.aimed = False
         """Whether attackers target the key of the current lookup."""
         self.shape = bundle.shape.tolist()
@@ -115,8 +114,8 @@ class Paths:
         whole = Lookup()
         for number in range(c.disjoint_paths):
             run = _LookupPath(self, source, key, goal, t_ns, (ident, attempt, number))
-            path = run.iterative() if c.iterative else run.recursive()
-            whole = path if number == 0 else _combined(whole, path)
+            path = run.run_iterative() if c.iterative else run.run_recursive()
+            whole = path if number == 0 else _merge_path(whole, path)
         if whole.outcome in (POISONED, TIMED_OUT):
             whole.owner = -1
         whole.host = int(self.bundle.node["host"][whole.owner]) if whole.owner >= 0 else -1
@@ -131,13 +130,13 @@ class Paths:
         """Return the key of an agent."""
         if self.c.agents:
             return self.ids[int(self.bundle.node_of[agent])]
-        return self._short(mix(int(self.bundle.draw[AGENT_KEY]), agent))
+        return self._truncate_to_id_bits(mix(int(self.bundle.draw[AGENT_KEY]), agent))
 
     def capability_key(self, capability: int) -> int:
         """Return the key of a capability."""
-        return self._short(mix(int(self.bundle.draw[CAPABILITY_KEY]), capability))
+        return self._truncate_to_id_bits(mix(int(self.bundle.draw[CAPABILITY_KEY]), capability))
 
-    def _short(self, bits: int) -> int:
+    def _truncate_to_id_bits(self, bits: int) -> int:
         shift = 64 - int(self.c.id_bits)
         return bits >> shift << shift
 
@@ -238,7 +237,7 @@ class Paths:
         for bucket in sorted({name for _, buckets in rings for name in buckets}):
             for kind, buckets in rings:
                 here = buckets.get(bucket, [])
-                chosen = self._chosen(x, kind, bucket, here, period, filled_ns)
+                chosen = self._choose_contacts(x, kind, bucket, here, period, filled_ns)
                 if chosen:
                     contacts += chosen
                     break
@@ -256,7 +255,7 @@ class Paths:
                 buckets.setdefault((level, digit), []).append(node)
         return buckets
 
-    def _chosen(
+    def _choose_contacts(
         self,
         x: int,
         kind: int,
@@ -271,7 +270,7 @@ class Paths:
         probability `planted_ppm`.
         """
         code = period << 18 | bucket[0] << 10 | kind << 8 | bucket[1]
-        chosen = self._honest(x, kind, here, code, filled_ns)
+        chosen = self._draw_contacts(x, kind, here, code, filled_ns)
         planted = [node for node in here if node in self.planted]
         if not planted:
             return chosen
@@ -282,7 +281,9 @@ class Paths:
                 chosen[place] = planted[(bits & _LOW) * len(planted) >> 32]
         return chosen
 
-    def _honest(self, x: int, kind: int, here: list[int], code: int, filled_ns: int) -> list[int]:
+    def _draw_contacts(
+        self, x: int, kind: int, here: list[int], code: int, filled_ns: int
+    ) -> list[int]:
         """Draw a bucket's contacts from the nodes in its range that x heard at `filled_ns`."""
         c = self.c
         k = int(c.k)
@@ -291,7 +292,7 @@ class Paths:
         begun = mix(int(self.bundle.draw[CONTACT_DRAW]), self.ids[x], code)
         near = c.proximity and kind == WORLD and c.regions > 1
         drawn: list[int] = []
-        for draw, place in enumerate(_places(begun, len(here), TRIES * k)):
+        for draw, place in enumerate(_draw_indices(begun, len(here), TRIES * k)):
             if len(drawn) >= k and draw >= (2 * k if near else k):
                 break
             node = here[place]
@@ -302,7 +303,7 @@ class Paths:
         return drawn[:k]
 
 
-def _places(begun: int, size: int, tries: int) -> Iterator[int]:
+def _draw_indices(begun: int, size: int, tries: int) -> Iterator[int]:
     """Draw indices below `size`, two from every 64 random bits."""
     for draw in range(tries):
         bits = proceed(begun, draw >> 1)
@@ -310,7 +311,7 @@ def _places(begun: int, size: int, tries: int) -> Iterator[int]:
         yield half * size >> 32
 
 
-def _combined(whole: Lookup, path: Lookup) -> Lookup:
+def _merge_path(whole: Lookup, path: Lookup) -> Lookup:
     """Merge the result of a path into the result of the earlier paths."""
 
     def rank(lookup: Lookup) -> tuple[int, int]:
@@ -368,7 +369,7 @@ class _LookupPath:
 
     # -- recursive ------------------------------------------------------------------------------
 
-    def recursive(self) -> Lookup:
+    def run_recursive(self) -> Lookup:
         """Run one recursive path. If a holder withholds the record, begin again without it."""
         p = self.p
         out = self.out
@@ -378,7 +379,7 @@ class _LookupPath:
             if out.outcome != POISONED or not p.holds(self.at, self.goal, self.key):
                 break
             p.path_of[self.at] = _NO_PATH
-            self.move(self.at, self.source)
+            self.count_hop(self.at, self.source)
             self.run_from_source()
         out.owner = self.at
         out.rounds = min(1, out.rpcs)
@@ -418,12 +419,11 @@ class _LookupPath:
             if p.behaviour(node) == POISON:
                 liars = p.colluders(self.key, 1)
                 if liars and liars[0] != node and p.reaches(node, liars[0]):
-                    self.move(node, liars[0])
+                    self.count_hop(node, liars[0])
                 return True
 
     def next_hop(self) -> int | None:
-        """Forward to the closest responding contact that is closer to the key than the current
-        node."""
+        """Forward to the closest responding contact that is nearer the key than this node."""
         x = self.at
         out = self.out
         for node in sorted(self.p.table(x, out.ring, self.t_ns), key=self.distance):
@@ -432,7 +432,7 @@ class _LookupPath:
             if self.p.taken(node, self.path):
                 continue
             if self.p.answers(x, node):
-                self.move(x, node)
+                self.count_hop(x, node)
                 self.check_deadline()
                 return node
             self.count_query(x, node)
@@ -441,7 +441,7 @@ class _LookupPath:
             self.check_deadline()
         return None
 
-    def move(self, a: int, b: int) -> None:
+    def count_hop(self, a: int, b: int) -> None:
         self.out.delay_ns += self.p.message_ns(a, b, self.ident, self.number + self.out.rpcs)
         self.count_query(a, b)
         self.out.depth += 1
@@ -462,19 +462,19 @@ class _LookupPath:
 
     # -- iterative ------------------------------------------------------------------------------
 
-    def iterative(self) -> Lookup:
+    def run_iterative(self) -> Lookup:
         """Run one iterative path, from the innermost ring outwards."""
         p = self.p
         out = self.out
         out.ring = int(p.c.inner)
         while True:
-            self.begin_ring()
-            self.run_ring()
+            self.seed_shortlist()
+            self.query_until_converged()
             in_time = self.deadline_ns == 0 or out.back_ns <= self.deadline_ns
             if out.ring == self.goal or not in_time:
                 break
             out.ring -= 1
-        self.judge()
+        self.set_outcome()
         whole = out.outcome == FOUND and out.ring == self.goal
         if not in_time and not (whole and out.delay_ns <= self.deadline_ns):
             out.outcome = TIMED_OUT
@@ -485,7 +485,7 @@ class _LookupPath:
         table = self.p.table(node, self.out.ring, self.t_ns)
         return sorted(table, key=self.distance)[: int(self.p.c.k)]
 
-    def begin_ring(self) -> None:
+    def seed_shortlist(self) -> None:
         p = self.p
         paths = int(self.p.c.disjoint_paths)
         self.shortlist = [heard for heard in self.shortlist if heard.status != "silent"]
@@ -495,9 +495,9 @@ class _LookupPath:
             if self.path == 0 and place % paths:
                 p.path_of.setdefault(node, place % paths)
             if place % paths == self.path and not p.taken(node, self.path):
-                self.hear(node, 1)
+                self.add_to_shortlist(node, 1)
 
-    def hear(self, node: int, depth: int) -> None:
+    def add_to_shortlist(self, node: int, depth: int) -> None:
         if any(heard.node == node for heard in self.shortlist):
             return
         self.shortlist.append(_ShortlistEntry(node, depth))
@@ -509,14 +509,14 @@ class _LookupPath:
         unasked = [h for h in hopeful[: int(self.p.c.k)] if h.status == "unasked"]
         return unasked[0] if unasked else None
 
-    def run_ring(self) -> None:
+    def query_until_converged(self) -> None:
         out = self.out
         now_ns = self.out.back_ns
         wave = self.out.rounds + 1
         flights: list[_Flight] = []
         while True:
             while len(flights) < self.p.c.alpha and (entry := self.next_unasked()):
-                flights.append(self.ask(entry, now_ns, wave))
+                flights.append(self.send_request(entry, now_ns, wave))
             if not flights or 0 < self.deadline_ns < now_ns:
                 break
             flight = min(flights, key=lambda f: (f.finish_ns, f.number))
@@ -528,12 +528,12 @@ class _LookupPath:
                 if heard.node == flight.entry.node:
                     heard.status = status
             if flight.answered:
-                self.learn(flight.entry)
+                self.learn_contacts(flight.entry)
             else:
                 out.timeouts += 1
         out.back_ns = now_ns
 
-    def ask(self, entry: _ShortlistEntry, now_ns: int, wave: int) -> _Flight:
+    def send_request(self, entry: _ShortlistEntry, now_ns: int, wave: int) -> _Flight:
         p = self.p
         out = self.out
         node = entry.node
@@ -549,7 +549,7 @@ class _LookupPath:
         back_ns = p.message_ns(node, self.source, self.ident, number + 1)
         return _Flight(entry.arrive_ns + back_ns, order, entry, wave, True)
 
-    def learn(self, entry: _ShortlistEntry) -> None:
+    def learn_contacts(self, entry: _ShortlistEntry) -> None:
         p = self.p
         out = self.out
         if p.behaviour(entry.node) == POISON:
@@ -561,9 +561,9 @@ class _LookupPath:
         out.crossings += p.region[self.source] != p.region[entry.node]
         for node in named:
             if node != self.source and not p.taken(node, self.path):
-                self.hear(node, entry.depth + 1)
+                self.add_to_shortlist(node, entry.depth + 1)
 
-    def judge(self) -> None:
+    def set_outcome(self) -> None:
         """Set the outcome from the closest honest node that answered, which may be the asker."""
         p = self.p
         out = self.out

@@ -107,7 +107,7 @@ def test_locality_and_communities_take_their_shares() -> None:
     expected = (0.3 + 0.7 * own).mean()
     error = math.sqrt(0.25 / len(sender))
     assert near((region[sender] == region[target]).mean(), expected, error)
-    factor, _, offset = source._crowd.mates.tolist()
+    factor, _, offset = source._population.mates.tolist()
     circle = lambda agent: (agent * factor + offset) % 3_000 // 10  # noqa: E731
     inside = 0.7 * 0.5 + (0.3 + 0.7 * 0.5) * 10 / 3_000
     # A tenth of the draws inside a community hit the sender, and move to a neighbour outside it.

@@ -1,7 +1,4 @@
-"""Serve queries at the registry's hosts, send the answers, and wake the waiting messages.
-
-The chunk is the group of up to `BLOCK` messages or queries that are being processed together.
-"""
+"""Serve queries at the registry's hosts, send the answers, and wake the waiting messages."""
 
 from __future__ import annotations
 
@@ -10,14 +7,20 @@ from typing import Any
 from sim.world.agents import kinds
 from sim.world.agents.kernels.outcomes import count_latencies, flow_of
 from sim.world.agents.kernels.replicas import (
-    confirming,
+    confirmers,
     count_records,
     missed_copies,
     read,
     wait_for_quorum,
 )
 from sim.world.agents.kernels.requests import completions
-from sim.world.agents.kernels.resolve import fail, is_cached, owns_entry, release_query, tell
+from sim.world.agents.kernels.resolve import (
+    apply_answer,
+    fail,
+    is_cached,
+    owns_entry,
+    release_query,
+)
 from sim.world.agents.kernels.stations import serve
 from sim.world.agents.kernels.ways import count_unqueued, enter, over_links, schedule_all
 from sim.world.agents.kinds import MESSAGE
@@ -113,7 +116,7 @@ def answer_all(model: Any, host: int, keys: Any, place: int, t0: int, t1: int) -
             query_row.station = host
             if quorum or not is_cached(query_row.kind):
                 writes += not is_cached(query_row.kind)
-                if not act(model, query, t):
+                if not execute_query(model, query, t):
                     continue
             elif looks:
                 read(model, query, t, 0)
@@ -132,7 +135,7 @@ def answer_all(model: Any, host: int, keys: Any, place: int, t0: int, t1: int) -
 
 
 @noinline
-def act(model: Any, query: int, t: int) -> bool:
+def execute_query(model: Any, query: int, t: int) -> bool:
     """Execute a write or a quorum read; return whether the answer can leave immediately."""
     query_row = model.queries.row[query]
     constants = model.constants[0]
@@ -145,7 +148,7 @@ def act(model: Any, query: int, t: int) -> bool:
             fail(model, query, t)
             return False
     if writes:
-        query_row.home = confirming(model, wait) if constants.quorum_writes else 0
+        query_row.home = confirmers(model, wait) if constants.quorum_writes else 0
     elif reads_records(model):
         read(model, query, t, wait)
     if wait > 0:
@@ -200,7 +203,7 @@ def send_answers(model: Any, host: int, count: int) -> int:
 def wake_askers(model: Any, count: int, t1: int) -> None:
     """Complete the chunk's queries, each of which has one waiting message and an expected answer.
 
-    Neither the message's row nor the cache entry is touched; see `resolve.joins`.
+    Neither the message's row nor the cache entry is touched; see `resolve.try_cache`.
     """
     block = model.block
     pending = model.pending
@@ -242,7 +245,7 @@ def reply_all(model: Any, host: int, keys: Any, t0: int) -> None:
             known.state = query_row.found
             known.home = query_row.home
             known.secondary = query_row.secondary
-        wake(model, block.key[j], block.time_ns[j])
+        wake_waiters(model, block.key[j], block.time_ns[j])
 
 
 @cold
@@ -257,15 +260,14 @@ def acknowledge(model: Any, query: int, t: int) -> None:
 
 
 @inlined
-def wake(model: Any, query: int, t: int) -> None:
-    """Complete a query. Each message that waits for it resumes at `t`, or when it started to wait
-    if that is later."""
+def wake_waiters(model: Any, query: int, t: int) -> None:
+    """Complete a query. Each waiting message resumes at `t`, but not before it began to wait."""
     query_row = model.queries.row[query]
     slot = query_row.waiters
     for left in range(query_row.waiting, 0, -1):
         waiter = model.messages.row[slot]
         if model.constants[0].moves and waiter.kind <= kinds.LOOKUP_ID:
-            tell(waiter, query_row)
+            apply_answer(waiter, query_row)
         woken_ns = max(t, waiter.arrival_ns) if left > 1 else t
         schedule(model.pending, codes.RESOLVED, woken_ns, slot, query_row.gateway, query_row.found)
         slot = waiter.following

@@ -12,7 +12,7 @@ import numpy as np
 
 from sim.protocol.units import PPM
 from sim.world.agents import kinds
-from sim.world.agents.kernels.blame import step_mark, wrong
+from sim.world.agents.kernels.blame import mark_wronged, step_mark
 from sim.world.agents.kernels.outcomes import count_message, end_attempt, is_flooded
 from sim.world.agents.kernels.requests import (
     attach,
@@ -164,7 +164,7 @@ def budget_at(model: Any, agent: int, t: int) -> Any:
 
 
 @inlined
-def earn(model: Any, agent: int, t: int) -> None:
+def earn_retries(model: Any, agent: int, t: int) -> None:
     """Add what a new request earns to its sender's budget of retries, if there is one."""
     if len(model.budgets):
         constants = model.constants[0]
@@ -210,7 +210,7 @@ def settle_pass(model: Any, t0: int, t1: int) -> None:
 
 @inner
 def blame_lost_write(model: Any, slot: int, t: int) -> None:
-    """Note that an honest agent is wronged if the network loses its registration or renewal."""
+    """Blame the network if it loses an honest agent's registration or renewal."""
     message = model.messages.row[slot]
     request = request_of(model, slot)
     is_needed = request < 0 or not is_answered(model, request, t)
@@ -219,7 +219,7 @@ def blame_lost_write(model: Any, slot: int, t: int) -> None:
         and not model.final_reason[message.reason]
         and not is_flooded(model, message.ident)
     ):
-        wrong(model.population[message.source], t)
+        mark_wronged(model.population[message.source], t)
 
 
 @compiled

@@ -52,13 +52,13 @@ def bare_state() -> BareState:
 
 
 @compiled
-def bare_cell(state: Any, cell: int) -> None:
+def bare_cell(state: Any, step: int) -> None:
     """Take the messages of one time step from their random draws to the latency histogram."""
     contacts, alias, cache, rows, free, latencies, due, drawn = state
     for purpose, below in enumerate((1 << 27, AGENTS, 1 << 16, _CACHED, _BUCKETS, 2, 2, 2, 512)):
         into = drawn[min(purpose, _REST)]
         for i in range(MESSAGES):
-            into[i] = scaled64(mix64(_KEY, cell, 16 * i + purpose), below)
+            into[i] = scaled64(mix64(_KEY, step, 16 * i + purpose), below)
     targets = drawn[_TARGET]
     for i in range(MESSAGES):  # popularity
         prefetch_near(alias, targets[i + AHEAD])

@@ -1,4 +1,4 @@
-"""Tell whose fault a refusal or a long latency is, where its reason alone would mislead.
+"""Attribute a refusal or a long latency to the agent or the network, where its reason misleads.
 
 An agent is *wronged* from the time step after the registry lost its record, or after an attempt
 of its registration or renewal failed, until a registration or a renewal of it takes effect.
@@ -21,7 +21,7 @@ def step_mark(t: int) -> int:
 
 
 @inlined
-def wrong(agent: Any, t: int) -> None:
+def mark_wronged(agent: Any, t: int) -> None:
     """Note in an agent's row that the network has cost it its registration at `t`."""
     if agent.wronged == 0:
         agent.wronged = step_mark(t)

@@ -29,7 +29,7 @@ from sim.world.agents.kernels.copy_relays import NONE, choose_relays, choose_zon
 from sim.world.agents.kernels.downlinks import wire_ns
 from sim.world.agents.kernels.lanes import book_ahead
 from sim.world.agents.kernels.payload import CLOSED, COUNT, FIRST, GATEWAY, SIZE
-from sim.world.agents.kernels.replicas import blocked
+from sim.world.agents.kernels.replicas import is_blocked
 from sim.world.agents.kernels.ways import COPIES, link_delay, over_links, paced_ns
 from sim.world.agents.kinds import GRID_NS, NEVER, UNDER_WAY
 from sim.world.agents.state import codes
@@ -135,8 +135,7 @@ next step boundary. `t1` is the end of the interval. Events up to `heap_ns` go t
 holds `heaped` of them."""
 
 _PULL_CELLS = 1 << 14
-"""The number of time steps after which the random numbers of a pull repeat, so that `attempt` fits
-32 bits."""
+"""The period in time steps of a pull's random numbers, so that `attempt` fits 32 bits."""
 
 
 def pull_attempt(validator: int, validators: int, now_ns: int) -> int:
@@ -355,12 +354,12 @@ def start(model: Any, net: Any, queue: int, node: int, copy: int) -> None:
         row.span_ns = net.spans_ns[node] = service_ns
     if queue != CPU and model.constants[0].metered:
         bits = count * batch.size_bytes * 8
-        cell = (turn_ns - 1) // GRID_NS
-        book_ahead(model.use.bits, queue, node, turn_ns, turn_ns + service_ns, bits, cell)
+        step = (turn_ns - 1) // GRID_NS
+        book_ahead(model.use.bits, queue, node, turn_ns, turn_ns + service_ns, bits, step)
 
 
 @inlined
-def passes(model: Any, net: Any, queue: int, node: int, copy: int) -> bool:
+def enqueue(model: Any, net: Any, queue: int, node: int, copy: int) -> bool:
     """Add a copy to a queue, and return whether it finishes within the interval.
 
     If so, it finishes at the queue's `free_ns`, but not before it has arrived. Otherwise it
@@ -401,7 +400,7 @@ def send(model: Any, net: Any, node: int, copy: int, now_ns: int) -> None:
         net.copies[copy].time_ns = now_ns
         net.copies[copy].together = together
         together = 1 if net.is_in_turn else 0
-        if passes(model, net, UPLINK, node, copy):
+        if enqueue(model, net, UPLINK, node, copy):
             block.slot[sent] = copy
             block.time_ns[sent] = server.free_ns
             sent += 1
@@ -532,15 +531,14 @@ def on_arrival(model: Any, net: Any, copy: int) -> None:
     if model.down[node]:
         net.queues[DOWNLINK, node].dropped += 1
         drop(model, net, copy, kinds.GATEWAY_DOWN, net.copies[copy].time_ns)
-    elif passes(model, net, DOWNLINK, node, copy):
+    elif enqueue(model, net, DOWNLINK, node, copy):
         end_ns = max(net.queues[DOWNLINK, node].free_ns, net.copies[copy].time_ns)
         receive(model, net, copy, end_ns)
 
 
 @inlined
 def on_received(model: Any, net: Any, copy: int) -> None:
-    """Forward a received batch to the receiver's children, if any, and queue its signature
-    check."""
+    """Forward a received batch to the receiver's children, and queue its signature check."""
     row = net.copies[copy]
     if row.child != NONE and net.withholds[row.receiver]:
         abandon_children(model, net, copy, row.time_ns)
@@ -550,7 +548,7 @@ def on_received(model: Any, net: Any, copy: int) -> None:
         child = row.child
         row.child = NONE
         send(model, net, row.receiver, child, row.time_ns)
-    if passes(model, net, CPU, row.receiver, copy):
+    if enqueue(model, net, CPU, row.receiver, copy):
         finish(net, copy, net.queues[CPU, row.receiver].free_ns)
 
 
@@ -641,7 +639,7 @@ def launch(model: Any, net: Any, place: int, closed: Any) -> None:
 
 
 @compiled
-def want(net: Any, places: Any, validator: int, overdue: int) -> None:
+def add_pulls(net: Any, places: Any, validator: int, overdue: int) -> None:
     """Register a validator's pulls for the batches that it lacks; see `AgentModel.pull`."""
     cursor = net.cursor[0]
     for place in places:
@@ -653,7 +651,7 @@ def want(net: Any, places: Any, validator: int, overdue: int) -> None:
 
 
 @compiled
-def want_from(net: Any, places: Any, receivers: Any, senders: Any, asks: int) -> None:
+def add_pulls_from(net: Any, places: Any, receivers: Any, senders: Any, asks: int) -> None:
     """Register pulls that each name their sender, unless the receiver holds the batch."""
     cursor = net.cursor[0]
     for i in range(len(places)):
@@ -688,7 +686,7 @@ def nearest_holders(model: Any, net: Any, pull: Any, now_ns: int) -> int:
         if net.withholds[other] and other != gateway:
             continue
         trip_ns = 0 if pull.asks == FROM_ANY else round_trip_ns(links, node, other)
-        if trip_ns > best_ns or blocked(links, node, other) or blocked(links, other, node):
+        if trip_ns > best_ns or is_blocked(links, node, other) or is_blocked(links, other, node):
             continue
         if trip_ns < best_ns:
             best_ns = trip_ns
@@ -699,7 +697,7 @@ def nearest_holders(model: Any, net: Any, pull: Any, now_ns: int) -> int:
 
 
 @cold
-def request_wanted(model: Any, net: Any, now_ns: int) -> None:
+def send_pulls(model: Any, net: Any, now_ns: int) -> None:
     """Send all registered pull requests. This is called at a step boundary."""
     draws = model.draw[0]
     cursor = net.cursor[0]
@@ -731,7 +729,7 @@ def solve(model: Any, net: Any, closed: Any, places: Any, t0: int, t1: int) -> N
     """
     net.cursor[0].t1 = t1
     if t0 % GRID_NS == 0:
-        request_wanted(model, net, t0)
+        send_pulls(model, net, t0)
     for i in range(len(places)):
         launch(model, net, places[i], closed[i])
     for queue in range(QUEUES):

@@ -21,7 +21,7 @@ _AHEAD = 12
 
 
 @compiled
-def list_requests(model: Any, bundle: Any, askers: Any, first: int, requests: Any) -> None:
+def list_requests(model: Any, dht_arrays: Any, askers: Any, first: int, requests: Any) -> None:
     """Fill `requests` with the lookups for this interval's queries, from number `first` on.
 
     Nothing else is written, so two threads may list different queries at the same time.
@@ -30,7 +30,7 @@ def list_requests(model: Any, bundle: Any, askers: Any, first: int, requests: An
     agents = model.constants[0].agents
     end = first + len(requests)
     for i in range(first, end):
-        prefetch_for_requests(model, bundle, due, i, end)
+        prefetch_for_requests(model, dht_arrays, due, i, end)
         query_row = model.queries.row[due[i].slot]
         request = requests[i - first]
         request.t_ns = due[i].time_ns
@@ -38,46 +38,46 @@ def list_requests(model: Any, bundle: Any, askers: Any, first: int, requests: An
         request.attempt = query_row.attempt
         request.source = askers.node[query_row.gateway]
         if request.source < 0:
-            request.source = bundle.node_of[query_row.following]
+            request.source = dht_arrays.node_of[query_row.following]
         if query_row.kind == LOOKUP_CAPABILITY:
-            request.key = capability_key(bundle, query_row.key - agents)
+            request.key = capability_key(dht_arrays, query_row.key - agents)
             request.home_region = -1
         else:
-            request.key = agent_key(bundle, query_row.key)
+            request.key = agent_key(dht_arrays, query_row.key)
             request.home_region = askers.home_region[model.contacts[query_row.key].region]
 
 
 @inlined
-def prefetch_for_requests(model: Any, bundle: Any, due: Any, i: int, end: int) -> None:
+def prefetch_for_requests(model: Any, dht_arrays: Any, due: Any, i: int, end: int) -> None:
     """Prefetch in three steps: the rows of later queries, their agents, and those agents' ids."""
     rows = model.queries.row
-    agents_are_nodes = bundle.constants[0].agents != 0
+    agents_are_nodes = dht_arrays.constants[0].agents != 0
     if i + 3 * _AHEAD >= end:
         return
     prefetch(rows, due[i + 3 * _AHEAD].slot)
     query_row = rows[due[i + 2 * _AHEAD].slot]
     prefetch(model.contacts, query_row.key)
     if agents_are_nodes:
-        prefetch(bundle.node_of, query_row.following)
-        prefetch(bundle.node_of, query_row.key)
+        prefetch(dht_arrays.node_of, query_row.following)
+        prefetch(dht_arrays.node_of, query_row.key)
         query_row = rows[due[i + _AHEAD].slot]
         if query_row.kind != LOOKUP_CAPABILITY:
-            prefetch(bundle.ids, bundle.node_of[query_row.key])
+            prefetch(dht_arrays.ids, dht_arrays.node_of[query_row.key])
 
 
 @compiled
-def send_queries(model: Any, bundle: Any, results: Any) -> None:
+def send_queries(model: Any, dht_arrays: Any, results: Any) -> None:
     """Count this interval's DHT lookups and send their queries to the hosts found, in order."""
     due = model.pending.due[codes.ROUTING]
     for i in range(len(results)):
         if i + _AHEAD < len(results):
             prefetch(model.queries.row, due[i + _AHEAD].slot)
-        send_query(model, bundle, results[i], due[i].slot, due[i].time_ns)
+        send_query(model, dht_arrays, results[i], due[i].slot, due[i].time_ns)
     model.pending.size[codes.ROUTING] = 0
 
 
 @inlined
-def count_on_links(model: Any, bundle: Any, found: Any, query_row: Any, host: int) -> None:
+def count_on_links(model: Any, dht_arrays: Any, found: Any, query_row: Any, host: int) -> None:
     """Count a lookup's bytes on the links of gateways. One drawn gateway stands for all on its way.
 
     `host` is the gateway that it found, or -1.
@@ -85,12 +85,14 @@ def count_on_links(model: Any, bundle: Any, found: Any, query_row: Any, host: in
     machines = model.counts.machines
     gateway = np.int64(query_row.gateway)
     bits = mix64(model.draw[0].query_loss, query_row.ident, query_row.attempt)
-    other = np.int64(bundle.node[bundle.node_of[modulo64(bits, len(bundle.node_of))]].host)
+    other = np.int64(
+        dht_arrays.node[dht_arrays.node_of[modulo64(bits, len(dht_arrays.node_of))]].host
+    )
     if model.down[other]:
         other = gateway
-    is_iterative = bundle.constants[0].iterative
+    is_iterative = dht_arrays.constants[0].iterative
     requests = np.int64(found.rpcs) if is_iterative else 1
-    asked_bytes = min(np.int64(found.bytes), requests * bundle.constants[0].rpc_bytes)
+    asked_bytes = min(np.int64(found.bytes), requests * dht_arrays.constants[0].rpc_bytes)
     rest_bytes = found.bytes - asked_bytes
     machines[gateway, SENT_BYTES] += asked_bytes
     machines[other, SENT_BYTES] += rest_bytes
@@ -99,7 +101,7 @@ def count_on_links(model: Any, bundle: Any, found: Any, query_row: Any, host: in
 
 
 @inlined
-def send_query(model: Any, bundle: Any, found: Any, query: int, t: int) -> None:
+def send_query(model: Any, dht_arrays: Any, found: Any, query: int, t: int) -> None:
     """Send a query to the host that its lookup found, or fail it if the lookup or link fails."""
     query_row = model.queries.row[query]
     links = model.links
@@ -117,7 +119,7 @@ def send_query(model: Any, bundle: Any, found: Any, query: int, t: int) -> None:
     sums[6] += found.crossings
     sums[7] += found.timeouts
     if model.constants[0].gateways_route:
-        count_on_links(model, bundle, found, query_row, host)
+        count_on_links(model, dht_arrays, found, query_row, host)
     if host < 0:
         fail(model, query, t + found.delay_ns)
         return
@@ -131,7 +133,7 @@ def send_query(model: Any, bundle: Any, found: Any, query: int, t: int) -> None:
         ):
             fail(model, query, t)
             return
-        if bundle.constants[0].iterative and query_row.kind in (REGISTRATION, RENEWAL, RE_HOME):
+        if dht_arrays.constants[0].iterative and query_row.kind in (REGISTRATION, RENEWAL, RE_HOME):
             # An iterative write is sent after the lookup ends, whereas a read travels with it.
             bits = mix64(model.draw[0].query_delay, query_row.ident, query_row.attempt)
             arrival = t + found.back_ns + link_delay(links, gateway, host, bits)

@@ -12,7 +12,7 @@ from typing import Any
 import numpy as np
 
 from sim.protocol.units import PPM
-from sim.world.agents.kernels.stations import arrive, begin, start_waiting
+from sim.world.agents.kernels.stations import arrive, start_job, start_waiting
 from sim.world.agents.state import codes
 from sim.world.kernels.events import SLOT, TIME_SHIFT, ask_near, order_keys
 from sim.world.kernels.shared import inlined, noinline
@@ -60,7 +60,7 @@ def receive(model: Any, leg: int, node: int, jobs: Any, completions: Any) -> int
             continue
         job = row[slot]
         job.arrival_ns = start_ns = max(free[0], t - lead_ns(model, leg, job, station))
-        n = begin(station, free, job, slot, start_ns, completions, n)
+        n = start_job(station, free, job, slot, start_ns, completions, n)
         job.arrival_ns = t
     if station.waiting > 0:
         n = start_waiting(station, free, row, completions.t1, completions, n)

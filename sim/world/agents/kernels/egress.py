@@ -1,10 +1,4 @@
-"""The stages from the last gateway to the receiver: unpacking, egress, and delivery or storage.
-
-The chunk is the group of up to `BLOCK` messages or queries that are being processed together.
-
-An agent's contact row caches its gateways and whether it is online. `ask_far` prefetches the rows
-of events that are served later.
-"""
+"""The stages from the last gateway to the receiver: unpacking, egress, and delivery or storage."""
 
 from __future__ import annotations
 
@@ -95,10 +89,10 @@ def arrival_pass(model: Any, t0: int, t1: int) -> None:
         for low in range(0, n, BLOCK):
             ended = model.keys[low : min(low + BLOCK, n)]
             place = unpacked.first[node] + low
-            count = meet_receivers(model, node, ended, place, t0)
+            count = list_deliverable(model, node, ended, place, t0)
             if model.holds[kinds.UPLINK_GATE, node]:
                 count = hold_before_uplink(model, node, count, t0)
-            last_miles(model, node, count, t0, t1)
+            send_to_agents(model, node, count, t0, t1)
     store_pass(model, t0, t1)
 
 
@@ -120,7 +114,7 @@ def receiver_of(message: Any) -> int:
 
 
 @noinline
-def meet_receivers(model: Any, node: int, keys: Any, place: int, t0: int) -> int:
+def list_deliverable(model: Any, node: int, keys: Any, place: int, t0: int) -> int:
     """Fill the chunk with the messages leaving egress whose receivers are online; return how many.
 
     Messages whose rows do not say whether the receiver is online are handled last, after the
@@ -162,7 +156,7 @@ def meet_receivers(model: Any, node: int, keys: Any, place: int, t0: int) -> int
 
 
 @noinline
-def last_miles(model: Any, node: int, count: int, t0: int, t1: int) -> None:
+def send_to_agents(model: Any, node: int, count: int, t0: int, t1: int) -> None:
     """Send the chunk's messages from the gateway `node` over their receivers' access links."""
     block = model.block
     events = model.pending.due[codes.LAST_MILE]

@@ -6,11 +6,11 @@ from typing import Any
 
 from sim.world.agents.kernels.attempts import settle_pass
 from sim.world.agents.kernels.offline_store import release
-from sim.world.agents.kernels.outcomes import let_go
+from sim.world.agents.kernels.outcomes import release_attempt
 from sim.world.agents.kernels.replicas import crash_records
-from sim.world.agents.kernels.requests import attach, doubt_lease, new_message, share
+from sim.world.agents.kernels.requests import attach, clear_lease_flags, new_message, share
 from sim.world.agents.kernels.resolve import crash_resolve, fail
-from sim.world.agents.kernels.stages import left
+from sim.world.agents.kernels.stages import on_departure
 from sim.world.agents.kernels.stations import empty_station
 from sim.world.agents.kernels.transit import lose_batch
 from sim.world.agents.kinds import (
@@ -77,18 +77,18 @@ def restart(model: Any, node: int, receivers: Any, now_ns: int) -> None:
 def note_departures(model: Any, agents: Any, now_ns: int) -> None:
     """Note that a mass disconnect ends the sessions of some agents."""
     for i in range(len(agents)):
-        left(model, agents[i], now_ns)
+        on_departure(model, agents[i], now_ns)
 
 
 @compiled
-def forget(model: Any, agents: Any, due_ns: Any, size: int) -> None:
+def deregister(model: Any, agents: Any, due_ns: Any, size: int) -> None:
     """Cancel the registrations of disconnected agents. Each registers again at its `due_ns`."""
     for i in range(len(agents)):
         agent = agents[i]
         due = due_ns[i]
         row = model.population[agent]
         row.lease_until_ns = 0
-        doubt_lease(model.contacts[agent])
+        clear_lease_flags(model.contacts[agent])
         ident = RECONNECT_ID_BIT | (agent << ID_INDEX_BITS) | row.toggles
         slot = new_message(model, ident, REGISTRATION, agent, -1, size, due)
         schedule(model.pending, codes.RETURNS, due, slot, 0, 0)
@@ -128,7 +128,7 @@ def register_elsewhere(
 def end_searches(model: Any, requests: Any, now_ns: int) -> None:
     """End searches for a gateway. One that has had no answer, and can get none, is withdrawn."""
     for request in requests:
-        let_go(model, request, now_ns)
+        release_attempt(model, request, now_ns)
 
 
 @inner

@@ -1,10 +1,4 @@
-"""The stages from an agent through its gateway: sending, admission, ingress and routing.
-
-The chunk is the group of up to `BLOCK` messages or queries that are being processed together.
-
-An agent's contact row caches its gateways and whether it is online. `ask_far` prefetches the rows
-of events that are served later.
-"""
+"""The stages from an agent through its gateway: sending, admission, ingress and routing."""
 
 from __future__ import annotations
 
@@ -13,14 +7,14 @@ from typing import Any
 import numpy as np
 
 from sim.world.agents import kinds
-from sim.world.agents.kernels.attempts import earn
+from sim.world.agents.kernels.attempts import earn_retries
 from sim.world.agents.kernels.downlinks import wire_ns
 from sim.world.agents.kernels.outcomes import (
     count_flooded,
     count_message,
     end_attempt,
     flow_of,
-    think,
+    start_thinking,
 )
 from sim.world.agents.kernels.requests import (
     addressee,
@@ -41,7 +35,7 @@ from sim.world.agents.kernels.requests import (
     write_ends,
     write_message,
 )
-from sim.world.agents.kernels.resolve import ask_all, enter_asker, limited, move_senders
+from sim.world.agents.kernels.resolve import ask_all, enter_asker, hits_limit, move_senders
 from sim.world.agents.kernels.stations import serve, set_service_times
 from sim.world.agents.kernels.ways import enter, over_last_miles, schedule_all
 from sim.world.agents.kinds import GRID_NS, MESSAGE
@@ -76,41 +70,41 @@ from sim.world.kernels.slots import give_back, list_free, take_listed
 
 
 @noinline
-def offer_pass(model: Any, cell: Any, t0: int, t1: int) -> None:
+def offer_pass(model: Any, arrivals: Any, t0: int, t1: int) -> None:
     """Create and send the messages for this interval's arrivals whose senders are online."""
     block = model.block
     first = t0 // GRID_NS << kinds.ID_INDEX_BITS
-    for low in range(0, len(cell.time_ns), BLOCK):
-        count = list_offered(model, cell, low, t0, t1)
+    for low in range(0, len(arrivals.time_ns), BLOCK):
+        count = list_offered(model, arrivals, low, t0, t1)
         list_free(model.messages, count, block.slot)
-        write_offered(model, cell, count, first)
+        write_offered(model, arrivals, count, first)
         for j in range(count if len(model.first_flooded) else 0):
             count_flooded(model, model.messages.row[block.slot[j]], codes.OFFERED_COLUMN)
         for j in range(count if len(model.budgets) else 0):
-            earn(model, cell.source[block.key[j]], t1)
+            earn_retries(model, arrivals.source[block.key[j]], t1)
         take_listed(model.messages, block.slot[max(count - 1, 0)], count)
         send_all(model, count)
 
 
 @noinline
-def list_offered(model: Any, cell: Any, low: int, t0: int, t1: int) -> int:
+def list_offered(model: Any, arrivals: Any, low: int, t0: int, t1: int) -> int:
     """Select from `BLOCK` arrivals those in (t0, t1] with an online sender; return their number.
 
-    Their indices in `cell` become the chunk's keys.
+    Their indices in `arrivals` become the chunk's keys.
     """
     block = model.block
     count = 0
     whole = t1 - t0 == GRID_NS
-    for i in range(low, min(low + BLOCK, len(cell.time_ns))):
-        ask_for_contact(model, cell.source, i)
+    for i in range(low, min(low + BLOCK, len(arrivals.time_ns))):
+        prefetch_contact(model, arrivals.source, i)
         block.key[count] = i
-        if whole or t0 < cell.time_ns[i] <= t1:
-            count += online_at(model, cell.source[i], cell.time_ns[i])
+        if whole or t0 < arrivals.time_ns[i] <= t1:
+            count += online_at(model, arrivals.source[i], arrivals.time_ns[i])
     return count
 
 
 @noinline
-def write_offered(model: Any, cell: Any, count: int, first: int) -> None:
+def write_offered(model: Any, arrivals: Any, count: int, first: int) -> None:
     """Fill in and count the message rows of the chunk's arrivals. Ids start at `first`."""
     block = model.block
     contacts = model.contacts
@@ -121,14 +115,14 @@ def write_offered(model: Any, cell: Any, count: int, first: int) -> None:
     for j in range(count):
         i = block.key[j]
         message = model.messages.row[block.slot[j]]
-        ask_for_contact(model, cell.target, i)
+        prefetch_contact(model, arrivals.target, i)
         prefetch_near(model.messages.row, block.slot[j + NEAR])
-        kind = cell.kind[i]
-        size = cell.size_bytes[i]
-        t = cell.time_ns[i]
+        kind = arrivals.kind[i]
+        size = arrivals.size_bytes[i]
+        t = arrivals.time_ns[i]
         block.time_ns[j] = t
-        source = cell.source[i]
-        target = cell.target[i]
+        source = arrivals.source[i]
+        target = arrivals.target[i]
         write_message(message, block.ident[j], kind, source, target, size, t)
         sender = contacts[source]
         other = contacts[addressee(kind, source, target)]
@@ -140,7 +134,7 @@ def write_offered(model: Any, cell: Any, count: int, first: int) -> None:
 
 
 @inlined
-def ask_for_contact(model: Any, agents: Any, i: int) -> None:
+def prefetch_contact(model: Any, agents: Any, i: int) -> None:
     """In a loop over `agents`, prefetch later contact rows, first into L2 and then into L1."""
     prefetch(model.contacts, agents[min(i + BLOCK, len(agents) - 1)])
     prefetch_near(model.contacts, agents[min(i + 3 * NEAR, len(agents) - 1)])
@@ -197,7 +191,7 @@ def send_all(model: Any, count: int) -> None:
 
 
 @noinline
-def again_pass(model: Any, t0: int, t1: int) -> None:
+def retry_pass(model: Any, t0: int, t1: int) -> None:
     """Send this interval's requests of returning agents, closed-loop transactions and retries."""
     keys = model.keys
     count = take_due(model.pending, codes.RETURNS, t0, t1, keys)
@@ -206,7 +200,7 @@ def again_pass(model: Any, t0: int, t1: int) -> None:
         t = t0 + (keys[i] >> TIME_SHIFT)
         is_online = online_at(model, model.messages.row[slot].source, t)
         if request_of(model, slot) >= 0:
-            search_on(model, slot, t, is_online)
+            send_failover(model, slot, t, is_online)
         elif is_online:
             offer(model, slot, t)
         else:
@@ -220,7 +214,7 @@ def again_pass(model: Any, t0: int, t1: int) -> None:
             size = model.constants[0].loop_bytes
             offer(model, new_message(model, ident, kinds.TRANSACTION, agent, -1, size, t), t)
         else:
-            think(model, agent, t)
+            start_thinking(model, agent, t)
     count = take_due(model.pending, codes.RETRIES, t0, t1, keys)
     for i in range(count):
         slot = keys[i] & SLOT
@@ -239,12 +233,12 @@ def offer(model: Any, slot: int, t: int) -> None:
     """Count a new request, and send it."""
     message = model.messages.row[slot]
     count_message(model, message, codes.OFFERED_COLUMN)
-    earn(model, message.source, t)
+    earn_retries(model, message.source, t)
     send(model, slot, t)
 
 
 @noinline
-def search_on(model: Any, slot: int, t: int, is_online: bool) -> None:
+def send_failover(model: Any, slot: int, t: int, is_online: bool) -> None:
     """Send a registration of a failover. The first is a new request, and the others are retries."""
     if not is_online:
         end_attempt(model, slot, t, 0)
@@ -336,7 +330,7 @@ def admit(model: Any, node: int, jobs: Any, t0: int) -> int:
             count += 1
         elif note == codes.NOT_ENTITLED:
             reason = kinds.NOT_REGISTERED
-        elif has_quotas and note == 0 and not is_paid(model, node, message, t):
+        elif has_quotas and note == 0 and not charge_request(model, node, message, t):
             reason = kinds.RATE_LIMITED
         elif link_holds and note == 0:
             model.counts.machines[node, FROM_USERS_BYTES] -= message.size_bytes
@@ -358,12 +352,12 @@ def admit(model: Any, node: int, jobs: Any, t0: int) -> int:
 
 
 @noinline
-def is_paid(model: Any, node: int, message: Any, t: int) -> bool:
+def charge_request(model: Any, node: int, message: Any, t: int) -> bool:
     """Charge a request to its sender's quota, and then a transaction to the gateway's budget.
 
     If either refuses it, that happens by its header, so no more than one window of it is sent.
     """
-    is_admitted = model.quota_ns.shape[1] == 0 or pay(model, node, message, t)
+    is_admitted = model.quota_ns.shape[1] == 0 or spend_quota(model, node, message, t)
     if is_admitted and len(model.budget_bps) > 0 and message.kind == kinds.TRANSACTION:
         is_admitted = spend_budget(model, node, message, t)
     if not is_admitted:
@@ -403,7 +397,7 @@ def spend_budget(model: Any, node: int, message: Any, t: int) -> bool:
 
 
 @noinline
-def pay(model: Any, node: int, message: Any, t: int) -> bool:
+def spend_quota(model: Any, node: int, message: Any, t: int) -> bool:
     """Take a request's tokens from its sender's bucket or the spare; False if both lack them."""
     constants = model.constants[0]
     full_ns = model.quota_ns[node]
@@ -476,6 +470,6 @@ def limit_pass(model: Any, t0: int, t1: int) -> None:
     count = take_by_station(model.pending, codes.LIMITING, model.messages.row, t0, t1, 1, order)
     for key in order.keys[:count]:
         node = np.int64(model.messages.row[key & SLOT].station)
-        if not limited(model, key & SLOT, node, t0 + (key >> TIME_SHIFT)):
+        if not hits_limit(model, key & SLOT, node, t0 + (key >> TIME_SHIFT)):
             enter_asker(model, 0, key)
             ask_all(model, node, 1, t0)

@@ -37,12 +37,12 @@ def book_ahead(
     This is harmless, because a traffic class with such a backlog lends no bandwidth anyway.
     """
     left = bits
-    cell = start // GRID_NS
+    step = start // GRID_NS
     last = present + codes.CELLS - 2
-    while cell < last and cell * GRID_NS < end:
-        part = part_of(bits, start, end, cell * GRID_NS, (cell + 1) * GRID_NS)
-        booked[way, node, cell % codes.CELLS] += part
-        cell += 1
+    while step < last and step * GRID_NS < end:
+        part = part_of(bits, start, end, step * GRID_NS, (step + 1) * GRID_NS)
+        booked[way, node, step % codes.CELLS] += part
+        step += 1
         left -= part
     if left > 0:
         booked[way, node, last % codes.CELLS] += left
@@ -50,14 +50,13 @@ def book_ahead(
 
 @inlined
 def book_through(use: Any, way: int, node: int, batch_row: Any, end: int, t0: int) -> None:
-    """Book the bits that a batch finishing at `end` has sent in the time step that contains
-    `t0`."""
+    """Book the bits that a batch finishing at `end` has sent in the time step of `t0`."""
     lane = way + 2 * batch_row.leg
     # A downlink can finish a batch at its arrival, since it has served it from its first bit on.
     start = min(max(batch_row.arrival_ns, use.through_ns[lane, node]), end - 1)
-    cell = t0 // GRID_NS
-    bits = part_of(np.int64(batch_row.size_bytes) * 8, start, end, cell * GRID_NS, end)
-    use.bits[way, node, cell % codes.CELLS] += bits
+    step = t0 // GRID_NS
+    bits = part_of(np.int64(batch_row.size_bytes) * 8, start, end, step * GRID_NS, end)
+    use.bits[way, node, step % codes.CELLS] += bits
     use.through_ns[lane, node] = end
 
 
@@ -69,7 +68,7 @@ def book_line(model: Any, way: int, stage: int, node: int, now_ns: int) -> None:
     """
     use = model.use
     pending = model.pending
-    cell = (now_ns - 1) // GRID_NS
+    step = (now_ns - 1) // GRID_NS
     for i in range(pending.size[stage]):
         entry = pending.due[stage, i]
         at = entry.station
@@ -77,8 +76,8 @@ def book_line(model: Any, way: int, stage: int, node: int, now_ns: int) -> None:
         if node < 0 or at == node:
             start = max(batch_row.arrival_ns, use.through_ns[way + 2 * batch_row.leg, at])
             bits = np.int64(batch_row.size_bytes) * 8
-            sent = part_of(bits, start, entry.time_ns, cell * GRID_NS, now_ns)
-            use.bits[way, at, cell % codes.CELLS] += sent
+            sent = part_of(bits, start, entry.time_ns, step * GRID_NS, now_ns)
+            use.bits[way, at, step % codes.CELLS] += sent
 
 
 @compiled

@@ -1,6 +1,6 @@
 """Draw the time, sender, size and destination of each arrival in a time step.
 
-Every value is a keyed hash of the step (`cell`) and of the arrival's index in it.
+Every value is a keyed hash of the step and of the arrival's index in it.
 
 A draft is a stream of candidate arrivals of one kind. Thinning discards some candidates at random,
 to get a rate that varies by time or region.
@@ -46,8 +46,7 @@ ALL_STAY, BY_TIME, BY_REGION = range(3)
 
 @by_address
 class PopulationArrays(NamedTuple):
-    """The population data that all time steps draw from. A permutation is (factor, inverse,
-    offset)."""
+    """The population data for drawing arrivals. A permutation is (factor, inverse, offset)."""
 
     starts: I64
     """The first agent of each region, followed by the number of agents."""
@@ -78,28 +77,30 @@ class Drafts(NamedTuple):
 
 
 @inlined
-def draw_of(key: Any, cell: int, i: int, purpose: int) -> Any:
+def draw_of(key: Any, step: int, i: int, purpose: int) -> Any:
     """Draw 64 bits for arrival `i` of a time step."""
-    return mix64(key, cell, i * PURPOSES + purpose)
+    return mix64(key, step, i * PURPOSES + purpose)
 
 
 @compiled
-def draw_times(key: Any, cell: int, times: Any) -> None:
+def draw_times(key: Any, step: int, times: Any) -> None:
     """Fill `times` with uniform random times within the time step (start, end]."""
-    start = cell * GRID_NS + 1
+    start = step * GRID_NS + 1
     for i in range(len(times)):
-        times[i] = start + scaled64(draw_of(key, cell, i, TIME), GRID_NS)
+        times[i] = start + scaled64(draw_of(key, step, i, TIME), GRID_NS)
 
 
 @compiled
-def draw_uniform(key: Any, cell: int, purpose: int, first: int, width: int, out: Any) -> None:
+def draw_uniform(key: Any, step: int, purpose: int, first: int, width: int, out: Any) -> None:
     """Fill `out` with uniform integers in [first, first + width)."""
     for i in range(len(out)):
-        out[i] = first + scaled64(draw_of(key, cell, i, purpose), width)
+        out[i] = first + scaled64(draw_of(key, step, i, purpose), width)
 
 
 @compiled
-def draw_cell(crowd: Any, drafts: Any, most: Any, staying: Any, cell: int, columns: Any) -> int:
+def draw_step(
+    population: Any, drafts: Any, most: Any, staying: Any, step: int, columns: Any
+) -> int:
     """Draw a time step's arrivals of all streams (drafts) into `columns`; return how many.
 
     `most` is the number of candidates per draft. For drafts thinned BY_TIME, `staying` says which
@@ -114,32 +115,32 @@ def draw_cell(crowd: Any, drafts: Any, most: Any, staying: Any, cell: int, colum
         if end > size:
             times = columns.time_ns[size:end]
             source = columns.source[size:end]
-            draw_times(key, cell, times)
-            draw_senders(crowd, key, cell, plan[FIRST], source, columns.target[size:end])
+            draw_times(key, step, times)
+            draw_senders(population, key, step, plan[FIRST], source, columns.target[size:end])
             stays = staying[drawn : drawn + most[draft]]
             if plan[THINNED] == BY_REGION:
-                thin_by_region(crowd.starts, drafts.rates[draft], key, cell, source, stays)
+                thin_by_region(population.starts, drafts.rates[draft], key, step, source, stays)
             if plan[THINNED] != ALL_STAY:
                 end = size + retain(times, source, stays)
-            draw_contents(crowd, plan, key, cell, columns, size, end)
-            size = retain_regions(crowd.starts, drafts.regions[draft], columns, size, end)
+            draw_contents(population, plan, key, step, columns, size, end)
+            size = retain_regions(population.starts, drafts.regions[draft], columns, size, end)
         drawn += most[draft]
     return int(size)
 
 
 @inner
-def draw_senders(crowd: Any, key: Any, cell: int, first: int, source: Any, room: Any) -> None:
+def draw_senders(population: Any, key: Any, step: int, first: int, source: Any, room: Any) -> None:
     """Draw senders into `source` and sort them, which improves memory locality.
 
     Times are drawn independently, so sorting does not change the distribution of (time, sender).
     """
-    agents = crowd.starts[len(crowd.starts) - 1]
-    draw_uniform(key, cell, SOURCE, first, agents - first, source)
-    order_by_digit(source, 0, crowd.digits, room)
-    order_by_digit(room, crowd.digit_bits, crowd.digits, source)
+    agents = population.starts[len(population.starts) - 1]
+    draw_uniform(key, step, SOURCE, first, agents - first, source)
+    order_by_digit(source, 0, population.digits, room)
+    order_by_digit(room, population.digit_bits, population.digits, source)
     if first:
         for i in range(len(source)):
-            source[i] = back(crowd.registration, source[i], agents)
+            source[i] = unpermute(population.registration, source[i], agents)
 
 
 @inner
@@ -216,35 +217,35 @@ def retain_regions(starts: Any, regions: Any, columns: Any, low: int, high: int)
 
 @inner
 def draw_contents(
-    crowd: Any, plan: Any, key: Any, cell: int, columns: Any, low: int, high: int
+    population: Any, plan: Any, key: Any, step: int, columns: Any, low: int, high: int
 ) -> None:
     """Fill in kind, size and target of the arrivals [low, high)."""
     kind = plan[KIND]
     target = columns.target[low:high]
     columns.kind[low:high] = kind
-    draw_uniform(key, cell, SIZE, plan[LEAST_BYTES], plan[SIZES], columns.size_bytes[low:high])
+    draw_uniform(key, step, SIZE, plan[LEAST_BYTES], plan[SIZES], columns.size_bytes[low:high])
     if kind == MESSAGE or kind == LOOKUP_ID:
-        popular = crowd.popular[plan[POPULARITY]] if plan[POPULARITY] >= 0 else plan[:0]
-        draw_targets(crowd, key, cell, columns.source[low:high], plan[WHERE:], popular, target)
+        popular = population.popular[plan[POPULARITY]] if plan[POPULARITY] >= 0 else plan[:0]
+        draw_targets(population, key, step, columns.source[low:high], plan[WHERE:], popular, target)
     elif kind == LOOKUP_CAPABILITY:
-        draw_uniform(key, cell, PEER, 0, crowd.capabilities, target)
+        draw_uniform(key, step, PEER, 0, population.capabilities, target)
     else:
         target[:] = -1
 
 
 @inner
 def draw_targets(
-    crowd: Any, key: Any, cell: int, source: Any, where: Any, popular: Any, target: Any
+    population: Any, key: Any, step: int, source: Any, where: Any, popular: Any, target: Any
 ) -> None:
     """Draw a `target` for each `source`. An agent that draws itself gets the next agent instead.
 
     `where` is (locality in ppm, community share in ppm, community size). `popular` is the alias
     table of popularity, or empty for uniform destinations.
     """
-    bits = crowd.room[0]
-    places = crowd.room[1]
-    peers = crowd.room[2]
-    agents = crowd.starts[len(crowd.starts) - 1]
+    bits = population.room[0]
+    places = population.room[1]
+    peers = population.room[2]
+    agents = population.starts[len(population.starts) - 1]
     region = 0
     for low in range(0, len(source), BLOCK):
         size = min(BLOCK, len(source) - low)
@@ -252,8 +253,8 @@ def draw_targets(
         senders = source[low : low + size]
         receivers = target[low : low + size]
         for j in range(size):
-            bits[j] = np.int64(draw_of(key, cell, low + j, PEER))
-            places[j] = scaled64(draw_of(key, cell, low + j, PLACE), PPM) >= where[0]
+            bits[j] = np.int64(draw_of(key, step, low + j, PEER))
+            places[j] = scaled64(draw_of(key, step, low + j, PLACE), PPM) >= where[0]
         for j in range(size):
             far = places[j]
             places[distant] = j
@@ -261,15 +262,15 @@ def draw_targets(
         for k in range(distant):
             peers[k] = scaled64(np.uint64(bits[places[k]]), agents)
             prefetch(popular, peers[k])
-        region = draw_near(crowd.starts, region, senders, bits, receivers)
+        region = draw_near(population.starts, region, senders, bits, receivers)
         if len(popular) > 0:
-            by_popularity(crowd, popular, distant)
+            apply_popularity(population, popular, distant)
         for k in range(distant):
             receivers[places[k]] = peers[k]
         for j in places[: distant if where[1] > 0 else 0]:
-            if scaled64(draw_of(key, cell, low + j, ALIAS), PPM) < where[1]:
-                receivers[j] = mate_of(
-                    crowd.mates, senders[j], np.uint64(bits[j]), where[2], agents
+            if scaled64(draw_of(key, step, low + j, ALIAS), PPM) < where[1]:
+                receivers[j] = draw_mate(
+                    population.mates, senders[j], np.uint64(bits[j]), where[2], agents
                 )
         for j in range(size):
             other = receivers[j] + (receivers[j] == senders[j])
@@ -297,26 +298,26 @@ def draw_near(starts: Any, region: int, senders: Any, bits: Any, receivers: Any)
 
 
 @noinline
-def by_popularity(crowd: Any, popular: Any, count: int) -> None:
+def apply_popularity(population: Any, popular: Any, count: int) -> None:
     """Map the uniform destinations of a chunk's non-local messages through an alias table."""
-    bits = crowd.room[0]
-    places = crowd.room[1]
-    peers = crowd.room[2]
-    columns = crowd.room[3]
-    tosses = crowd.room[4]
+    bits = population.room[0]
+    places = population.room[1]
+    peers = population.room[2]
+    columns = population.room[3]
+    tosses = population.room[4]
     agents = len(popular)
-    ranks = (crowd.ranks[0], crowd.ranks[1], crowd.ranks[2])
+    ranks = (population.ranks[0], population.ranks[1], population.ranks[2])
     for k in range(count):
         columns[k] = popular[peers[k]]
         tosses[k] = bits[places[k]]
     for k in range(count):
         # The low 32 bits have not been used yet, so they serve as the alias coin.
         aliased = tosses[k] & LOW >= columns[k] >> 31
-        peers[k] = back(ranks, choose(aliased, columns[k] & ALIAS_MASK, peers[k]), agents)
+        peers[k] = unpermute(ranks, choose(aliased, columns[k] & ALIAS_MASK, peers[k]), agents)
 
 
 @inlined
-def back(permutation: Any, value: int, modulus: int) -> int:
+def unpermute(permutation: Any, value: int, modulus: int) -> int:
     """Invert an affine permutation of 0 .. modulus - 1. Its offset must be below `modulus`."""
     moved = value - permutation[2]
     if moved < 0:
@@ -333,11 +334,11 @@ def back(permutation: Any, value: int, modulus: int) -> int:
 
 
 @inlined
-def mate_of(mates: Any, me: int, bits: Any, members: int, agents: int) -> int:
+def draw_mate(mates: Any, me: int, bits: Any, members: int, agents: int) -> int:
     """Draw a destination from the community of agent `me`."""
     mine = (me * mates[0] + mates[2]) % agents
     first = mine - mine % members
-    return int(back(mates, first + scaled64(bits, min(members, agents - first)), agents))
+    return int(unpermute(mates, first + scaled64(bits, min(members, agents - first)), agents))
 
 
 @compiled

@@ -34,7 +34,7 @@ def store(model: Any, slot: int, t: int, place: int) -> bool:
     kept = model.offline_store.row[place]
     kept.ident = message.ident
     kept.stored_ns = t
-    kept.in_cell_ns = message.created_ns - (message.ident >> ID_INDEX_BITS) * GRID_NS
+    kept.in_step_ns = message.created_ns - (message.ident >> ID_INDEX_BITS) * GRID_NS
     kept.source = message.source
     kept.target = message.target
     kept.size_bytes = message.size_bytes
@@ -50,7 +50,7 @@ def store(model: Any, slot: int, t: int, place: int) -> bool:
 def take_out(model: Any, place: int) -> int:
     """Move a stored message back to the table of messages in flight, and return its slot."""
     kept = model.offline_store.row[place]
-    created_ns = (kept.ident >> ID_INDEX_BITS) * GRID_NS + kept.in_cell_ns
+    created_ns = (kept.ident >> ID_INDEX_BITS) * GRID_NS + kept.in_step_ns
     slot = new_message(
         model, kept.ident, MESSAGE, kept.source, kept.target, kept.size_bytes, created_ns
     )
@@ -77,7 +77,7 @@ def release(model: Any, index: int, t: int) -> None:
     for _ in range(agent.stored):
         following = rows[place].following
         if not model.down[rows[place].station]:
-            send_on(model, place, t)
+            forward_stored(model, place, t)
         elif last_left < 0:
             agent.stored_head = place
             last_left = place
@@ -88,7 +88,7 @@ def release(model: Any, index: int, t: int) -> None:
 
 
 @inner
-def send_on(model: Any, place: int, t: int) -> None:
+def forward_stored(model: Any, place: int, t: int) -> None:
     """Hand a stored message to its gateway's egress, or drop it if it has expired."""
     constants = model.constants[0]
     expired = 0 < constants.store_ttl_ns < t - model.offline_store.row[place].stored_ns
@@ -118,7 +118,7 @@ def expire(model: Any, places: Any, t: int) -> None:
 
 
 @holds_gil
-def bring_near(model: Any, end_ns: int) -> None:
+def promote_sessions(model: Any, end_ns: int) -> None:
     """Move the session changes that are due by `end_ns` from the list LATER to the list SOON."""
     sessions = model.sessions
     kept = 0

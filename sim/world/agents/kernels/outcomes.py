@@ -1,7 +1,5 @@
 """Complete messages as delivered or dropped, and record their counts, latencies and samples.
 
-The chunk is the group of up to `BLOCK` messages or queries that are being processed together.
-
 An octave is the group of latency buckets for one power of two. A slot is a row of a table, and an
 event key packs a time and a slot into one integer.
 """
@@ -172,12 +170,12 @@ def conclude(model: Any, slot: int, t: int) -> None:
         answer(model, request, t)
         model.shared[request].is_uncounted = 1
         detach(model, slot)
-        let_go(model, request, t)
+        release_attempt(model, request, t)
 
 
 @inlined
 def detach(model: Any, slot: int) -> None:
-    """Make a row an ordinary one again."""
+    """Detach a message row from its shared request."""
     model.shared[slot].request = 0
     model.shared[slot].is_uncounted = 0
 
@@ -193,11 +191,11 @@ def end_attempt(model: Any, slot: int, t: int, reason: int) -> None:
         model.messages.row[request].reason = reason
     detach(model, slot)
     give_back(model.messages, slot)
-    let_go(model, request, t)
+    release_attempt(model, request, t)
 
 
 @noinline
-def let_go(model: Any, request: int, t: int) -> None:
+def release_attempt(model: Any, request: int, t: int) -> None:
     """Note that a shared request has one attempt fewer, and end it if none is left."""
     shared = model.shared[request]
     shared.attempts -= 1
@@ -262,7 +260,7 @@ def count_delivered(model: Any, row: Any, keys: Any, t0: int) -> None:
             for j in range(count):
                 if block.loss[j] < ppm or block.ident[j] & kinds.LOOP_ID_BIT:
                     key = keys[low + j]
-                    ended(model, row[key & SLOT], t0 + (key >> TIME_SHIFT), kinds.DELIVERED)
+                    on_finished(model, row[key & SLOT], t0 + (key >> TIME_SHIFT), kinds.DELIVERED)
 
 
 @noinline
@@ -321,12 +319,12 @@ def drop(model: Any, slot: int, t: int, reason: int) -> None:
         is_wrong = is_wrongly_refused(model, message, t, reason)
         model.counts.blame[message.kind, message.source_region, WRONGLY_REFUSED] += is_wrong
         note_setback(model.counts, message, t, reason, is_wrong)
-    ended(model, message, t, reason)
+    on_finished(model, message, t, reason)
     give_back(model.messages, slot)
 
 
 @noinline
-def ended(model: Any, message: Any, t: int, outcome: int) -> None:
+def on_finished(model: Any, message: Any, t: int, outcome: int) -> None:
     """Record a finished message if it is sampled, and start a closed-loop agent's think time."""
     counts = model.counts
     ppm = model.constants[0].sample_ppm
@@ -345,11 +343,11 @@ def ended(model: Any, message: Any, t: int, outcome: int) -> None:
         sample[9] = message.attempt + 1
         sample[10] = message.size_bytes
     if message.ident & kinds.LOOP_ID_BIT:
-        think(model, message.source, t)
+        start_thinking(model, message.source, t)
 
 
 @cold
-def think(model: Any, agent: int, t: int) -> None:
+def start_thinking(model: Any, agent: int, t: int) -> None:
     """Schedule the next transaction of a closed-loop agent that begins to think at `t`."""
     row = model.population[agent]
     number = int(row.sequence)

@@ -13,7 +13,7 @@ from typing import Any
 from sim.world.agents.kernels.outcomes import count_delivered, count_duplicate
 from sim.world.agents.kernels.requests import answer, lose, request_of
 from sim.world.agents.kernels.transit import wire_bytes
-from sim.world.agents.kernels.ways import most_of
+from sim.world.agents.kernels.ways import max_of
 from sim.world.agents.kinds import CRASH, NEVER, TRANSACTION
 from sim.world.agents.state import codes
 from sim.world.kernels.events import SLOT, TIME_SHIFT, order_keys
@@ -131,12 +131,12 @@ def hand_over(
     count = 0
     left = start + len(rows)
     for row in range(start, start + len(rows)):
-        if settled(book, row, validator):
+        if is_settled(book, row, validator):
             continue
         place = book.place[row]
         before = book.before[row] - base
         holds = place < 0 or held[place, validator] <= now_ns
-        if holds and (before < 0 or settled(book, before, validator)):
+        if holds and (before < 0 or is_settled(book, before, validator)):
             book.handed[row, validator] = True
             rows[count] = row
             count += 1
@@ -146,7 +146,7 @@ def hand_over(
 
 
 @inlined
-def settled(book: Any, row: int, validator: int) -> bool:
+def is_settled(book: Any, row: int, validator: int) -> bool:
     """Return whether a batch has been given to a validator or is already committed."""
     return bool(book.handed[row, validator] or book.committed[row] != NEVER)
 
@@ -166,7 +166,7 @@ def release_places(book: Any, net: Any, rows: int, before_ns: int, freed: Any) -
         if place >= 0:
             left -= 1
             # The slow copy of a batch that was pulled may still be in transit.
-            if most_of(net.held[place]) <= before_ns and net.batches[place].under_way == 0:
+            if max_of(net.held[place]) <= before_ns and net.batches[place].under_way == 0:
                 freed[count] = place
                 book.place[rows] = -1
                 count += 1
@@ -174,7 +174,7 @@ def release_places(book: Any, net: Any, rows: int, before_ns: int, freed: Any) -
 
 
 @holds_gil
-def keep(column: Any, stays: Any) -> None:
+def compact_rows(column: Any, stays: Any) -> None:
     """Move the rows that stay to the front of `column`, in their order."""
     kept_rows = 0
     for row in range(len(stays)):

@@ -9,8 +9,8 @@ from typing import Any
 
 import numpy as np
 
-from sim.world.agents.kernels.blame import wrong
-from sim.world.agents.kernels.requests import doubt_lease, fails_over, leased_at
+from sim.world.agents.kernels.blame import mark_wronged
+from sim.world.agents.kernels.requests import clear_lease_flags, fails_over, leased_at
 from sim.world.agents.kernels.ways import count_unqueued, link_delay
 from sim.world.agents.kinds import GRID_NS, LOOKUP_CAPABILITY, NEVER, PPB, RE_HOME
 from sim.world.agents.parameters import DENY, STALE_LIE
@@ -64,7 +64,7 @@ def others_of(model: Any, key: int, node: int) -> int:
 
 
 @inlined
-def blocked(links: Any, source: int, target: int) -> bool:
+def is_blocked(links: Any, source: int, target: int) -> bool:
     """Return whether a fault blocks a link now."""
     return links.special[source, target] != 0 and links.loss_ppb[source, target] > PPB
 
@@ -90,7 +90,7 @@ def wait_for_quorum(model: Any, query: int) -> int:
         host = hosts[rank]
         if (places >> rank) & 1 == 0 or model.down[host]:
             continue
-        if blocked(links, node, host) or blocked(links, host, node):
+        if is_blocked(links, node, host) or is_blocked(links, host, node):
             continue
         # Widen first: in interpreted mode, a shifted uint8 would stay a uint8 and overflow.
         place = np.int64(query_row.attempt) << 8 | rank << 1
@@ -101,7 +101,7 @@ def wait_for_quorum(model: Any, query: int) -> int:
 
 
 @inner
-def confirming(model: Any, wait: int) -> int:
+def confirmers(model: Any, wait: int) -> int:
     """Return a bitmap of the replicas that answered the last `wait_for_quorum` within `wait`."""
     places = 0
     for rank in range(model.registry.hosts.shape[1]):
@@ -195,7 +195,7 @@ def missed_copies(model: Any, key: int, node: int) -> int:
     places = others_of(model, key, node)
     hosts = model.registry.hosts[row_of(model, key)]
     for rank in range(len(hosts)):
-        if (places >> rank) & 1 and blocked(model.links, node, hosts[rank]):
+        if (places >> rank) & 1 and is_blocked(model.links, node, hosts[rank]):
             missed |= 1 << rank
     return missed
 
@@ -206,7 +206,7 @@ def count_record(model: Any, source: int, target: int) -> None:
     links = model.links
     size = model.constants[0].record_bytes
     model.counts.records[links.region[source], links.region[target], 0] += source != target
-    count_unqueued(model, source, target, size, not blocked(links, source, target))
+    count_unqueued(model, source, target, size, not is_blocked(links, source, target))
 
 
 @inner
@@ -307,7 +307,9 @@ def publish_pass(model: Any, boundary_ns: int) -> None:
 
 
 @inner
-def alone(model: Any, key: int, node: int, time_ns: int, missed: int, now_ns: int) -> bool:
+def is_unreplicated(
+    model: Any, key: int, node: int, time_ns: int, missed: int, now_ns: int
+) -> bool:
     """Return whether a write exists only at `node`, because of replication lag or blocked links."""
     others = others_of(model, key, node)
     waits = time_ns + model.constants[0].replication_lag_ns > now_ns
@@ -333,9 +335,9 @@ def roll_back(model: Any, key: int, now_ns: int) -> None:
     record.coordinator = codes.EVERYONE
     record.missed = 0
     if record.before_lease_ns < model.population[key].lease_until_ns:
-        wrong(model.population[key], now_ns)
+        mark_wronged(model.population[key], now_ns)
     model.population[key].lease_until_ns = record.before_lease_ns
-    doubt_lease(contact)
+    clear_lease_flags(contact)
     model.registry.moved_ns[0] = now_ns
     contact.home = record.before_home
     contact.secondary = record.before_secondary
@@ -354,7 +356,7 @@ def crash_records(model: Any, node: int, now_ns: int) -> None:
         query = due[i].slot
         t = due[i].time_ns
         query_row = model.queries.row[query]
-        if query_row.station == node and alone(
+        if query_row.station == node and is_unreplicated(
             model, query_row.key, node, t, query_row.missed, now_ns
         ):
             lost += 1
@@ -365,7 +367,7 @@ def crash_records(model: Any, node: int, now_ns: int) -> None:
     pending.size[codes.WRITES] = kept
     for key in range(len(model.registry.records)):
         record = model.registry.records[key]
-        if record.coordinator == node and alone(
+        if record.coordinator == node and is_unreplicated(
             model, key, node, record.written_ns, record.missed, now_ns
         ):
             roll_back(model, key, now_ns)
@@ -390,7 +392,9 @@ def lose_shards(model: Any, struck: Any, nodes: Any, now_ns: int) -> None:
         only_here = loss == 1 and nodes[query_row.station] != 0
         if loss == 2 or (
             only_here
-            and alone(model, query_row.key, query_row.station, t, query_row.missed, now_ns)
+            and is_unreplicated(
+                model, query_row.key, query_row.station, t, query_row.missed, now_ns
+            )
         ):
             model.counts.registry[query_row.station, LOST_WRITE, 0] += 1
             drop_write(model, query)
@@ -406,7 +410,9 @@ def lose_shards(model: Any, struck: Any, nodes: Any, now_ns: int) -> None:
             record = model.registry.records[key]
             node = record.coordinator
             only_here = node != codes.EVERYONE and nodes[node] != 0
-            if only_here and alone(model, key, node, record.written_ns, record.missed, now_ns):
+            if only_here and is_unreplicated(
+                model, key, node, record.written_ns, record.missed, now_ns
+            ):
                 roll_back(model, key, now_ns)
                 model.counts.registry[node, LOST_WRITE, 0] += 1
 
@@ -417,9 +423,9 @@ def lose_record(model: Any, key: int, node: int, now_ns: int) -> None:
     agent = model.population[key]
     if agent.lease_until_ns > now_ns:
         model.counts.registry[node, LOST_WRITE, 0] += 1
-        wrong(agent, now_ns)
+        mark_wronged(agent, now_ns)
     agent.lease_until_ns = 0
-    doubt_lease(model.contacts[key])
+    clear_lease_flags(model.contacts[key])
     if model.constants[0].recorded:
         model.registry.records[key].coordinator = codes.EVERYONE
         model.registry.records[key].missed = 0
@@ -447,7 +453,7 @@ def still_missed(model: Any, key: int, node: int, missed: int) -> int:
     hosts = model.registry.hosts[row_of(model, key)]
     left = 0
     for rank in range(len(hosts)):
-        if (missed >> rank) & 1 and hosts[rank] >= 0 and blocked(model.links, node, hosts[rank]):
+        if (missed >> rank) & 1 and hosts[rank] >= 0 and is_blocked(model.links, node, hosts[rank]):
             left |= 1 << rank
     return left
 

@@ -42,7 +42,7 @@ def leased_at(model: Any, agent: int, t: int) -> bool:
 
 
 @inlined
-def doubt_lease(contact: Any) -> None:
+def clear_lease_flags(contact: Any) -> None:
     """Clear the cached flags about an agent's lease and record, because a fault changed them."""
     contact.marks &= ONLINE | UNSURE
     contact.known = UNKNOWN
@@ -220,7 +220,7 @@ def write_ends(message: Any, sender: Any, other: Any, known: int) -> None:
 
 
 @compiled
-def mark(population: Any, contacts: Any, records: Any, copied_ns: int, end_ns: int) -> int:
+def mark_agents(population: Any, contacts: Any, records: Any, copied_ns: int, end_ns: int) -> int:
     """Cache each agent's state as flags valid until `end_ns`; count sessions changing by then.
 
     Writes made before `copied_ns` have reached all replicas, unless a link was blocked.

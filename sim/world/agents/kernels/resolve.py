@@ -6,8 +6,6 @@ Messages enter through `ask_all`, in time order at each gateway but not across g
 through the stage `RESOLVED` when the answer is known, with `note` 1 for found and 0 for not found,
 or through `LOST`. Queries pass the stages `ASKING` (in transit to a host) and `SHARDED` (in service
 beyond the interval). A DHT replaces the part between `ask_all` and `answers.shard_pass`.
-
-The chunk is the group of up to `BLOCK` messages or queries that are being processed together.
 """
 
 from __future__ import annotations
@@ -62,8 +60,7 @@ def is_cached(kind: int) -> bool:
 
 @noinline
 def ask_all(model: Any, gateway: int, count: int, t0: int) -> None:
-    """Answer the chunk's messages from the cache, join them to pending queries, or send new
-    ones."""
+    """Resolve the chunk's messages from the cache, a pending query or a new query."""
     block = model.block
     cache_key = model.draw[0].cache
     first = model.cache_first[gateway]
@@ -96,7 +93,7 @@ def ask_block(model: Any, gateway: int, count: int, t0: int) -> int:
         query = block.slot[asked]
         if caches and is_cached(message.kind):
             known = model.cache[entry]
-            if known.key == key and joins(model, slot, gateway, t, entry):
+            if known.key == key and try_cache(model, slot, gateway, t, entry):
                 continue
             known.home = message.home
             known.secondary = message.secondary
@@ -115,7 +112,7 @@ def ask_block(model: Any, gateway: int, count: int, t0: int) -> int:
 
 
 @cold
-def joins(model: Any, slot: int, gateway: int, t: int, entry: int) -> bool:
+def try_cache(model: Any, slot: int, gateway: int, t: int, entry: int) -> bool:
     """Answer a message from its key's cache entry, or let it wait for that entry's query.
 
     Returns False if the message needs a new query. Most entries are never read again and lie far
@@ -141,13 +138,13 @@ def joins(model: Any, slot: int, gateway: int, t: int, entry: int) -> bool:
         known.state = codes.FOUND
         known.known_ns = query_row.arrival_ns if query_row.entry == entry else known.asked_ns
     if constants.moves:
-        tell(message, known)
+        apply_answer(message, known)
     schedule(model.pending, codes.RESOLVED, max(t, known.known_ns), slot, gateway, known.state)
     return True
 
 
 @inlined
-def tell(message: Any, answer: Any) -> None:
+def apply_answer(message: Any, answer: Any) -> None:
     """Address a message to the gateways that a directory answer names, which may be outdated."""
     if message.home != answer.home or message.secondary != answer.secondary:
         message.home = answer.home
@@ -210,7 +207,7 @@ def move_senders(model: Any, gateway: int, keys: Any, t0: int) -> None:
     for key in keys:
         message = model.messages.row[key & SLOT]
         t = t0 + (key >> TIME_SHIFT)
-        if moves(model, message.source, gateway, t):
+        if should_move(model, message.source, gateway, t):
             model.registry.records[message.source].moving_until_ns = NEVER
             model.block.slot[0] = take_free(model.queries)
             ident = message.ident | kinds.RE_HOME_ID_BIT
@@ -219,9 +216,8 @@ def move_senders(model: Any, gateway: int, keys: Any, t0: int) -> None:
 
 
 @inlined
-def moves(model: Any, agent: int, gateway: int, t: int) -> bool:
-    """Return whether an agent whose request reached `gateway` at `t` makes that gateway its
-    home."""
+def should_move(model: Any, agent: int, gateway: int, t: int) -> bool:
+    """Return whether an agent whose request reached `gateway` at `t` makes it its home."""
     contact = model.contacts[agent]
     registry = model.registry
     if not registry.known_down[contact.home] or t < registry.records[agent].moving_until_ns:
@@ -232,7 +228,7 @@ def moves(model: Any, agent: int, gateway: int, t: int) -> bool:
 
 
 @inner
-def limited(model: Any, slot: int, gateway: int, t: int) -> bool:
+def hits_limit(model: Any, slot: int, gateway: int, t: int) -> bool:
     """Apply the limits to a registration, and return whether it was refused."""
     registry = model.registry
     verdict = admit_registration(

@@ -14,7 +14,7 @@ from sim.world.agents import kinds
 from sim.world.agents.kernels.answers import shard_pass
 from sim.world.agents.kernels.attempts import settle_pass
 from sim.world.agents.kernels.egress import arrival_pass
-from sim.world.agents.kernels.ingress import again_pass, gateway_pass, offer_pass
+from sim.world.agents.kernels.ingress import gateway_pass, offer_pass, retry_pass
 from sim.world.agents.kernels.offline_store import release
 from sim.world.agents.kernels.payload import collect
 from sim.world.agents.kernels.requests import new_message
@@ -29,7 +29,7 @@ from sim.world.kernels.slots import rewind
 
 
 @compiled
-def submit(model: Any, cell: Any, open_batches: Any, closed: Any, t0: int, t1: int) -> int:
+def submit(model: Any, arrivals: Any, open_batches: Any, closed: Any, t0: int, t1: int) -> int:
     """Run the first stages of (t0, t1], and return how many transaction batches closed.
 
     These stages cover what agents send, up to directory queries and transaction batches, which is
@@ -41,8 +41,8 @@ def submit(model: Any, cell: Any, open_batches: Any, closed: Any, t0: int, t1: i
     rewind(model.batches)
     if t0 % SECOND_NS == 0:
         rewind(model.offline_store)
-    offer_pass(model, cell, t0, t1)
-    again_pass(model, t0, t1)
+    offer_pass(model, arrivals, t0, t1)
+    retry_pass(model, t0, t1)
     gateway_pass(model, t0, t1)
     return int(collect(model, open_batches, closed, t0, t1))
 
@@ -55,13 +55,13 @@ def answer_queries(model: Any, t0: int, t1: int) -> None:
 
 
 @compiled
-def carry(model: Any, t0: int, t1: int) -> None:
+def send_batches(model: Any, t0: int, t1: int) -> None:
     """Run the stages that batch messages and send them to other gateways."""
     locate_pass(model, t0, t1)
 
 
 @compiled
-def carry_on(model: Any, t0: int, t1: int) -> None:
+def run_relays(model: Any, t0: int, t1: int) -> None:
     """Run the stages of relays. Only a model that has relays needs this kernel."""
     entry_pass(model, t0, t1)
     relay_pass(model, t0, t1)
@@ -97,13 +97,13 @@ def session_pass(model: Any, t0: int, t1: int) -> None:
             soon = (until - 1) // SECOND_NS <= t0 // SECOND_NS
             schedule(model.sessions, codes.SOON if soon else codes.LATER, until, index, 0, 0)
         if online:
-            returned(model, index, t, number + 1)
+            on_return(model, index, t, number + 1)
         else:
-            left(model, index, t)
+            on_departure(model, index, t)
 
 
 @inner
-def left(model: Any, index: int, t: int) -> None:
+def on_departure(model: Any, index: int, t: int) -> None:
     """Note a session that ends at `t`, and whether it outlasted the deadline of held messages."""
     constants = model.constants[0]
     presence = model.presence[index]
@@ -115,7 +115,7 @@ def left(model: Any, index: int, t: int) -> None:
 
 
 @inner
-def returned(model: Any, index: int, t: int, number: int) -> None:
+def on_return(model: Any, index: int, t: int, number: int) -> None:
     """Release what is stored for an agent that came back at `t`, and renew its lease."""
     constants = model.constants[0]
     model.presence[index].returned_step = (t + GRID_NS - 1) // GRID_NS

@@ -49,8 +49,7 @@ SUMS = range(4, 9)
 
 
 class Stations(NamedTuple):
-    """The stations of one class: their states, and when each server is free, as int64[station,
-    c]."""
+    """The states of one class of stations, and when each server is free, by [station, server]."""
 
     state: Any
     free_ns: I64
@@ -146,7 +145,7 @@ def start_at_once(station: Any, free: Any, row: Any, jobs: Any, completions: Any
     span_ns = completions.t1 - completions.t0
     while i < len(jobs):
         if i == servers and (fixed > 0 or servers == 1):
-            i, more = follow(row, jobs, ends, servers, fixed, span_ns)
+            i, more = start_in_order(row, jobs, ends, servers, fixed, span_ns)
             for server in range(servers):
                 free[server] = completions.t0 + (ends[i - servers + server] >> TIME_SHIFT)
             first = 0
@@ -180,7 +179,7 @@ def work_of(row: Any, key: int, fixed: int) -> int:
 
 
 @noinline
-def follow(
+def start_in_order(
     row: Any, jobs: Any, ends: Any, servers: int, fixed: int, span_ns: int
 ) -> tuple[int, int]:
     """Continue `start_at_once` after every server has had a job, if jobs finish in order.
@@ -269,7 +268,7 @@ def arrive(station: Any, free: Any, row: Any, key: int, down: int, completions: 
     if not down:
         job.arrival_ns = t
         if waiting == 0 and free[station.first] <= t:
-            return int(begin(station, free, job, slot, t, completions, n))
+            return int(start_job(station, free, job, slot, t, completions, n))
         station.queue_max = max(station.queue_max, waiting)
     if down or waiting >= station.limit:
         station.dropped += 1
@@ -294,12 +293,12 @@ def start_waiting(station: Any, free: Any, row: Any, upto_ns: int, completions: 
         station.head = job.following
         station.waiting -= 1
         start_ns = max(free[station.first], job.arrival_ns)
-        n = begin(station, free, job, slot, start_ns, completions, n)
+        n = start_job(station, free, job, slot, start_ns, completions, n)
     return n
 
 
 @inlined
-def begin(
+def start_job(
     station: Any, free: Any, job: Any, slot: int, start_ns: int, completions: Any, n: int
 ) -> int:
     """Start a job on the server that is free first, and return the new `n`."""

@@ -23,12 +23,12 @@ from sim.world.latency_buckets import SUB_BITS
 
 
 @holds_gil
-def list_entries(words: Any, first: int, telling: int, places: Any) -> int:
+def list_entries(int64s: Any, first: int, telling: int, places: Any) -> int:
     """List the rows that are non-zero in `telling` columns from `first` on; return how many."""
     n = 0
-    for place in range(len(words)):
+    for place in range(len(int64s)):
         for column in range(first, first + telling):
-            if words[place, column]:
+            if int64s[place, column]:
                 places[n] = place
                 n += 1
                 break
@@ -36,7 +36,7 @@ def list_entries(words: Any, first: int, telling: int, places: Any) -> int:
 
 
 @holds_gil
-def take_entries(words: Any, first: int, places: Any, second: int, shape: Any, rows: Any) -> None:
+def take_entries(int64s: Any, first: int, places: Any, second: int, shape: Any, rows: Any) -> None:
     """Move the sums of the rows `places` to `rows`, as (second, indices in `shape`, sums)."""
     for i in range(len(places)):
         left = place = places[i]
@@ -44,8 +44,8 @@ def take_entries(words: Any, first: int, places: Any, second: int, shape: Any, r
         for axis in range(len(shape), 0, -1):
             left, rows[axis, i] = divmod(left, shape[axis - 1])
         for column in range(len(rows) - len(shape) - 1):
-            rows[1 + len(shape) + column, i] = words[place, first + column]
-            words[place, first + column] = 0
+            rows[1 + len(shape) + column, i] = int64s[place, first + column]
+            int64s[place, first + column] = 0
 
 
 @compiled

@@ -3,8 +3,6 @@
 With entry gateways, a message for another region first goes to one gateway of that region (leg 0).
 That gateway's workers unpack it and forward it in a new batch (leg 1). Leg 1 has its own bandwidth
 and stages, so that no stage feeds an earlier one.
-
-The chunk is the group of up to `BLOCK` messages or queries that are being processed together.
 """
 
 from __future__ import annotations
@@ -102,7 +100,7 @@ def locate_pass(model: Any, t0: int, t1: int) -> None:
         list_free(
             model.batches, model.order.first[node + 1] - model.order.first[node], model.opened[old:]
         )
-        send_off(model, 0, node, old, locate(model, node, old, t0), t0, t1)
+        flush_batches(model, 0, node, old, locate(model, node, old, t0), t0, t1)
 
 
 @noinline
@@ -205,7 +203,7 @@ def resume(model: Any, leg: int, t0: int, t1: int) -> int:
     """Send the message batches of one hop (`leg`) that were on an uplink as the interval began.
 
     The batches that are still open are moved to `order.places`, and their number is returned. They
-    are ordered by gateway and then by age, as `send_off` left them.
+    are ordered by gateway and then by age, as `flush_batches` left them.
     """
     pending = model.pending
     keys = model.keys
@@ -238,7 +236,7 @@ def take_open(model: Any, node: int, first: int, size: int) -> int:
 
 
 @noinline
-def send_off(model: Any, leg: int, node: int, old: int, n: int, t0: int, t1: int) -> None:
+def flush_batches(model: Any, leg: int, node: int, old: int, n: int, t0: int, t1: int) -> None:
     """Close a gateway's batches that are full or old enough, and send them over its uplink.
 
     The candidates are the first `n` entries of `opened`, of which the first `old` were opened in
@@ -490,7 +488,7 @@ def relay_pass(model: Any, t0: int, t1: int) -> None:
                 block.to[j] = gateway_of(message)
                 block.size_bytes[j] = message.size_bytes
             batches = put_in_batches(model, count, t0, batches)
-        send_off(model, 1, node, old, batches, t0, t1)
+        flush_batches(model, 1, node, old, batches, t0, t1)
 
 
 @noinline

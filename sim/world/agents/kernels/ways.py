@@ -123,8 +123,7 @@ def draw(block: Any, count: int, loss: Any, delay: Any) -> int:
 
 @noinline
 def delay_all(block: Any, count: int, timing: Any, first: int, ways: Any) -> None:
-    """Convert the random bits in `block` to delays. Message j uses link `first + ways[j]` of
-    `timing`."""
+    """Convert the random bits in `block` to delays. Message j uses link `first + ways[j]`."""
     if len(timing.steps) == 0:
         for j in range(count):
             cell = block.cell[j]
@@ -145,7 +144,7 @@ def delay_all(block: Any, count: int, timing: Any, first: int, ways: Any) -> Non
 
 
 @inlined
-def most_of(values: Any) -> int:
+def max_of(values: Any) -> int:
     """Return the largest of some non-negative values, or 0 if there are none."""
     most = 0
     for i in range(len(values)):
@@ -165,7 +164,7 @@ def over_links(links: Any, block: Any, source: int, count: int, loss: Any, delay
     delay_all(block, count, links.timing, here * len(links.region), block.to)
     for j in range(padded(count)):
         block.delay[j] = choose(block.to[j] == source, 0, block.delay[j])
-    if not links.altered[source] and least >= most_of(links.region_loss_ppb[here]):
+    if not links.altered[source] and least >= max_of(links.region_loss_ppb[here]):
         return count
     for j in range(count):
         target = block.to[j]
@@ -187,7 +186,7 @@ def over_last_miles(model: Any, count: int, loss: Any, delay: Any) -> int:
     least = draw(block, count, loss, delay)
     lost = False
     delay_all(block, count, access.timing, 0, block.access)
-    most = most_of(access.loss_ppb)
+    most = max_of(access.loss_ppb)
     for j in range(count if least < most else 0):
         if block.loss[j] < most and block.loss[j] < access.loss_ppb[block.access[j]]:
             block.delay[j] = LOST_ON_LINK

@@ -51,7 +51,7 @@ class AgentClock:
         while self.now_ns < target_ns:
             if self.is_ahead:
                 t1 = self.now_ns + GRID_NS
-                closed = self.ahead.submitted()
+                closed = self.ahead.take_batches()
                 self._totals_ahead.pop(self.now_ns, None)
             else:
                 self.join()

@@ -28,7 +28,7 @@ from sim.world.agents.failover import FailoverTimers
 from sim.world.agents.gateway_work import GatewayMeter, LinkUse
 from sim.world.agents.held import HeldMessages
 from sim.world.agents.hosts import Hosts
-from sim.world.agents.kernels.faults import crash, forget, note_departures, restart
+from sim.world.agents.kernels.faults import crash, deregister, note_departures, restart
 from sim.world.agents.kernels.lanes import book_running
 from sim.world.agents.kernels.replicas import lose_shards, send_missed
 from sim.world.agents.kinds import GRID_NS, PPB
@@ -77,7 +77,7 @@ class FaultHandler:
             yield kernel, state, 0, 0
         yield restart, state, 0, state.keys, 0
         yield note_departures, state, state.keys, 0
-        yield forget, state, state.keys, state.keys, 0
+        yield deregister, state, state.keys, state.keys, 0
         yield lose_shards, state, state.down, state.down, 0
         yield send_missed, state
 
@@ -107,10 +107,10 @@ class FaultHandler:
             case Disconnect():
                 self._disconnect_agents(change, now_ns)
             case Surge():
-                self.ahead.forget()
+                self.ahead.discard_arrivals()
                 self.workload.surge(change)
             case CopiesLost():
-                self.hosts.lose(self.arrays.state, change, now_ns)
+                self.hosts.lose_replicas(self.arrays.state, change, now_ns)
             case Attack(place, on):
                 self._switch_attack(place, on)
 
@@ -122,7 +122,7 @@ class FaultHandler:
     def _crash_node(self, node: int, now_ns: int) -> None:
         self._check_node_exists(node)
         self.arrays.make_room_until(now_ns)
-        self.hosts.crashed(self.arrays.state, node, now_ns)
+        self.hosts.on_crash(self.arrays.state, node, now_ns)
         if self.parameters.metered:
             self.link_use.crash(self.arrays.state, node, now_ns)
         self.payload.crash(self.arrays.state, node, now_ns)
@@ -170,7 +170,7 @@ class FaultHandler:
         links.loss_ppb[pairs] = 2 * PPB if change.blocked else loss
         links.extra_ns[pairs] = change.extra_delay_ns + self._waits_ns[pairs]
         links.special[pairs] = change != LinkChange(sources=change.sources, targets=change.targets)
-        self._mark_waits()
+        self._mark_changed_links()
         self.outages.links_changed(self.arrays.state)
         if reopens and len(self.arrays.state.registry.records):
             send_missed(self.arrays.state)
@@ -182,9 +182,9 @@ class FaultHandler:
         waits_ns = np.array(change.waits_ns, np.int64)[np.ix_(links.region, links.region)]
         links.extra_ns[:] += waits_ns - self._waits_ns
         self._waits_ns = waits_ns
-        self._mark_waits()
+        self._mark_changed_links()
 
-    def _mark_waits(self) -> None:
+    def _mark_changed_links(self) -> None:
         """Mark the links with a wait as changed, and the nodes that have any changed link."""
         links = self.arrays.state.links
         links.special[self._waits_ns > 0] = 1
@@ -209,7 +209,7 @@ class FaultHandler:
         gone = np.flatnonzero(affected)
         if change.register_bytes:
             self.arrays.make_room(len(gone), 0)
-            forget(self.arrays.state, gone, back[gone] + GRID_NS, change.register_bytes)
+            deregister(self.arrays.state, gone, back[gone] + GRID_NS, change.register_bytes)
             population = self.arrays.state.population
         online = self.arrays.state.online
         region = self.arrays.state.contacts["region"]
@@ -219,14 +219,14 @@ class FaultHandler:
         self.arrays.state.contacts["marks"][affected] |= UNSURE
         self.sessions.horizon_ns = now_ns
         if self.dht is not None:
-            self.dht.anyone = True
+            self.dht.needs_full_scan = True
 
     def _switch_attack(self, place: int, on: bool) -> None:
         """Start or stop an attack."""
         self._attacks.pop(place, None)
         if on:
             self._attacks[place] = None
-        self.ahead.forget()
+        self.ahead.discard_arrivals()
         self.workload.attack(place, on)
         if self.dht is not None and isinstance(self.parameters.attacks[place], DhtAttack):
             self.dht.attack(self._attacks)

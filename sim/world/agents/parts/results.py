@@ -15,11 +15,16 @@ from sim.world.agents.kernels.sums import count_connected
 from sim.world.agents.kinds import GRID_NS
 from sim.world.agents.outages import Outages
 from sim.world.agents.service.setbacks import Requests, stored_requests
-from sim.world.agents.service.victims import VictimOutcomes, VictimRequests, asked_for, is_flooded
+from sim.world.agents.service.victims import (
+    VictimOutcomes,
+    VictimRequests,
+    is_flooded,
+    requested_samples,
+)
 from sim.world.agents.state.codes import RETURNS
 from sim.world.agents.state.model import AgentModelState
 from sim.world.agents.tables import Counters, DrainedTables
-from sim.world.agents.traffic_rows import TrafficRows, drained
+from sim.world.agents.traffic_rows import TrafficRows, combine_seconds
 from sim.world.chance import I64
 from sim.world.kernels.slots import in_use
 
@@ -86,8 +91,10 @@ class RowCollector:
         seconds = self.traffic.take(present + final) + self.commits.take()
         if self.victims:
             for rows in seconds:
-                rows["samples"] = asked_for(rows["samples"], self.sample_key, self.sample_ppm)
-        return drained(seconds + self.copies.take() + self.outages.take(present + final))
+                rows["samples"] = requested_samples(
+                    rows["samples"], self.sample_key, self.sample_ppm
+                )
+        return combine_seconds(seconds + self.copies.take() + self.outages.take(present + final))
 
     def count_totals(self, state: AgentModelState) -> Totals:
         """Return the totals since the start. Only the thread that simulates may call this."""

@@ -19,7 +19,13 @@ from sim.world.agents.hosts import Hosts
 from sim.world.agents.kernels.faults import end_searches, register_elsewhere
 from sim.world.agents.kernels.offline_store import expire
 from sim.world.agents.kernels.replicas import forget_missed, publish_pass
-from sim.world.agents.kernels.stages import answer_queries, carry, carry_on, deliver, submit
+from sim.world.agents.kernels.stages import (
+    answer_queries,
+    deliver,
+    run_relays,
+    send_batches,
+    submit,
+)
 from sim.world.agents.kernels.sums import count_connected
 from sim.world.agents.kinds import GRID_NS, TRANSACTION
 from sim.world.agents.outages import Outages
@@ -28,10 +34,10 @@ from sim.world.agents.parts.results import RowCollector
 from sim.world.agents.parts.timers import RequestTimers, SessionTimers
 from sim.world.agents.payload import PayloadBook
 from sim.world.agents.population import affine
-from sim.world.agents.room import GrowingState, slice_adds, with_step
+from sim.world.agents.room import GrowingState, interval_growth, with_step
 from sim.world.agents.settings import ClosedLoop
 from sim.world.agents.state.model import AgentModelState
-from sim.world.agents.workload import WorkloadDraws, room_for
+from sim.world.agents.workload import WorkloadDraws, empty_arrivals
 from sim.world.chance import I64
 from sim.world.kernels.precompile import KernelCall
 from sim.world.kernels.slots import in_use
@@ -66,12 +72,12 @@ class Stepper:
 
     def __post_init__(self) -> None:
         self._step = -1
-        self._arrivals = room_for(0)
+        self._arrivals = empty_arrivals(0)
 
     def _later_stages(self) -> tuple[Any, ...]:
         """Return the kernels that follow `submit`, in their order."""
-        relays = [carry_on] if self.parameters.relay else []
-        return answer_queries, carry, *relays, deliver
+        relays = [run_relays] if self.parameters.relay else []
+        return answer_queries, send_batches, *relays, deliver
 
     def kernel_calls(self, state: AgentModelState) -> Iterator[KernelCall]:
         """Yield an example of each kernel call that simulating an interval may make."""
@@ -79,7 +85,7 @@ class Stepper:
         yield submit, state, self._arrivals, self.payload.open, self.payload.closed, 0, 0
         for kernel in self._later_stages():
             yield kernel, state, 0, 0
-        yield slice_adds, state, 0, 0, 0
+        yield interval_growth, state, 0, 0, 0
         yield count_connected, state
         yield expire, state, int64s, 0
         yield publish_pass, state, 0
@@ -134,9 +140,9 @@ class Stepper:
         # An agent whose move takes effect at this boundary was cut off until now.
         self.outages.count(state, self.held, boundary_ns)
         publish_pass(state, boundary_ns)
-        self.hosts.look(state, boundary_ns)
+        self.hosts.update_liveness(state, boundary_ns)
         if self.dht is not None:
-            self.dht.look(state, boundary_ns)
+            self.dht.update_liveness(state, boundary_ns)
         self._fail_over(boundary_ns)
         self.meter.end_step(self.arrays.state, boundary_ns)
 
@@ -145,7 +151,9 @@ class Stepper:
         if self.failover is None:
             return
         state = self.arrays.state
-        if due := self.failover.follow(state, self.outages.leaving(state), boundary_ns):
+        if due := self.failover.update_searches(
+            state, self.outages.leaving_agents(state), boundary_ns
+        ):
             state.registry.troubled[0] = 1
             self.arrays.make_room_to_share(due)
             self.failover.register(self.arrays.state, boundary_ns)

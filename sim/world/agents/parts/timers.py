@@ -9,9 +9,9 @@ import numpy as np
 
 from sim.protocol.units import SECOND_NS
 from sim.world.agents.kernels import attempts
-from sim.world.agents.kernels.offline_store import bring_near
+from sim.world.agents.kernels.offline_store import promote_sessions
 from sim.world.agents.kernels.payload import CLOSED, COLUMNS, COUNT, GATEWAY, HEAD
-from sim.world.agents.kernels.requests import list_unsure, mark
+from sim.world.agents.kernels.requests import list_unsure, mark_agents
 from sim.world.agents.kinds import GRID_NS, NEVER, TRANSACTION
 from sim.world.agents.outages import Outages
 from sim.world.agents.parameters import AgentParameters
@@ -102,9 +102,9 @@ class SessionTimers:
 
     def kernel_calls(self, state: AgentModelState) -> Iterator[KernelCall]:
         """Yield an example of each kernel call that scans make."""
-        yield mark, state.population, state.contacts, state.registry.records, 0, 0
+        yield mark_agents, state.population, state.contacts, state.registry.records, 0, 0
         yield list_unsure, state.contacts, state.keys
-        yield bring_near, state, 0
+        yield promote_sessions, state, 0
 
     def prepare(self, t0: int) -> None:
         """Renew the agents' cached state flags if needed; list this second's session changes."""
@@ -112,7 +112,7 @@ class SessionTimers:
             self._scan_agents(t0)
         elif t0 % SECOND_NS:
             return
-        bring_near(self.arrays.state, (t0 // SECOND_NS + 1) * SECOND_NS)
+        promote_sessions(self.arrays.state, (t0 // SECOND_NS + 1) * SECOND_NS)
 
     def _scan_agents(self, t0: int) -> None:
         """Cache the agents' state as flags up to a new horizon; list session changes before it."""
@@ -122,7 +122,9 @@ class SessionTimers:
         jitter_ns = int(links.spread_ns.max()) * int(links.shape.max()) >> FIXED_POINT_BITS
         copied_ns = t0 - self.replication_lag_ns
         copied_ns -= int(links.median_ns.max()) + jitter_ns
-        unsure = mark(state.population, state.contacts, state.registry.records, copied_ns, end_ns)
+        unsure = mark_agents(
+            state.population, state.contacts, state.registry.records, copied_ns, end_ns
+        )
         near = np.empty(unsure, dtype=np.int64)
         list_unsure(state.contacts, near)
         sessions = empty_pending(2, len(near))

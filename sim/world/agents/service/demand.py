@@ -26,14 +26,14 @@ class DemandMeter:
 
     def end_step(self, state: AgentModelState, now_ns: int) -> None:
         """Count the time step that ends now, or the part of it that has passed."""
-        offered = self._offered(state.counts.traffic)
+        offered = self._offered_by_region(state.counts.traffic)
         if state.counts.attack_traffic.size:
-            offered -= self._offered(state.counts.attack_traffic)
+            offered -= self._offered_by_region(state.counts.attack_traffic)
         start_ns = (now_ns - 1) // GRID_NS * GRID_NS
         self._steps.append((start_ns, state.online.copy(), offered - self._seen))
         self._seen = offered
 
-    def _offered(self, traffic: Any) -> I64:
+    def _offered_by_region(self, traffic: Any) -> I64:
         flows = np.asarray(traffic)["messages"][OFFERED_COLUMN]
         return np.asarray(flows.reshape(len(KINDS), self._regions, -1).sum(axis=(0, 2)))
 

@@ -1,4 +1,4 @@
-"""Read the latencies of a whole run as finely as the agent model's histograms have them."""
+"""Read a whole run's latencies from the histograms, at the finest resolution available."""
 
 from __future__ import annotations
 
@@ -37,20 +37,24 @@ def fine_latencies(counts: TrafficCounts) -> Iterator[SingleLatencies | FineCoun
     regions = counts.lookups.shape[1]
     # The attackers' latencies are subtracted from those of all requests, so both have one form.
     histograms = (
-        ("latency", counts.latency, _has_all_singly(counts.latency)),
-        ("attack_latency", counts.attack_latency, _has_all_singly(counts.latency)),
-        ("lookup_latency", counts.answers, _has_all_singly(counts.answers)),
+        ("latency", counts.latency, _has_every_sample(counts.latency)),
+        ("attack_latency", counts.attack_latency, _has_every_sample(counts.latency)),
+        ("lookup_latency", counts.answers, _has_every_sample(counts.answers)),
     )
     for name, histogram, is_exact in histograms:
         if histogram.counted.item():
-            yield _singly(name, histogram, regions) if is_exact else _in_buckets(name, histogram)
+            yield (
+                _exact_latencies(name, histogram, regions)
+                if is_exact
+                else _bucket_counts(name, histogram)
+            )
 
 
-def _has_all_singly(histogram: Histogram) -> bool:
+def _has_every_sample(histogram: Histogram) -> bool:
     return bool(histogram.counted.item() <= len(histogram.single))
 
 
-def _singly(name: str, histogram: Histogram, regions: int) -> SingleLatencies:
+def _exact_latencies(name: str, histogram: Histogram, regions: int) -> SingleLatencies:
     rows = np.asarray(histogram.single[: histogram.counted.item()])
     pair, destination = np.divmod(rows["flow"].astype(np.int64), regions)
     kind, source = np.divmod(pair, regions)
@@ -58,7 +62,7 @@ def _singly(name: str, histogram: Histogram, regions: int) -> SingleLatencies:
     return SingleLatencies(name, seconds, kind, source, destination, rows["latency_ns"].copy())
 
 
-def _in_buckets(name: str, histogram: Histogram) -> FineCounts:
+def _bucket_counts(name: str, histogram: Histogram) -> FineCounts:
     places = np.flatnonzero(histogram.fine)
     kind, bucket = np.divmod(places, FINE_BUCKETS)
     return FineCounts(name, kind, bucket, histogram.fine[places])

@@ -1,4 +1,4 @@
-"""Count the honest requests that are addressed to the agents which attacks aim at.
+"""Count the honest requests that are addressed to the victims of attacks.
 
 No sum of the kernels says for whom a request was. In a run with such victims, the kernels therefore
 keep every finished request as a sample. The samples that the scenario did not ask for are dropped
@@ -36,7 +36,9 @@ class VictimOutcomes(NamedTuple):
     """Those that still wait, and whose deadline has not passed."""
 
 
-def victims_of(attack: AttackParameters, place: int, population: Population, chance: Chance) -> I64:
+def victims_of(
+    attack: AttackParameters, place: int, population: Population, streams: Chance
+) -> I64:
     """Return the agents at which the attack at index `place` aims; none if it names none."""
     if isinstance(attack, DhtAttack) and attack.victims is not None:
         selection, purpose = attack.victims, "victims"
@@ -44,18 +46,20 @@ def victims_of(attack: AttackParameters, place: int, population: Population, cha
         selection, purpose = attack.to, "to"
     else:
         return np.zeros(0, np.int64)
-    key = chance.key(f"agents/assault/{place}/{purpose}")
+    key = streams.key(f"agents/assault/{place}/{purpose}")
     return selection.rows(population.region, population.home, key)
 
 
-def victim_groups(parameters: AgentParameters, population: Population, chance: Chance) -> list[I64]:
+def victim_groups(
+    parameters: AgentParameters, population: Population, streams: Chance
+) -> list[I64]:
     """Return the agents at which each attack aims, for the attacks that name any."""
     attacks = enumerate(parameters.attacks)
-    named = (victims_of(attack, place, population, chance) for place, attack in attacks)
+    named = (victims_of(attack, place, population, streams) for place, attack in attacks)
     return [victims for victims in named if len(victims)]
 
 
-def asked_for(samples: I64, sample_key: int, sample_ppm: int) -> I64:
+def requested_samples(samples: I64, sample_key: int, sample_ppm: int) -> I64:
     """Return those of int64[columns, samples] that the scenario has asked for."""
     bits = mix_array(sample_key, samples[_IDENT]) >> np.uint64(32)
     draws_ppm = bits * np.uint64(PPM) >> np.uint64(32)
@@ -83,33 +87,33 @@ class VictimRequests:
         """Count the requests that have ended in a second. Call this before its sums are reset."""
         counts = state.counts
         ended = counts.samples[: counts.sampled.item()]
-        idents = ended[self._are_addressed(ended[:, _KIND], ended[:, _TARGET]), _IDENT]
+        idents = ended[self._are_for_victims(ended[:, _KIND], ended[:, _TARGET]), _IDENT]
         honest = np.count_nonzero(~is_flooded(state, idents))
-        setbacks = self._addressed(np.asarray(counts.setbacks)[: counts.noted.item()])
+        setbacks = self._requests_to_victims(np.asarray(counts.setbacks)[: counts.noted.item()])
         outcomes = self._judge.of_ended(state, setbacks)
-        missed = _number_of(outcomes, *_MISSED)
+        missed = _count_outcomes(outcomes, *_MISSED)
         self._missed += missed
-        self._in_time += int(honest) - missed - _number_of(outcomes, tables.EXCUSED)
+        self._in_time += int(honest) - missed - _count_outcomes(outcomes, tables.EXCUSED)
 
     def outcomes(
         self, state: AgentModelState, unfinished: list[Requests], now_ns: int
     ) -> VictimOutcomes:
         """Return the outcomes of a run that ends now, given the honest requests still open."""
-        addressed = map(self._addressed, unfinished)
+        addressed = map(self._requests_to_victims, unfinished)
         outcomes = np.hstack([self._judge.of_waiting(state, each, now_ns) for each in addressed])
         return VictimOutcomes(
             in_time=self._in_time,
-            missed=self._missed + _number_of(outcomes, *_MISSED),
-            undecided=_number_of(outcomes, *_UNDECIDED),
+            missed=self._missed + _count_outcomes(outcomes, *_MISSED),
+            undecided=_count_outcomes(outcomes, *_UNDECIDED),
         )
 
-    def _addressed(self, requests: Requests) -> Requests:
-        return requests[self._are_addressed(requests["kind"], requests["target"])]
+    def _requests_to_victims(self, requests: Requests) -> Requests:
+        return requests[self._are_for_victims(requests["kind"], requests["target"])]
 
-    def _are_addressed(self, kind: NDArray[Any], target: NDArray[Any]) -> NDArray[np.bool_]:
+    def _are_for_victims(self, kind: NDArray[Any], target: NDArray[Any]) -> NDArray[np.bool_]:
         is_for_an_agent = np.isin(kind, (kinds.MESSAGE, kinds.LOOKUP_ID))
         return is_for_an_agent & np.isin(target, self._victims)
 
 
-def _number_of(outcomes: I64, *wanted: int) -> int:
+def _count_outcomes(outcomes: I64, *wanted: int) -> int:
     return int(np.count_nonzero(np.isin(outcomes, wanted)))

@@ -4,6 +4,4 @@ Messages, queries and batches each have a table, and a slot is a row of one of t
 exactly one place at a time: a stage's events, a station, a list of waiters, an open batch or the
 offline store. So no stage has more events than there are rows in use. Tables are arrays of records
 rather than columns, because a stage touches most fields of a few scattered rows.
-
-A station is a FIFO queue with servers. A job is a message, query or batch that is being processed.
 """

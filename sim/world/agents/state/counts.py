@@ -39,7 +39,7 @@ SETBACK_ROW = np.dtype(
     ],
     align=True,
 )
-"""An honest request that has ended otherwise than in time and at its first attempt.
+"""An honest request that was dropped, late or retried.
 
 `reason` is `kinds.DELIVERED` or the reason for the drop.
 """

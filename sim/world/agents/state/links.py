@@ -27,8 +27,7 @@ class LinkUseArrays(NamedTuple):
 
 @by_address
 class Timing(NamedTuple):
-    """The delays of a set of links. Each has a median and a spread, and all share a jitter
-    shape."""
+    """The median delay and spread of each of a set of links, and their common jitter shape."""
 
     median_ns: I64
     spread_ns: I64
@@ -69,8 +68,7 @@ class Links(NamedTuple):
     """The medians, spreads and shape again, indexed by (source region, target node)."""
     region_loss_ppb: I64
     special: U8
-    """For each pair of nodes, 1 if a fault changed the link. Only then do `loss_ppb` and `extra_ns`
-    apply."""
+    """By pair of nodes, 1 if a fault changed the link, so that `loss_ppb` and `extra_ns` apply."""
     altered: U8
     """For each node, 1 if a fault changed any link from it."""
     loss_ppb: I64

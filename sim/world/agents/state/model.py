@@ -92,8 +92,7 @@ class AgentModelState(NamedTuple):
     use: LinkUseArrays
     counts: TrafficCounts
     first_flooded: I32
-    """For each time step so far, the index of the first arrival that belongs to a flood. It is
-    empty if no attack is a flood."""
+    """For each time step so far, the index of its first flood arrival; empty without floods."""
     pending: Pending
     thinkers: Pending
     """The closed-loop agents that are thinking, as a single event list."""
@@ -132,8 +131,7 @@ class AgentModelState(NamedTuple):
     keys: I64
     """Scratch space for keys: an interval's service completions, and others that need no order."""
     opened: I64
-    """Scratch space for a gateway's open batches, oldest first, then for the keys of those
-    closed."""
+    """Scratch space for a gateway's open batches, oldest first, then for closed batches' keys."""
     members: I64
     """Scratch space for the messages of one batch."""
     block: JobBlock

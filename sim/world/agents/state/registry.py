@@ -68,7 +68,7 @@ class Registry(NamedTuple):
     records: Any
     """Rows of RECORD_ROW."""
     near: I32
-    """For each region, all gateways in fallback order. The first `own` of them serve the region."""
+    """For each region, all gateways in fallback order. The first `own` serve the region."""
     own: I64
     zone: I32
     """The zone of each node."""

@@ -86,14 +86,14 @@ that was longer than the release delay plus the deadline.
 
 STORED_ROW = line_dtype(
     *((name, np.int64) for name in ("ident", "stored_ns")),
-    *((name, np.int32) for name in ("in_cell_ns", "source", "target", "size_bytes", "following")),
+    *((name, np.int32) for name in ("in_step_ns", "source", "target", "size_bytes", "following")),
     ("station", np.uint16),
     ("attempt", np.uint8),
     itemsize=40,
 )
 """A stored message, without the fields that can be derived from its sender and receiver.
 
-`in_cell_ns` is its creation time relative to the time step that its id names.
+`in_step_ns` is its creation time relative to the time step that its id names.
 """
 
 QUERY_ROW = line_dtype(
@@ -176,7 +176,7 @@ CACHE_ROW = np.dtype(
 
 `state` is FOUND or NOT_FOUND from `known_ns` on. While it is PENDING, `known_ns` is the time at
 which the query's failure is noticed, or NEVER. An expected answer leaves the entry PENDING; see
-`resolve.joins`. `home` and `secondary` hold the answer if agents can change gateway.
+`resolve.try_cache`. `home` and `secondary` hold the answer if agents can change gateway.
 """
 
 KIND_ROW = np.dtype([("signature_bytes", np.int64), ("ratio_ppm", np.int64)])

@@ -7,7 +7,7 @@ from typing import Any
 import numpy as np
 
 from sim.world.kernels.shared import inner, noinline
-from sim.world.routing.kernels.contacts import bound
+from sim.world.routing.kernels.contacts import lower_bound
 from sim.world.routing.kernels.tables import insert, span
 
 
@@ -18,8 +18,8 @@ def colluders(B: Any, key: Any, want: int) -> int:
     while True:
         # Take the nodes that share `bits` bits with the key. Here a position equals its node.
         first, end = span(B, B.rings[0], key, bits)
-        low = bound(B.bad, 0, len(B.bad), first)
-        high = bound(B.bad, low, len(B.bad), end)
+        low = lower_bound(B.bad, 0, len(B.bad), first)
+        high = lower_bound(B.bad, low, len(B.bad), end)
         if high - low >= want or bits == 0:
             count = 0
             for i in range(low, high):
@@ -34,5 +34,5 @@ def colluders(B: Any, key: Any, want: int) -> int:
 @inner
 def is_aimed(B: Any, key: Any) -> bool:
     """Return whether attackers target a key."""
-    place = bound(B.aims, 0, len(B.aims), key)
+    place = lower_bound(B.aims, 0, len(B.aims), key)
     return place < len(B.aims) and B.aims[place] == key

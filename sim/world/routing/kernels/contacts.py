@@ -38,7 +38,7 @@ _63 = np.uint64(63)
 
 
 @inlined
-def bound(ids: Any, low: int, high: int, value: Any) -> int:
+def lower_bound(ids: Any, low: int, high: int, value: Any) -> int:
     """Return the first position in [low, high) of sorted `ids` whose id is at least `value`."""
     while high - low > 8:
         middle = (low + high) >> 1
@@ -53,7 +53,7 @@ def bound(ids: Any, low: int, high: int, value: Any) -> int:
 
 @inlined
 def node_at(B: Any, position: int) -> Any:
-    """Return the node at a position. In the world ring, which comes first, they are equal."""
+    """Return the node at a position. In the global ring, which comes first, they are equal."""
     return position if position < B.constants[0].nodes else np.int64(B.at[position])
 
 
@@ -67,7 +67,7 @@ def alive_at(node: Any, t_ns: int) -> bool:
 
 @inlined
 def moment_of(t_ns: int) -> int:
-    """Convert a time to a moment, the coarse time that `nodes.words_of` packs."""
+    """Convert a time to a moment, the coarse time that `nodes.packed_states` packs."""
     return min(max((t_ns >> MOMENT_SHIFT) + MOMENT_ZERO, 0), MOMENT_LAST)
 
 
@@ -116,7 +116,7 @@ def is_found(B: Any, count: int, position: int) -> bool:
 
 
 @inlined
-def halves(begun: Any, number: int) -> Any:
+def draw_bits(begun: Any, number: int) -> Any:
     """Draw 64 bits like `chance.proceed`. They yield two positions, the high half first."""
     z = begun + np.uint64(number + 1) * _GOLDEN
     z = (z ^ (z >> _30)) * _M1
@@ -141,7 +141,7 @@ def draw_positions(B: Any, begun: Any, first: int, size: int, draws: int, table:
     drawn = 0
     while count < k and drawn < tries:
         for pair in range(block >> 1):
-            bits = halves(begun, (drawn >> 1) + pair)
+            bits = draw_bits(begun, (drawn >> 1) + pair)
             B.near[2 * pair] = one = first + np.int64(((bits >> _32) * length) >> _32)
             B.near[2 * pair + 1] = other = first + np.int64(((bits & _LOW) * length) >> _32)
             prefetch(B.states, one)
@@ -192,7 +192,7 @@ def count_alive(B: Any, first: int, size: int, table: Any) -> Any:
 def prefer_own_region(B: Any, x: int, count: int) -> int:
     """Keep k of the drawn positions: those in x's region first, and otherwise in drawing order.
 
-    Only the world ring spans several regions, and there a position equals its node.
+    Only the global ring spans several regions, and there a position equals its node.
     """
     k = B.constants[0].k
     if count <= k:
@@ -221,8 +221,8 @@ def plant(B: Any, x: int, code: int, count: int, first: int, end: int) -> None:
     `code` identifies the bucket, and each replacement is keyed by the contact. One planted node may
     replace several contacts, because it can claim several ids.
     """
-    low = bound(B.planted, 0, len(B.planted), first)
-    room = bound(B.planted, low, len(B.planted), end) - low
+    low = lower_bound(B.planted, 0, len(B.planted), first)
+    room = lower_bound(B.planted, low, len(B.planted), end) - low
     if room == 0:
         return
     begun = mix64(B.draw[PLANTED_DRAW], B.node[x].ident, code)

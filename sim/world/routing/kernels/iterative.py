@@ -16,17 +16,17 @@ from typing import Any
 
 from sim.world.kernels.shared import inlined, noinline
 from sim.world.routing.kernels.byzantine import colluders
-from sim.world.routing.kernels.tables import closer_alive, holds, known
+from sim.world.routing.kernels.tables import closer_alive, holds, list_nearest
 from sim.world.routing.kernels.wire import (
     answers,
     behaviour_of,
     count_answer,
     count_query,
     first_number,
+    is_marked,
     mark,
-    marked,
     message_ns,
-    others,
+    on_other_path,
 )
 from sim.world.routing.nodes import SHORTLIST_FACTOR
 from sim.world.routing.parameters import FOUND, HONEST, NOT_FOUND, POISON, POISONED, TIMED_OUT
@@ -35,7 +35,7 @@ UNASKED, ASKED, ANSWERED, SILENT = range(4)
 
 
 @inlined
-def hear(B: Any, heard: int, place: int, distance: Any, node: int, depth: int) -> Any:
+def add_to_shortlist(B: Any, heard: int, place: int, distance: Any, node: int, depth: int) -> Any:
     """Insert a node into the shortlist, which is sorted by distance, unless it is already there.
 
     The search starts at index `place`, since nodes are inserted in order of distance. Returns the
@@ -75,7 +75,9 @@ def next_unasked(B: Any, heard: int) -> int:
 
 
 @inlined
-def ask(B: Any, source: int, place: int, now_ns: int, wave: int, ident: int, number: int) -> Any:
+def send_request(
+    B: Any, source: int, place: int, now_ns: int, wave: int, ident: int, number: int
+) -> Any:
     """Send a request. Return when it is answered or times out, and whether it is answered."""
     p = B.path[0]
     row = B.heard[place]
@@ -110,7 +112,7 @@ def settle(B: Any, heard: int, distance: Any, status: int) -> None:
 
 
 @inlined
-def learn(
+def on_response(
     B: Any, heard: int, source: int, y: int, key: Any, outer: int, t_ns: int, path: int, depth: int
 ) -> int:
     """Add the contacts in y's response to the shortlist, and return the shortlist's length."""
@@ -119,15 +121,15 @@ def learn(
     if lies:
         count = colluders(B, key, c.k)
     else:
-        count = known(B, y, key, outer, t_ns, c.k)
+        count = list_nearest(B, y, key, outer, t_ns, c.k)
     count_answer(B, source, y, count)
     place = 0
     for i in range(count):
         row = B.liars[i] if lies else B.known[i]
         node = row.node
-        if node == source or (c.disjoint_paths > 1 and others(B, node, path)):
+        if node == source or (c.disjoint_paths > 1 and on_other_path(B, node, path)):
             continue
-        heard, place = hear(B, heard, place, row.distance, node, depth)
+        heard, place = add_to_shortlist(B, heard, place, row.distance, node, depth)
     return heard
 
 
@@ -165,7 +167,7 @@ def run_ring(
             f.wave = wave
             if c.disjoint_paths > 1:
                 mark(B, row.node, path)
-            f.finish_ns, f.alive = ask(B, source, place, now_ns, wave, ident, number)
+            f.finish_ns, f.alive = send_request(B, source, place, now_ns, wave, ident, number)
             flying += 1
         if flying == 0 or (c.deadline_ns > 0 and now_ns > c.deadline_ns):
             break
@@ -181,7 +183,7 @@ def run_ring(
         distance = B.node[node].ident ^ key
         if alive == 1:
             settle(B, heard, distance, ANSWERED)
-            heard = learn(B, heard, source, node, key, outer, t_ns, path, depth + 1)
+            heard = on_response(B, heard, source, node, key, outer, t_ns, path, depth + 1)
         else:
             settle(B, heard, distance, SILENT)
             p.timeouts += 1
@@ -204,16 +206,16 @@ def begin_ring(B: Any, source: int, key: Any, outer: int, t_ns: int, path: int, 
             B.heard[kept].status = UNASKED
             kept += 1
     heard = kept
-    count = known(B, source, key, outer, t_ns, c.k)
+    count = list_nearest(B, source, key, outer, t_ns, c.k)
     place = 0
     for i in range(count):
         row = B.known[i]
         if c.disjoint_paths > 1:
-            if path == 0 and i % c.disjoint_paths != 0 and not marked(B, row.node):
+            if path == 0 and i % c.disjoint_paths != 0 and not is_marked(B, row.node):
                 mark(B, row.node, i % c.disjoint_paths)
-            if i % c.disjoint_paths != path or others(B, row.node, path):
+            if i % c.disjoint_paths != path or on_other_path(B, row.node, path):
                 continue
-        heard, place = hear(B, heard, place, row.distance, row.node, 1)
+        heard, place = add_to_shortlist(B, heard, place, row.distance, row.node, 1)
     return heard
 
 
@@ -234,14 +236,14 @@ def run_path(
             break
         outer -= 1
     p.ring = outer
-    judge(B, source, key, heard)
+    set_outcome(B, source, key, heard)
     cut_short = c.deadline_ns > 0 and p.back_ns > c.deadline_ns
     if cut_short and (p.outcome != FOUND or p.delay_ns > c.deadline_ns or outer != goal):
         p.outcome = TIMED_OUT
 
 
 @noinline
-def judge(B: Any, source: int, key: Any, heard: int) -> None:
+def set_outcome(B: Any, source: int, key: Any, heard: int) -> None:
     """Set the path's owner, the closest honest node that answered, and its outcome.
 
     The outcome is FOUND if the owner holds the record. A closer malicious node withholds its

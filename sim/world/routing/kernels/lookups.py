@@ -1,5 +1,4 @@
-"""The entry points of the DHT's kernels: running lookups, deriving keys, and setting node
-states.
+"""The DHT kernels' entry points: running lookups, deriving keys, and setting node states.
 
 A path is one of the disjoint routes that a lookup tries. A ring is the set of DHT nodes of one
 zone, one region or the world (its kind). The owner is the node at which a lookup ends.
@@ -39,7 +38,7 @@ def route(
     """Look up `key` from node `source` at `t_ns`, and fill the LOOKUP record `out`.
 
     `home_region` is the region of the record's home gateway, or -1 if the record is only in the
-    world ring. `ident` and `attempt` key the random delays, so equal values repeat a lookup.
+    global ring. `ident` and `attempt` key the random delays, so equal values repeat a lookup.
     `sim/world/routing/README.md` defines the fields of `out`.
     """
     c = B.constants[0]
@@ -178,9 +177,9 @@ def set_up(B: Any, node: int, up: int, t_ns: int) -> None:
     row.before_ns = row.since_ns
     row.since_ns = t_ns
     row.up = up
-    word = (moment_of(row.before_ns) << 16) | (moment_of(t_ns) << 1) | up
+    packed = (moment_of(row.before_ns) << 16) | (moment_of(t_ns) << 1) | up
     for kind in range(len(B.places)):
-        B.states[B.places[kind, node]] = word
+        B.states[B.places[kind, node]] = packed
     B.constants[0].changed = 1
 
 

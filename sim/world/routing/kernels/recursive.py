@@ -22,10 +22,10 @@ from sim.world.kernels.shared import cold, inlined, leading_zeros, noinline
 from sim.world.routing.kernels.byzantine import colluders
 from sim.world.routing.kernels.contacts import node_at
 from sim.world.routing.kernels.tables import (
-    alone,
     bucket_contacts,
     digit_of,
     holds,
+    is_prefix_unique,
     nearest,
     seen_from,
     table_of,
@@ -36,10 +36,10 @@ from sim.world.routing.kernels.wire import (
     behaviour_of,
     count_query,
     first_number,
-    late,
+    is_late,
     mark,
     message_ns,
-    others,
+    on_other_path,
     reaches,
     unmark,
 )
@@ -84,7 +84,9 @@ def start_at_source(B: Any, p: Any) -> None:
 @inlined
 def avoids(B: Any, p: Any, node: int) -> bool:
     """Return whether a node belongs to another path, or has withheld the record from this one."""
-    return bool((B.constants[0].disjoint_paths > 1 or p.shunned > 0) and others(B, node, p.path))
+    return bool(
+        (B.constants[0].disjoint_paths > 1 or p.shunned > 0) and on_other_path(B, node, p.path)
+    )
 
 
 @noinline
@@ -126,7 +128,7 @@ def choose_contact(B: Any, lane: int) -> bool:
                     return True
             level = level + 1
             step = 0
-            if not alone(B.node[x], level * b, p.ring):
+            if not is_prefix_unique(B.node[x], level * b, p.ring):
                 continue
         if p.ring == p.goal:
             return False
@@ -150,7 +152,7 @@ def forward(B: Any, lane: int) -> bool:
         return True
     if node != LATE:
         move(B, p, node)
-    if late(B, p):
+    if is_late(B, p):
         p.outcome = TIMED_OUT
         return False
     if c.disjoint_paths > 1:
@@ -195,7 +197,7 @@ def try_contacts(B: Any, lane: int) -> Any:
         count_query(B, p, p.owner, node)
         p.timeouts += 1
         p.delay_ns += c.rpc_timeout_ns
-        if late(B, p):
+        if is_late(B, p):
             return LATE
     return NOBODY
 

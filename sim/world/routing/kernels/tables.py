@@ -19,8 +19,8 @@ import numpy as np
 from sim.world.kernels.shared import choose, compiled, inlined, leading_zeros, mix64, noinline
 from sim.world.routing.kernels.contacts import (
     alive,
-    bound,
     draw_positions,
+    lower_bound,
     moment_of,
     node_at,
     plant,
@@ -42,8 +42,7 @@ KIND_SHIFT = 8
 
 @inlined
 def span(B: Any, ring: Any, value: Any, bits: int) -> Any:
-    """Return the range [first, end) of a ring's positions whose ids share `bits` bits with
-    `value`."""
+    """Return a ring's positions [first, end) whose ids share `bits` bits with `value`."""
     cell = np.int64(value >> np.uint64(64 - ring.bits))
     if bits <= ring.bits:
         width = 1 << (ring.bits - bits)
@@ -57,7 +56,7 @@ def span(B: Any, ring: Any, value: Any, bits: int) -> Any:
 def span_in_cell(B: Any, low: int, high: int, value: Any, bits: int) -> Any:
     """Return the part of the positions low .. high whose ids share `bits` bits with `value`."""
     rest = (_ONE << np.uint64(64 - bits)) - _ONE
-    low = bound(B.ids, low, high, value & ~rest)
+    low = lower_bound(B.ids, low, high, value & ~rest)
     while high > low and B.ids[high - 1] > value | rest:
         high -= 1
     return low, high
@@ -65,8 +64,7 @@ def span_in_cell(B: Any, low: int, high: int, value: Any, bits: int) -> Any:
 
 @inlined
 def digit_of(value: Any, level: int, b: int) -> Any:
-    """Return the digit of an id at `level`. A digit has b bits, except that the last may have
-    fewer."""
+    """Return the digit of an id at `level`. A digit has b bits; the last may have fewer."""
     width = min(b, 64 - level * b)
     return np.int64(
         (value >> np.uint64(64 - level * b - width)) & ((_ONE << np.uint64(width)) - _ONE)
@@ -167,7 +165,7 @@ def bucket_contacts(B: Any, x: int, level: int, digit: int, outer: int, table: A
     bits = min(64, (level + 1) * c.b)
     kind = c.inner
     while kind >= outer:
-        if not alone(node, level * c.b, kind):
+        if not is_prefix_unique(node, level * c.b, kind):
             number = ring_number(node, kind, c.regions)
             first, end = span(B, B.rings[number], value, bits)
             if end > first:
@@ -230,7 +228,7 @@ def closest_of(B: Any, positions: Any, count: int, key: Any) -> Any:
 
 
 @inlined
-def alone(node: Any, bits: int, kind: int) -> bool:
+def is_prefix_unique(node: Any, bits: int, kind: int) -> bool:
     """Return whether a node's first `bits` bits are unique within its ring of the given kind."""
     return bool(bits >= (np.int64(node.unique_bits) >> (8 * kind)) & 0xFF)
 
@@ -246,7 +244,7 @@ def closer_alive(B: Any, kind: int, x: int, key: Any, limit: int) -> Any:
     rest = ident ^ key
     while rest != _ZERO and count < limit:
         bit = leading_zeros(rest)
-        if alone(node, bit, kind):
+        if is_prefix_unique(node, bit, kind):
             break
         first, end = span(B, row, ident ^ (_ONE << np.uint64(63 - bit)), bit + 1)
         if changed:
@@ -289,7 +287,7 @@ def closest(B: Any, ring: int, key: Any) -> Any:
 
 
 @noinline
-def known(B: Any, y: int, key: Any, outer: int, t_ns: int, want: int) -> int:
+def list_nearest(B: Any, y: int, key: Any, outer: int, t_ns: int, want: int) -> int:
     """Write y's contacts that are closest to `key` to `B.known`, sorted; return their number.
 
     Buckets are visited in order of distance: first those closer to the key than y, from the top
@@ -301,7 +299,7 @@ def known(B: Any, y: int, key: Any, outer: int, t_ns: int, want: int) -> int:
     table = table_of(B, y, t_ns)
     level = leading_zeros(ident ^ key) // c.b if ident != key else 0
     count = 0
-    while not alone(B.node[y], level * c.b, outer):
+    while not is_prefix_unique(B.node[y], level * c.b, outer):
         mine = digit_of(ident, level, c.b)
         wanted = digit_of(key, level, c.b)
         for step in range(mine ^ wanted):

@@ -94,7 +94,7 @@ def mark(B: Any, node: int, path: int) -> None:
 
 
 @inlined
-def marked(B: Any, node: int) -> bool:
+def is_marked(B: Any, node: int) -> bool:
     """Return whether a node belongs to any path of the running lookup."""
     return B.stamp[node] >= B.running[0].lookups * PATHS_A_LOOKUP
 
@@ -106,14 +106,14 @@ def unmark(B: Any, node: int) -> None:
 
 
 @inlined
-def others(B: Any, node: int, path: int) -> bool:
+def on_other_path(B: Any, node: int, path: int) -> bool:
     """Return whether a node belongs to another path of the running lookup."""
     start = B.running[0].lookups * PATHS_A_LOOKUP
     return B.stamp[node] >= start and B.stamp[node] != start + path
 
 
 @inlined
-def late(B: Any, p: Any) -> bool:
+def is_late(B: Any, p: Any) -> bool:
     """Return whether the lookup path `p` has missed its deadline."""
     deadline_ns = B.constants[0].deadline_ns
     return deadline_ns > 0 and p.delay_ns > deadline_ns

@@ -19,16 +19,8 @@ from sim.scenario.notes.offered import longitude_udeg
 from sim.scenario.rules.agents import DEFAULT_ALPHA
 from sim.scenario.sections.chain import NetworkSettings
 from sim.scenario.sections.recording import Record
-from sim.world.agents import kinds
+from sim.world.agents import directory_settings, kinds
 from sim.world.agents import parameters as model
-from sim.world.agents.directory_settings import (
-    RECORD_BYTES,
-    AgentNodes,
-    Directory,
-    Hierarchical,
-    OneHop,
-    RouterNodes,
-)
 from sim.world.agents.kinds import MESSAGE
 from sim.world.agents.settings import Agents, AlwaysOn, Direct, Uniform
 from sim.world.chance import Chance
@@ -102,7 +94,7 @@ def agent_parameters(
             uplink_bps=spread,
             downlink_bps=spread,
             verify_ns=costs.verify_ns,
-            workers=_common_or_each(tuple(each.agent_workers for each in hardware)),
+            workers=_collapse(tuple(each.agent_workers for each in hardware)),
             added_bytes=certificates.per_copy_bytes,
             added_ns=certificates.per_copy_ns,
             fanout=agents.transaction_fanout or 0,
@@ -133,10 +125,7 @@ def agent_parameters(
 def _servers_by_station(scenario: Scenario, nodes: int) -> tuple[tuple[str, model.PerNode], ...]:
     servers = Servers(scenario)
     return tuple(
-        (
-            station,
-            _common_or_each(tuple(servers.at(station, "agents", node) for node in range(nodes))),
-        )
+        (station, _collapse(tuple(servers.at(station, "agents", node) for node in range(nodes))))
         for station in GATEWAY_STATIONS
     )
 
@@ -169,7 +158,7 @@ def _node_zones(census: Census) -> tuple[int, ...]:
 def registration_bytes(agents: Agents) -> int:
     """Return the size of a registration, even if the workload has no registrations."""
     flow = agents.workload.registrations
-    return RECORD_BYTES if flow is None else flow.size_bytes
+    return directory_settings.RECORD_BYTES if flow is None else flow.size_bytes
 
 
 def shard_hosts(scenario: Scenario, census: Census) -> tuple[int, ...]:
@@ -193,7 +182,7 @@ def _lanes(
     hop = agents.next_hop
     rates = [lane_bits_per_s(network, agents, each.bandwidth_bits_per_s) for each in hardware]
     lanes = (tuple(own[lane] for own in rates) for lane in ("agents", "batches", "relay"))
-    straight, spread, onward = map(_common_or_each, lanes)
+    straight, spread, onward = map(_collapse, lanes)
     if isinstance(hop, Direct):
         return straight, spread, None
     link = model.Link(bits_per_s=onward)
@@ -206,24 +195,24 @@ def _most_bits_per_s(network: NetworkSettings, hardware: tuple[Hardware, ...]) -
     return max(each.bandwidth_bits_per_s for each in hardware) * share_ppm // PPM
 
 
-def _common_or_each(values: tuple[int, ...]) -> model.PerNode:
+def _collapse(values: tuple[int, ...]) -> model.PerNode:
     """Return the value that all nodes share or, if they differ, the value of each."""
     return values[0] if len(set(values)) == 1 else values
 
 
 def _dht_parameters(
-    directory: Directory, gateways: tuple[int, ...], census: Census
+    directory: directory_settings.Directory, gateways: tuple[int, ...], census: Census
 ) -> model.Dht | None:
     asked = directory.routing
-    if isinstance(asked, OneHop):
+    if isinstance(asked, directory_settings.OneHop):
         return None
-    kind = HIERARCHICAL if isinstance(asked, Hierarchical) else KADEMLIA
+    kind = HIERARCHICAL if isinstance(asked, directory_settings.Hierarchical) else KADEMLIA
     nodes = model.DHT_GATEWAYS
     per_region = 0
-    if isinstance(asked.nodes, RouterNodes):
+    if isinstance(asked.nodes, directory_settings.RouterNodes):
         nodes = model.DHT_ROUTERS
         per_region = asked.nodes.per_region
-    elif isinstance(asked.nodes, AgentNodes):
+    elif isinstance(asked.nodes, directory_settings.AgentNodes):
         nodes = model.DHT_AGENTS
     routing = RoutingParameters(
         kind=kind,

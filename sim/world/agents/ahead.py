@@ -70,9 +70,7 @@ class WorkAhead:
         self._round += 1
         for t0 in range(from_ns, to_ns, GRID_NS):
             self._submitted.append(Future())
-            self._solving.append(
-                self._thread.submit(_simulate_step, halves, t0, self._submitted[-1])
-            )
+            self._solving.append(self._thread.submit(_run_step, halves, t0, self._submitted[-1]))
         self._idling = self._thread.submit(self._draw_while_idle, self._round)
 
     def take_batches(self) -> I64:
@@ -124,7 +122,7 @@ class WorkAhead:
             return True
 
 
-def _simulate_step(halves: Halves, t0: int, submitted: Future[I64 | None]) -> None:
+def _run_step(halves: Halves, t0: int, submitted: Future[I64 | None]) -> None:
     first, second = halves
     try:
         submitted.set_result(first(t0, t0 + GRID_NS))

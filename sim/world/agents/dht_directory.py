@@ -20,15 +20,8 @@ from sim.world.agents.state.model import AgentModelState, bytes_of
 from sim.world.kernels.compiler import is_interpreted, patient
 from sim.world.kernels.precompile import KernelCall
 from sim.world.kernels.shared import records
+from sim.world.routing import nodes
 from sim.world.routing.kernels.lookups import route_all, routing_kernel
-from sim.world.routing.nodes import (
-    CACHED_NODES,
-    LOOKUP,
-    REQUEST,
-    Bundle,
-    declare,
-    for_another_thread,
-)
 
 _NEAR_NS = 4 * SECOND_NS
 """The time between two scans of all agents for sessions that are about to start or end."""
@@ -44,47 +37,47 @@ class Router:
     """
 
     def __init__(self) -> None:
-        self._requests = records(np.zeros(0, dtype=REQUEST))
-        self._results = records(np.zeros(0, dtype=LOOKUP))
+        self._requests = records(np.zeros(0, dtype=nodes.REQUEST))
+        self._results = records(np.zeros(0, dtype=nodes.LOOKUP))
         self._thread = ThreadPoolExecutor(1, "lookups")
-        self._bundles: tuple[Bundle, Bundle] | None = None
+        self._bundles: tuple[nodes.Bundle, nodes.Bundle] | None = None
         """The caller's bundle, and the second thread's view of it."""
 
     def __reduce__(self) -> tuple[Any, ...]:
         return type(self), ()
 
-    def route(self, state: AgentModelState, dht_arrays: Bundle, askers: LookupOrigins) -> Any:
+    def route(self, state: AgentModelState, dht_arrays: nodes.Bundle, askers: LookupOrigins) -> Any:
         """Return a LOOKUP record for each query of the interval. The next call overwrites them."""
         count = int(state.pending.size[ROUTING])
         if count > len(self._requests):
-            self._requests = records(np.zeros(2 * count, dtype=REQUEST))
-            self._results = records(np.zeros(2 * count, dtype=LOOKUP))
-        costly = len(dht_arrays.node) > CACHED_NODES or dht_arrays.constants["iterative"][0]
+            self._requests = records(np.zeros(2 * count, dtype=nodes.REQUEST))
+            self._results = records(np.zeros(2 * count, dtype=nodes.LOOKUP))
+        costly = len(dht_arrays.node) > nodes.CACHED_NODES or dht_arrays.constants["iterative"][0]
         done = 0
         # The interpreted lookups of one time step can take minutes, so each may be the last.
         while done < count and is_interpreted():
             with patient():
-                self._route_chunks(state, dht_arrays, askers, iter([slice(done, done + 1)]))
+                self._run_chunks(state, dht_arrays, askers, iter([slice(done, done + 1)]))
             done += 1
         if done or count <= _CHUNK or not costly:
-            self._route_chunks(state, dht_arrays, askers, iter([slice(done, count)]))
+            self._run_chunks(state, dht_arrays, askers, iter([slice(done, count)]))
             return self._results[:count]
         if self._bundles is None or self._bundles[0] is not dht_arrays:
-            self._bundles = dht_arrays, for_another_thread(dht_arrays)
+            self._bundles = dht_arrays, nodes.for_another_thread(dht_arrays)
         second = self._bundles[1]
         chunks = iter([slice(i, min(i + _CHUNK, count)) for i in range(0, count, _CHUNK)])
-        helping = self._thread.submit(self._route_chunks, state, second, askers, chunks)
-        self._route_chunks(state, dht_arrays, askers, chunks)
+        helping = self._thread.submit(self._run_chunks, state, second, askers, chunks)
+        self._run_chunks(state, dht_arrays, askers, chunks)
         if not helping.cancel():
             helping.result()
         dht_arrays.tally[:] += second.tally
         second.tally[:] = 0
         return self._results[:count]
 
-    def _route_chunks(
+    def _run_chunks(
         self,
         state: AgentModelState,
-        dht_arrays: Bundle,
+        dht_arrays: nodes.Bundle,
         askers: LookupOrigins,
         chunks: Iterator[slice],
     ) -> None:
@@ -108,8 +101,8 @@ class DhtDirectory(DhtNodes):
 
     def kernel_calls(self, state: AgentModelState) -> Iterator[KernelCall]:
         """Yield an example of each kernel call that lookups make."""
-        requests = np.zeros(0, REQUEST)
-        results = np.zeros(0, LOOKUP)
+        requests = np.zeros(0, nodes.REQUEST)
+        results = np.zeros(0, nodes.LOOKUP)
         yield list_requests, state, self.bundle, self.askers, 0, requests
         yield routing_kernel(self.bundle), self.bundle, requests, results
         yield send_queries, state, self.bundle, results
@@ -135,7 +128,7 @@ class DhtDirectory(DhtNodes):
 
     def shares_ppm(self) -> tuple[int, int]:
         """Return the shares of short buckets and of stale contacts that lookups met."""
-        state = declare(self.bundle)
+        state = nodes.declare(self.bundle)
         return state.short_ppm, state.stale_ppm
 
     def memory_bytes(self) -> int:

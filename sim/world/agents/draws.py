@@ -8,9 +8,10 @@ from __future__ import annotations
 import math
 
 import numpy as np
+from numpy.typing import NDArray
 
 from sim.world.agents.kinds import GRID_NS, PPB
-from sim.world.chance import TABLE_BITS, Chance, interpolate, mix
+from sim.world.chance import I64, TABLE_BITS, U64, Chance, interpolate, mix
 
 PURPOSES = (
     *("population", "session", "session_past", "disconnect", "return_", "think", "retry", "sample"),
@@ -44,6 +45,11 @@ def below(bits: int, ppb: int) -> bool:
 def scaled(bits: int, bound: int) -> int:
     """Map 64 uniform bits to 0 .. bound - 1 (bound below 2**31)."""
     return ((bits >> 32) * bound) >> 32
+
+
+def scaled_array(bits: U64, bound: int) -> I64:
+    """Map each element's 64 uniform bits to 0 .. bound - 1, as `scaled` does."""
+    return (((bits >> np.uint64(32)) * np.uint64(bound)) >> np.uint64(32)).astype(np.int64)
 
 
 def jittered(median_ns: int, spread_ns: int, shape: list[int], bits: int) -> int:
@@ -98,9 +104,7 @@ def exponential_table(mean_ns: int) -> Table:
     return weibull_table(1.0, float(mean_ns))
 
 
-def _quantile_table_us(
-    quantiles: np.ndarray[tuple[int], np.dtype[np.float64]], tail_mean: float
-) -> Table:
+def _quantile_table_us(quantiles: NDArray[np.float64], tail_mean: float) -> Table:
     last = max(2.0 * tail_mean - float(quantiles[-1]), float(quantiles[-1]))
     values = [round(float(q) / _TABLE_UNIT_NS) for q in quantiles] + [round(last / _TABLE_UNIT_NS)]
     if values[-1] > _LONGEST_UNITS:

@@ -10,8 +10,8 @@ from sim.world.agents.parameters import AgentParameters
 from sim.world.agents.state.model import AgentModelState
 from sim.world.agents.state.registry import base_hosts
 from sim.world.agents.tables import MOVED_IN, TAKEN_OVER
-from sim.world.chance import I64, mix_array
-from sim.world.registry.placement import hand_over, hosts_array, repaired
+from sim.world.chance import I64
+from sim.world.registry.placement import hand_over, hosts_array, repaired, shards_of
 
 
 class Hosts:
@@ -86,7 +86,5 @@ class Hosts:
     def _records_by_shard(self, state: AgentModelState, now_ns: int) -> I64:
         """Return the number of registered agents in each shard."""
         agents = np.flatnonzero(state.population["lease_until_ns"] > now_ns)
-        bits = mix_array(int(state.draw["shard"][0]), agents)
         shards = len(self._current)
-        shard = ((bits >> np.uint64(32)) * np.uint64(shards)) >> np.uint64(32)
-        return np.bincount(shard.astype(np.int64), minlength=shards)
+        return np.bincount(shards_of(int(state.draw["shard"][0]), agents, shards), minlength=shards)

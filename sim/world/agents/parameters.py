@@ -16,35 +16,17 @@ from numpy.typing import NDArray
 
 from sim.protocol.units import PPM
 from sim.readers.load.tables import LoadTable
+from sim.world.agents import settings
 from sim.world.agents.directory_settings import RECORD_BYTES, Directory
 from sim.world.agents.kinds import GRID_NS, NEVER
-from sim.world.agents.settings import (
-    AccessClass,
-    Admission,
-    Batch,
-    Bursts,
-    ClosedLoop,
-    Community,
-    Diurnal,
-    EntryGateway,
-    Failover,
-    Poisson,
-    Retries,
-    Station,
-    Store,
-    TransactionRelays,
-    Uniform,
-    WeibullSessions,
-    Zipf,
-)
 from sim.world.chance import I64, mix_array
 from sim.world.routing.parameters import RoutingParameters
 
-Workers: TypeAlias = Station | EntryGateway | Directory
+Workers: TypeAlias = settings.Station | settings.EntryGateway | Directory
 """Settings with `servers`, their service times and a `queue`."""
 PerNode: TypeAlias = int | tuple[int, ...]
 """One value that all nodes share, or one value for each node."""
-_ANYBODY = Uniform()
+_ANYBODY = settings.Uniform()
 
 
 def per_node(value: PerNode, nodes: int) -> tuple[int, ...]:
@@ -65,12 +47,14 @@ class Traffic:
     """
 
     kind: int
-    arrivals: Poisson | Bursts | Diurnal | LoadTable | ClosedLoop
+    arrivals: (
+        settings.Poisson | settings.Bursts | settings.Diurnal | LoadTable | settings.ClosedLoop
+    )
     size_bytes: int
     size_spread_bytes: int = 0
     signature_bytes: int = 0
     ratio_ppm: int = PPM
-    destinations: Uniform | Zipf | Community = _ANYBODY
+    destinations: settings.Uniform | settings.Zipf | settings.Community = _ANYBODY
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -120,7 +104,7 @@ class Dissemination:
     Checking one signature takes `verify_ns`, and all `workers` work on the same batch.
     """
 
-    batch: Batch
+    batch: settings.Batch
     uplink_bps: PerNode
     downlink_bps: PerNode
     verify_ns: int
@@ -131,7 +115,7 @@ class Dissemination:
     added_ns: int = 0
     """The time on one core that they add to each validator's check of a batch."""
     fanout: int = 0
-    relays: TransactionRelays | None = None
+    relays: settings.TransactionRelays | None = None
     zones: tuple[int, ...] = ()
     """The zone of each validator, numbered across all regions; empty unless zones have relays."""
     is_in_turn: bool = False
@@ -258,9 +242,9 @@ class AgentParameters:
     that has one."""
     traffic: tuple[Traffic, ...]
     """The workloads, at most one for each kind of traffic."""
-    access: tuple[AccessClass, ...]
-    ingress: Station
-    egress: Station
+    access: tuple[settings.AccessClass, ...]
+    ingress: settings.Station
+    egress: settings.Station
     working_servers: tuple[tuple[str, PerNode], ...] = ()
     """By the name of a station, how many of its servers each node's cores let work at once. At a
     station that is not listed, all do."""
@@ -271,14 +255,14 @@ class AgentParameters:
     """The initial host of each shard. An agent's shard is a keyed hash of its number."""
     dht: Dht | None = None
     """The DHT that routes queries, or None if gateways know the host of every shard."""
-    batch: Batch
+    batch: settings.Batch
     dissemination: Dissemination
-    retries: Retries
-    store: Store
-    admission: Admission
-    sessions: WeibullSessions | None = None
+    retries: settings.Retries
+    store: settings.Store
+    admission: settings.Admission
+    sessions: settings.WeibullSessions | None = None
     """The session model, or None if agents are always online."""
-    failover: Failover | None = None
+    failover: settings.Failover | None = None
     """How agents find new gateways, or None if they wait for their own to return."""
     failover_regions: tuple[int, ...] | None = None
     """The indices of `failover.regions`."""

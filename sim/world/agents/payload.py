@@ -243,12 +243,12 @@ class PayloadBook:
         transit. A batch that was dropped from memory was committed long ago, and counts as held.
         """
         return np.asarray(
-            self.network.held[self._places_in_network(refs)].max(axis=0, initial=0), np.int64
+            self.network.held[self._network_rows(refs)].max(axis=0, initial=0), np.int64
         )
 
     def pull(self, validator: int, refs: tuple[PayloadRef, ...], overdue: int) -> None:
         """At the next step boundary, request those of `refs` that a validator lacks."""
-        self.network.pull(validator, self._places_in_network(refs), overdue)
+        self.network.pull(validator, self._network_rows(refs), overdue)
 
     def held_ns(self, refs: Sequence[PayloadRef]) -> I64:
         """Return when each validator holds each batch; see `held_by_all` for special times."""
@@ -276,7 +276,7 @@ class PayloadBook:
         rows = np.array([-1 if row is None else row for row in map(self._row, refs)], np.int64)
         return np.asarray(np.where(rows < 0, -1, self._book.place[rows]), np.int32)
 
-    def _places_in_network(self, refs: tuple[PayloadRef, ...]) -> I32:
+    def _network_rows(self, refs: tuple[PayloadRef, ...]) -> I32:
         places = self._book.place[self._rows(refs)]
         return np.asarray(places[places >= 0])
 

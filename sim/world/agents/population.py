@@ -15,7 +15,12 @@ import numpy as np
 from numpy.typing import NDArray
 
 from sim.protocol.units import PPM
-from sim.world.agents.draws import weibull_mean_ns, weibull_residual_table, weibull_table
+from sim.world.agents.draws import (
+    scaled_array,
+    weibull_mean_ns,
+    weibull_residual_table,
+    weibull_table,
+)
 from sim.world.agents.kinds import NEVER
 from sim.world.agents.parameters import AgentParameters
 from sim.world.agents.settings import WeibullSessions
@@ -187,10 +192,10 @@ def _draw_attributes(
     lease_ns = p.directory.lease_ns
     shares = np.cumsum([c.share_ppm for c in p.access])
     contacts["access"] = shares.searchsorted(
-        _scale_random_bits(mix_array(key, index, 1), PPM), side="right"
+        scaled_array(mix_array(key, index, 1), PPM), side="right"
     )
     row["ident"] = mix_array(key, index, 0)
-    row["capability"] = _scale_random_bits(mix_array(key, index, 2), p.capabilities)
+    row["capability"] = scaled_array(mix_array(key, index, 2), p.capabilities)
     row["session"] = _draw_initial_sessions(p.sessions, keys["session"], index)
     row["toggles"] = FIRST_TOGGLE
     row["lease_until_ns"] = NEVER
@@ -314,8 +319,7 @@ def _draw_initial_sessions(sessions: WeibullSessions | None, key: int, index: I6
     if sessions is None:
         return np.full(len(index), (ALWAYS_NS << 1) | 1, dtype=np.int64)
     tables = session_tables(sessions)
-    draw = ((mix_array(key, index, 0) >> np.uint64(32)) * np.uint64(10**9)) >> np.uint64(32)
-    online = draw.astype(np.int64) < tables.online_ppb
+    online = scaled_array(mix_array(key, index, 0), 10**9) < tables.online_ppb
     bits = mix_array(key, index, 1)
     lives = [interpolate_array(table, bits) for table in tables.residual]
     # Only a residual life may be shorter than a time step, since it is part of a session.
@@ -343,7 +347,3 @@ def past_sessions(
 
     since = -drawn(tables.residual, online == 1, 0)
     return since, since - drawn(tables.whole, online == 0, 1)
-
-
-def _scale_random_bits(bits: U64, bound: int) -> I64:
-    return (((bits >> np.uint64(32)) * np.uint64(bound)) >> np.uint64(32)).astype(np.int64)

@@ -56,7 +56,7 @@ def required_rows(model: Any, fresh: int, idle: int, released: int) -> RequiredR
 
 
 @holds_gil
-def interval_growth(model: Any, arrivals: int, idle: int, t1: int) -> tuple[bool, int, int]:
+def check_room(model: Any, arrivals: int, idle: int, t1: int) -> tuple[bool, int, int]:
     """Return whether the tables suffice until `t1`, and the `fresh` and `released` counts."""
     fresh = arrivals + model.thinkers.size[0]
     released = 0
@@ -89,9 +89,7 @@ class GrowingState:
 
     def make_room_until(self, t1: int) -> None:
         """Grow the tables to hold whatever the interval up to `t1` may add."""
-        fits, fresh, released = interval_growth(
-            self.state, self.arrivals, self._payload.awaiting, t1
-        )
+        fits, fresh, released = check_room(self.state, self.arrivals, self._payload.awaiting, t1)
         if not fits:
             self.make_room(fresh, released)
 

@@ -22,13 +22,7 @@ from sim.world.agents.kernels.sums import (
 from sim.world.agents.kinds import KINDS, REASONS, STATIONS
 from sim.world.agents.service.demand import DemandMeter
 from sim.world.agents.service.setbacks import SetbackJudge
-from sim.world.agents.state.codes import (
-    DELIVERED_COLUMN,
-    DROPPED_COLUMN,
-    OFFERED_COLUMN,
-    RETRIED_COLUMN,
-    TRAFFIC_COLUMNS,
-)
+from sim.world.agents.state import codes
 from sim.world.agents.state.counts import Histogram, TrafficCounts
 from sim.world.agents.state.model import AgentModelState
 from sim.world.agents.tables import Counters, DrainedTables
@@ -60,7 +54,7 @@ class TrafficRows:
         self._query_bytes = int(state.constants[0]["query_bytes"])
         self._answer_bytes = int(state.constants[0]["answer_bytes"])
         self._lost_writes = np.zeros(len(state.down), dtype=np.int64)
-        self._totals = np.zeros((len(KINDS), TRAFFIC_COLUMNS), dtype=np.int64)
+        self._totals = np.zeros((len(KINDS), codes.TRAFFIC_COLUMNS), dtype=np.int64)
         self._between = np.zeros((2, *state.counts.records.shape[:2]), dtype=np.int64)
         """The result of `_sent_between` for all closed seconds."""
         self._closed: deque[tuple[int, Rows]] = deque()
@@ -137,13 +131,13 @@ class TrafficRows:
         in_flight = np.zeros(len(KINDS), dtype=np.int64)
         count_running(state, sums, in_flight)
         return Counters(
-            _ints(sums[:, OFFERED_COLUMN]),
-            _ints(sums[:, DELIVERED_COLUMN]),
+            _ints(sums[:, codes.OFFERED_COLUMN]),
+            _ints(sums[:, codes.DELIVERED_COLUMN]),
             _ints(state.counts.kept),
             _ints(in_flight),
-            _ints(sums[:, DROPPED_COLUMN + 1 :].sum(axis=1)),
-            _ints(sums[:, DROPPED_COLUMN + 1 :].sum(axis=0)),
-            int(sums[:, RETRIED_COLUMN + 1 : DROPPED_COLUMN + 1].sum()),
+            _ints(sums[:, codes.DROPPED_COLUMN + 1 :].sum(axis=1)),
+            _ints(sums[:, codes.DROPPED_COLUMN + 1 :].sum(axis=0)),
+            int(sums[:, codes.RETRIED_COLUMN + 1 : codes.DROPPED_COLUMN + 1].sum()),
         )
 
     def memory_bytes(self) -> int:

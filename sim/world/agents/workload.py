@@ -21,22 +21,7 @@ from sim.protocol.units import PPM
 from sim.readers.load.tables import LoadTable, read_load
 from sim.world.agents import kinds
 from sim.world.agents.changes import Surge
-from sim.world.agents.kernels.offered import (
-    ALL_STAY,
-    BY_REGION,
-    BY_TIME,
-    PEER,
-    SOURCE,
-    THIN,
-    THINNED,
-    Drafts,
-    PopulationArrays,
-    alias_columns,
-    alias_table,
-    draw_step,
-    draw_times,
-    draw_uniform,
-)
+from sim.world.agents.kernels import offered
 from sim.world.agents.kinds import GRID_NS, KINDS, MESSAGE
 from sim.world.agents.parameters import AgentParameters, Flood, Traffic
 from sim.world.agents.population import (
@@ -48,9 +33,10 @@ from sim.world.agents.population import (
 )
 from sim.world.agents.service.victims import victims_of
 from sim.world.agents.settings import Bursts, ClosedLoop, Community, Diurnal, Uniform
-from sim.world.chance import I64, Chance, mix_array
+from sim.world.chance import I64, Chance
 from sim.world.kernels.precompile import KernelCall
 from sim.world.kernels.shared import BLOCK, zeros
+from sim.world.registry.placement import shards_of
 
 _NHZ_NS = 1e18
 """The product of a rate in nanohertz and a time in nanoseconds that equals one event."""
@@ -147,11 +133,19 @@ class WorkloadDraws:
         columns = empty_arrivals(0)
         int64s = columns.time_ns
         agents = columns.source
-        yield draw_step, self._population, self._arrays, int64s, np.empty(0, np.bool_), 0, columns
-        yield draw_times, key, 0, int64s
-        yield draw_uniform, key, 0, 0, 0, 0, int64s
-        yield draw_uniform, key, 0, 0, 0, 0, agents
-        yield alias_columns, np.empty(0), int64s, agents, agents, agents
+        yield (
+            offered.draw_step,
+            self._population,
+            self._arrays,
+            int64s,
+            np.empty(0, np.bool_),
+            0,
+            columns,
+        )
+        yield offered.draw_times, key, 0, int64s
+        yield offered.draw_uniform, key, 0, 0, 0, 0, int64s
+        yield offered.draw_uniform, key, 0, 0, 0, 0, agents
+        yield offered.alias_columns, np.empty(0), int64s, agents, agents, agents
 
     def surge(self, change: Surge) -> None:
         """Start or stop a surge with the next time step that is drawn."""
@@ -176,7 +170,7 @@ class WorkloadDraws:
         self._thinned = [
             row
             for row, plan in enumerate(self._arrays.plans)
-            if len(plan) and plan[THINNED] != ALL_STAY
+            if len(plan) and plan[offered.THINNED] != offered.ALL_STAY
         ]
         self._counted = -1
         """The current group of time steps."""
@@ -194,7 +188,7 @@ class WorkloadDraws:
         while self._unfilled:
             row, exponent_micro = self._unfilled.popitem()
             weights = np.arange(1, self._agents + 1, dtype=np.float64) ** -(exponent_micro / PPM)
-            self._population.popular[row] = alias_table(weights / weights.sum())
+            self._population.popular[row] = offered.alias_table(weights / weights.sum())
         block, place = divmod(step, _STEPS_AT_A_TIME)
         if block != self._counted:
             self._counts = self._draw_counts(block * _STEPS_AT_A_TIME)
@@ -211,7 +205,7 @@ class WorkloadDraws:
             )
         columns = empty_arrivals(room)
         stays = self._thin(most, step, room)
-        size = draw_step(self._population, self._arrays, most, stays, step, columns)
+        size = offered.draw_step(self._population, self._arrays, most, stays, step, columns)
         for count, senders in floods:
             self._draw_flood(senders, step, part(columns, size, size + count))
             size += count
@@ -256,24 +250,24 @@ class WorkloadDraws:
         """Draw a flood's arrivals in one time step, with uniform senders and receivers."""
         flood, key, owned, to = senders
         time_ns, kind, source, target, size_bytes = columns
-        draw_times(key, step, time_ns)
-        draw_uniform(key, step, SOURCE, 0, len(owned), source)
+        offered.draw_times(key, step, time_ns)
+        offered.draw_uniform(key, step, offered.SOURCE, 0, len(owned), source)
         source.sort()
         source[:] = owned[source]
         target[:] = -1
         if flood.kind in (MESSAGE, kinds.LOOKUP_ID):
-            draw_uniform(key, step, PEER, 0, len(to) or self._agents, target)
+            offered.draw_uniform(key, step, offered.PEER, 0, len(to) or self._agents, target)
             if len(to):
                 target[:] = to[target]
             target[:] = np.where(target == source, (target + 1) % self._agents, target)
         size_bytes[:] = flood.size_bytes
         kind[:] = flood.kind
 
-    def _arrays_for(self, drafts: list[Draft]) -> Drafts:
+    def _arrays_for(self, drafts: list[Draft]) -> offered.Drafts:
         """Return the properties of the arrival streams that are the same in every time step."""
         regions = range(len(self._parameters.placement))
         sending = [[not d.regions or region in d.regions for region in regions] for d in drafts]
-        return Drafts(
+        return offered.Drafts(
             keys=np.array(
                 [self._streams.key(f"agents/workload/{d.name}") for d in drafts], np.uint64
             ),
@@ -314,8 +308,8 @@ class WorkloadDraws:
         draft = self._drafts[row]
         key = self._arrays.keys[row]
         time_ns, thin = np.empty((2, most), dtype=np.int64)
-        draw_times(key, step, time_ns)
-        draw_uniform(key, step, THIN, 0, PPM, thin)
+        offered.draw_times(key, step, time_ns)
+        offered.draw_uniform(key, step, offered.THIN, 0, PPM, thin)
         arrivals = draft.traffic.arrivals
         if isinstance(arrivals, Bursts):
             burst = self._bursts[draft.traffic.kind].burst_at(time_ns)
@@ -335,9 +329,9 @@ def _exponent_micro(traffic: Traffic) -> int:
 
 def _population_arrays(
     p: AgentParameters, keys: dict[str, int], streams: Chance, tables: int
-) -> PopulationArrays:
+) -> offered.PopulationArrays:
     digit_bits = (p.agents.bit_length() + 1) // 2
-    return PopulationArrays(
+    return offered.PopulationArrays(
         starts=np.concatenate(([0], np.cumsum(p.placement))).astype(np.int64),
         registration=_permutation_array(registration_order(p, keys)),
         mates=_permutation_array(affine(streams.key("agents/communities"), 0, p.agents)),
@@ -355,9 +349,9 @@ def _plan(traffic: Traffic, first: int, exponents: list[int]) -> tuple[int, ...]
     arrivals = traffic.arrivals
     to = traffic.destinations
     exponent = _exponent_micro(traffic)
-    thinned = BY_TIME if isinstance(arrivals, Bursts | Diurnal) else ALL_STAY
+    thinned = offered.BY_TIME if isinstance(arrivals, Bursts | Diurnal) else offered.ALL_STAY
     if isinstance(arrivals, Diurnal) and arrivals.clock:
-        thinned = BY_REGION
+        thinned = offered.BY_REGION
     sizes = traffic.size_bytes, traffic.size_spread_bytes + 1
     community = (to.inside_ppm, to.members) if isinstance(to, Community) else (0, 2)
     popularity = exponents.index(exponent) if exponent else -1
@@ -404,9 +398,7 @@ def _flood_senders(
     key = streams.key(f"agents/assault/{place}")
     owned = flood.who.rows(population.region, population.home, key)
     if flood.shard is not None:
-        bits = mix_array(shard_key, owned) >> np.uint64(32)
-        shard = (bits * np.uint64(len(p.shards))) >> np.uint64(32)
-        owned = owned[shard.astype(np.int64) == flood.shard]
+        owned = owned[shards_of(shard_key, owned, len(p.shards)) == flood.shard]
     return Senders(flood, np.uint64(key), owned, victims_of(flood, place, population, streams))
 
 

@@ -17,29 +17,7 @@ import numpy as np
 
 from sim.protocol.units import PPM
 from sim.world.chance import interpolate, mix, proceed
-from sim.world.routing.nodes import (
-    AGENT_KEY,
-    CAPABILITY_KEY,
-    CONTACT_DRAW,
-    HOP_DRAW,
-    PLANTED_DRAW,
-    REFRESH_DRAW,
-    SHORTLIST_FACTOR,
-    TRIES,
-    Bundle,
-)
-from sim.world.routing.parameters import (
-    AIMED,
-    DROP,
-    FOUND,
-    HONEST,
-    NOT_FOUND,
-    POISON,
-    POISONED,
-    REGION,
-    TIMED_OUT,
-    WORLD,
-)
+from sim.world.routing import nodes, parameters
 
 _LOW = (1 << 32) - 1
 _NO_PATH = -1
@@ -61,8 +39,8 @@ class Lookup:
     back_ns: int = 0
     owner: int = -1
     host: int = -1
-    outcome: int = TIMED_OUT
-    ring: int = WORLD
+    outcome: int = parameters.TIMED_OUT
+    ring: int = parameters.WORLD
 
 
 @dataclass(slots=True)
@@ -89,7 +67,7 @@ class _Flight:
 class Paths:
     """Runs lookups over a bundle, using the nodes' states at the time of each call."""
 
-    def __init__(self, bundle: Bundle) -> None:
+    def __init__(self, bundle: nodes.Bundle) -> None:
         self.bundle = bundle
         self.c = bundle.constants.view(np.recarray)[0]
         self.ids = [int(ident) for ident in bundle.node["ident"]]
@@ -107,8 +85,8 @@ class Paths:
     ) -> Lookup:
         """Look up `key`; see `kernels.lookups.route`."""
         c = self.c
-        at_home = c.inner != WORLD and home_region == self.region[source]
-        goal = REGION if at_home else WORLD
+        at_home = c.inner != parameters.WORLD and home_region == self.region[source]
+        goal = parameters.REGION if at_home else parameters.WORLD
         self.path_of = {}
         self.aimed = key in self.bundle.aims.tolist()
         whole = Lookup()
@@ -116,7 +94,7 @@ class Paths:
             run = _LookupPath(self, source, key, goal, t_ns, (ident, attempt, number))
             path = run.run_iterative() if c.iterative else run.run_recursive()
             whole = path if number == 0 else _merge_path(whole, path)
-        if whole.outcome in (POISONED, TIMED_OUT):
+        if whole.outcome in (parameters.POISONED, parameters.TIMED_OUT):
             whole.owner = -1
         whole.host = int(self.bundle.node["host"][whole.owner]) if whole.owner >= 0 else -1
         return whole
@@ -130,11 +108,13 @@ class Paths:
         """Return the key of an agent."""
         if self.c.agents:
             return self.ids[int(self.bundle.node_of[agent])]
-        return self._truncate_to_id_bits(mix(int(self.bundle.draw[AGENT_KEY]), agent))
+        return self._truncate_to_id_bits(mix(int(self.bundle.draw[nodes.AGENT_KEY]), agent))
 
     def capability_key(self, capability: int) -> int:
         """Return the key of a capability."""
-        return self._truncate_to_id_bits(mix(int(self.bundle.draw[CAPABILITY_KEY]), capability))
+        return self._truncate_to_id_bits(
+            mix(int(self.bundle.draw[nodes.CAPABILITY_KEY]), capability)
+        )
 
     def _truncate_to_id_bits(self, bits: int) -> int:
         shift = 64 - int(self.c.id_bits)
@@ -145,7 +125,7 @@ class Paths:
     def message_ns(self, a: int, b: int, ident: int, number: int) -> int:
         """Draw the delay of a message from node a to node b."""
         x, y = self.bundle.node[a], self.bundle.node[b]
-        drawn = interpolate(self.shape, mix(int(self.bundle.draw[HOP_DRAW]), ident, number))
+        drawn = interpolate(self.shape, mix(int(self.bundle.draw[nodes.HOP_DRAW]), ident, number))
         median_ns = int(self.bundle.median_ns[x["site"], y["site"]])
         spread_ns = int(self.bundle.spread_ns[x["site"], y["site"]])
         wire_ns = max(1, median_ns + (spread_ns * drawn >> 20))
@@ -174,9 +154,9 @@ class Paths:
     def behaviour(self, node: int) -> int:
         """Return how a node misbehaves in the running lookup."""
         behaviour = int(self.bundle.node["malice"][node])
-        if behaviour < AIMED:
+        if behaviour < parameters.AIMED:
             return behaviour
-        return behaviour - AIMED if self.aimed else HONEST
+        return behaviour - parameters.AIMED if self.aimed else parameters.HONEST
 
     malice = behaviour
     """The name that earlier releases offered."""
@@ -188,7 +168,9 @@ class Paths:
 
     def answers(self, asker: int, node: int) -> bool:
         """Return whether `node` responds to `asker`, truthfully or not."""
-        return self.up(node) and self.behaviour(node) != DROP and self.reaches(asker, node)
+        return (
+            self.up(node) and self.behaviour(node) != parameters.DROP and self.reaches(asker, node)
+        )
 
     def was_up(self, node: int, t_ns: int) -> bool:
         """Return whether a node was alive at `t_ns`.
@@ -227,7 +209,7 @@ class Paths:
         c = self.c
         row = self.bundle.node[x]
         refresh_ns = int(c.refresh_ns)
-        phase = mix(int(self.bundle.draw[REFRESH_DRAW]), self.ids[x]) % refresh_ns
+        phase = mix(int(self.bundle.draw[nodes.REFRESH_DRAW]), self.ids[x]) % refresh_ns
         period = (t_ns + phase) // refresh_ns
         filled_ns = period * refresh_ns - phase
         if row["up"]:
@@ -274,7 +256,7 @@ class Paths:
         planted = [node for node in here if node in self.planted]
         if not planted:
             return chosen
-        begun = mix(int(self.bundle.draw[PLANTED_DRAW]), self.ids[x], code)
+        begun = mix(int(self.bundle.draw[nodes.PLANTED_DRAW]), self.ids[x], code)
         for place, node in enumerate(chosen):
             bits = mix(begun, self.ids[node])
             if (bits >> 32) * PPM >> 32 < self.c.planted_ppm:
@@ -289,10 +271,10 @@ class Paths:
         k = int(c.k)
         if len(here) <= k:
             return [node for node in here if self.was_heard(x, node, filled_ns)]
-        begun = mix(int(self.bundle.draw[CONTACT_DRAW]), self.ids[x], code)
-        near = c.proximity and kind == WORLD and c.regions > 1
+        begun = mix(int(self.bundle.draw[nodes.CONTACT_DRAW]), self.ids[x], code)
+        near = c.proximity and kind == parameters.WORLD and c.regions > 1
         drawn: list[int] = []
-        for draw, place in enumerate(_draw_indices(begun, len(here), TRIES * k)):
+        for draw, place in enumerate(_draw_indices(begun, len(here), nodes.TRIES * k)):
             if len(drawn) >= k and draw >= (2 * k if near else k):
                 break
             node = here[place]
@@ -315,9 +297,9 @@ def _merge_path(whole: Lookup, path: Lookup) -> Lookup:
     """Merge the result of a path into the result of the earlier paths."""
 
     def rank(lookup: Lookup) -> tuple[int, int]:
-        if lookup.outcome == FOUND:
+        if lookup.outcome == parameters.FOUND:
             return 0, lookup.delay_ns
-        return (2 if lookup.outcome == TIMED_OUT else 1), -lookup.delay_ns
+        return (2 if lookup.outcome == parameters.TIMED_OUT else 1), -lookup.delay_ns
 
     best = path if rank(path) < rank(whole) else whole
     return replace(
@@ -376,7 +358,7 @@ class _LookupPath:
         self.first = -1
         self.run_from_source()
         for _ in range(int(p.c.holders) - 1):
-            if out.outcome != POISONED or not p.holds(self.at, self.goal, self.key):
+            if out.outcome != parameters.POISONED or not p.holds(self.at, self.goal, self.key):
                 break
             p.path_of[self.at] = _NO_PATH
             self.count_hop(self.at, self.source)
@@ -395,9 +377,9 @@ class _LookupPath:
         try:
             poisoned = self.descend()
         except _DeadlinePassed:
-            out.outcome = TIMED_OUT
+            out.outcome = parameters.TIMED_OUT
         else:
-            out.outcome = POISONED if poisoned else self.judge_end()
+            out.outcome = parameters.POISONED if poisoned else self.judge_end()
 
     def descend(self) -> bool:
         """Forward the query until no contact in the last ring is closer to the key.
@@ -416,7 +398,7 @@ class _LookupPath:
             p.path_of[node] = self.path
             self.first = node if self.first < 0 else self.first
             self.at = node
-            if p.behaviour(node) == POISON:
+            if p.behaviour(node) == parameters.POISON:
                 liars = p.colluders(self.key, 1)
                 if liars and liars[0] != node and p.reaches(node, liars[0]):
                     self.count_hop(node, liars[0])
@@ -456,9 +438,9 @@ class _LookupPath:
         at = self.at
         if at not in (self.first, self.source):
             p.path_of.pop(at, None)
-        if at != self.source and p.behaviour(at) != HONEST:
-            return POISONED
-        return FOUND if p.holds(at, self.out.ring, self.key) else NOT_FOUND
+        if at != self.source and p.behaviour(at) != parameters.HONEST:
+            return parameters.POISONED
+        return parameters.FOUND if p.holds(at, self.out.ring, self.key) else parameters.NOT_FOUND
 
     # -- iterative ------------------------------------------------------------------------------
 
@@ -475,9 +457,9 @@ class _LookupPath:
                 break
             out.ring -= 1
         self.set_outcome()
-        whole = out.outcome == FOUND and out.ring == self.goal
+        whole = out.outcome == parameters.FOUND and out.ring == self.goal
         if not in_time and not (whole and out.delay_ns <= self.deadline_ns):
-            out.outcome = TIMED_OUT
+            out.outcome = parameters.TIMED_OUT
         return out
 
     def nearest(self, node: int) -> list[int]:
@@ -502,7 +484,7 @@ class _LookupPath:
             return
         self.shortlist.append(_ShortlistEntry(node, depth))
         self.shortlist.sort(key=lambda heard: self.distance(heard.node))
-        del self.shortlist[SHORTLIST_FACTOR * int(self.p.c.k) :]
+        del self.shortlist[nodes.SHORTLIST_FACTOR * int(self.p.c.k) :]
 
     def next_unasked(self) -> _ShortlistEntry | None:
         hopeful = [heard for heard in self.shortlist if heard.status != "silent"]
@@ -552,7 +534,7 @@ class _LookupPath:
     def learn_contacts(self, entry: _ShortlistEntry) -> None:
         p = self.p
         out = self.out
-        if p.behaviour(entry.node) == POISON:
+        if p.behaviour(entry.node) == parameters.POISON:
             named = p.colluders(self.key, int(p.c.k))
         else:
             named = self.nearest(entry.node)
@@ -572,12 +554,12 @@ class _LookupPath:
         own = self.distance(self.source)
         nearer = [h for h in self.shortlist if not counts or self.distance(h.node) < own]
         answered = [h for h in nearer if h.status == "answered"]
-        honest = [h for h in answered if p.behaviour(h.node) == HONEST]
+        honest = [h for h in answered if p.behaviour(h.node) == parameters.HONEST]
         best = honest[0] if honest else _ShortlistEntry(self.source, 0)
         out.owner = best.node
         out.depth = best.depth
         out.delay_ns = best.arrive_ns
         lied = bool(answered) and answered[0] is not best
-        out.outcome = POISONED if lied else NOT_FOUND
+        out.outcome = parameters.POISONED if lied else parameters.NOT_FOUND
         if (honest or counts) and p.holds(out.owner, out.ring, self.key):
-            out.outcome = FOUND
+            out.outcome = parameters.FOUND

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pickle
 import sys
 from collections.abc import Iterable
 from typing import Any
@@ -82,3 +83,15 @@ def test_a_run_calls_only_kernels_that_were_precompiled(tmp_path, monkeypatch) -
     ran(tmp_path, agents=AGENTS)
     assert len(log.called) > 15
     assert log.called - log.precompiled == set()
+
+
+def test_a_model_precompiles_once_and_again_after_it_is_restored(monkeypatch) -> None:
+    compilations: list[Any] = []
+    monkeypatch.setattr(compilation, "precompile", compilations.append)
+    case = next(iter(fixed_cases()))
+    model = agent_model.AgentModel(case.parameters, case.network, Chance(case.seed, 0))
+    restored = pickle.loads(pickle.dumps(model))
+    model.precompile()
+    assert len(compilations) == 1
+    restored.precompile()
+    assert len(compilations) == 2

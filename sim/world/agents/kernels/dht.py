@@ -85,9 +85,8 @@ def count_on_links(model: Any, dht_arrays: Any, found: Any, query_row: Any, host
     machines = model.counts.machines
     gateway = np.int64(query_row.gateway)
     bits = mix64(model.draw[0].query_loss, query_row.ident, query_row.attempt)
-    other = np.int64(
-        dht_arrays.node[dht_arrays.node_of[modulo64(bits, len(dht_arrays.node_of))]].host
-    )
+    member = modulo64(bits, len(dht_arrays.node_of))
+    other = np.int64(dht_arrays.node[dht_arrays.node_of[member]].host)
     if model.down[other]:
         other = gateway
     is_iterative = dht_arrays.constants[0].iterative

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from sim.world.agents import kinds
 from sim.world.agents.kernels.attempts import settle_pass
 from sim.world.agents.kernels.offline_store import release
 from sim.world.agents.kernels.outcomes import release_attempt
@@ -13,15 +14,6 @@ from sim.world.agents.kernels.resolve import crash_resolve, fail
 from sim.world.agents.kernels.stages import on_departure
 from sim.world.agents.kernels.stations import empty_station
 from sim.world.agents.kernels.transit import lose_batch
-from sim.world.agents.kinds import (
-    CRASH,
-    FAILOVER_ID_BIT,
-    GRID_NS,
-    ID_INDEX_BITS,
-    RECONNECT_ID_BIT,
-    REGISTRATION,
-    TIMED_OUT,
-)
 from sim.world.agents.state import codes
 from sim.world.kernels.events import copy_entry, schedule
 from sim.world.kernels.shared import compiled, inner
@@ -54,12 +46,12 @@ def crash(model: Any, node: int, now_ns: int) -> None:
             model.relay.state[node], model.relay.free_ns[node], rows, now_ns, pending, codes.LOST
         )
     for i in range(pending.size[codes.LOST]):
-        rows[pending.due[codes.LOST, i].slot].reason = CRASH
+        rows[pending.due[codes.LOST, i].slot].reason = kinds.CRASH
     crash_batches(model, 0, node, now_ns)
     if model.constants[0].relays:
         crash_batches(model, 1, node, now_ns)
     crash_shard(model, node, now_ns)
-    crash_resolve(model, node, now_ns, CRASH)
+    crash_resolve(model, node, now_ns, kinds.CRASH)
     crash_records(model, node, now_ns)
     settle_pass(model, now_ns - 1, now_ns)
 
@@ -89,8 +81,8 @@ def deregister(model: Any, agents: Any, due_ns: Any, size: int) -> None:
         row = model.population[agent]
         row.lease_until_ns = 0
         clear_lease_flags(model.contacts[agent])
-        ident = RECONNECT_ID_BIT | (agent << ID_INDEX_BITS) | row.toggles
-        slot = new_message(model, ident, REGISTRATION, agent, -1, size, due)
+        ident = kinds.RECONNECT_ID_BIT | (agent << kinds.ID_INDEX_BITS) | row.toggles
+        slot = new_message(model, ident, kinds.REGISTRATION, agent, -1, size, due)
         schedule(model.pending, codes.RETURNS, due, slot, 0, 0)
 
 
@@ -107,14 +99,14 @@ def register_elsewhere(
     for i in range(len(agents)):
         agent = agents[i]
         due = due_ns[i]
-        step = (due - 1) // GRID_NS % (1 << ID_INDEX_BITS)
-        ident = FAILOVER_ID_BIT | (agent << ID_INDEX_BITS) | step
-        slot = new_message(model, ident, REGISTRATION, agent, -1, size, due)
+        step = (due - 1) // kinds.GRID_NS % (1 << kinds.ID_INDEX_BITS)
+        ident = kinds.FAILOVER_ID_BIT | (agent << kinds.ID_INDEX_BITS) | step
+        slot = new_message(model, ident, kinds.REGISTRATION, agent, -1, size, due)
         message = model.messages.row[slot]
         message.home = gateways[i]
         message.attempt = turns[i]
         if requests[i] < 0:
-            message.reason = TIMED_OUT
+            message.reason = kinds.TIMED_OUT
             requests[i] = share(model, slot)
             model.shared[requests[i]].is_uncounted = 1
             model.shared[requests[i]].attempts += 1
@@ -166,7 +158,7 @@ def crash_batches(model: Any, leg: int, node: int, now_ns: int) -> None:
     empty_station(up, uplink.free_ns[node], rows, now_ns, pending, codes.UNLINKED)
     empty_station(down, downlink.free_ns[node], rows, now_ns, pending, codes.UNLINKED)
     for i in range(pending.size[codes.UNLINKED]):
-        lose_batch(model, pending.due[codes.UNLINKED, i].slot, now_ns, CRASH)
+        lose_batch(model, pending.due[codes.UNLINKED, i].slot, now_ns, kinds.CRASH)
     pending.size[codes.UNLINKED] = 0
 
 

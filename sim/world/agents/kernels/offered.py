@@ -175,13 +175,13 @@ def region_of(starts: Any, agent: int, near: int) -> int:
 
 
 @inner
-def thin_by_region(starts: Any, rates: Any, key: Any, cell: int, source: Any, stays: Any) -> None:
+def thin_by_region(starts: Any, rates: Any, key: Any, step: int, source: Any, stays: Any) -> None:
     """Draw which candidates are kept, according to the rate of each sender's region."""
     region = 0
-    step = rates[len(rates) - 1] / PPM
+    rate_per_ppm = rates[len(rates) - 1] / PPM
     for i in range(len(source)):
         region = region_of(starts, source[i], region)
-        stays[i] = scaled64(draw_of(key, cell, i, THIN), PPM) * step < rates[region]
+        stays[i] = scaled64(draw_of(key, step, i, THIN), PPM) * rate_per_ppm < rates[region]
 
 
 @inner

@@ -307,9 +307,7 @@ def publish_pass(model: Any, boundary_ns: int) -> None:
 
 
 @inner
-def is_unreplicated(
-    model: Any, key: int, node: int, time_ns: int, missed: int, now_ns: int
-) -> bool:
+def is_only_at(model: Any, key: int, node: int, time_ns: int, missed: int, now_ns: int) -> bool:
     """Return whether a write exists only at `node`, because of replication lag or blocked links."""
     others = others_of(model, key, node)
     waits = time_ns + model.constants[0].replication_lag_ns > now_ns
@@ -356,7 +354,7 @@ def crash_records(model: Any, node: int, now_ns: int) -> None:
         query = due[i].slot
         t = due[i].time_ns
         query_row = model.queries.row[query]
-        if query_row.station == node and is_unreplicated(
+        if query_row.station == node and is_only_at(
             model, query_row.key, node, t, query_row.missed, now_ns
         ):
             lost += 1
@@ -367,7 +365,7 @@ def crash_records(model: Any, node: int, now_ns: int) -> None:
     pending.size[codes.WRITES] = kept
     for key in range(len(model.registry.records)):
         record = model.registry.records[key]
-        if record.coordinator == node and is_unreplicated(
+        if record.coordinator == node and is_only_at(
             model, key, node, record.written_ns, record.missed, now_ns
         ):
             roll_back(model, key, now_ns)
@@ -392,9 +390,7 @@ def lose_shards(model: Any, struck: Any, nodes: Any, now_ns: int) -> None:
         only_here = loss == 1 and nodes[query_row.station] != 0
         if loss == 2 or (
             only_here
-            and is_unreplicated(
-                model, query_row.key, query_row.station, t, query_row.missed, now_ns
-            )
+            and is_only_at(model, query_row.key, query_row.station, t, query_row.missed, now_ns)
         ):
             model.counts.registry[query_row.station, LOST_WRITE, 0] += 1
             drop_write(model, query)
@@ -410,9 +406,7 @@ def lose_shards(model: Any, struck: Any, nodes: Any, now_ns: int) -> None:
             record = model.registry.records[key]
             node = record.coordinator
             only_here = node != codes.EVERYONE and nodes[node] != 0
-            if only_here and is_unreplicated(
-                model, key, node, record.written_ns, record.missed, now_ns
-            ):
+            if only_here and is_only_at(model, key, node, record.written_ns, record.missed, now_ns):
                 roll_back(model, key, now_ns)
                 model.counts.registry[node, LOST_WRITE, 0] += 1
 

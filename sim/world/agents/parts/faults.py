@@ -9,21 +9,9 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from sim.protocol.units import PPM
+from sim.world.agents import changes
 from sim.world.agents.ahead import WorkAhead
-from sim.world.agents.changes import (
-    Attack,
-    Change,
-    CopiesLost,
-    Disconnect,
-    LinkChange,
-    LinkRates,
-    MachineBacklogs,
-    NodeDown,
-    NodeUp,
-    ServiceRate,
-    Surge,
-    TunnelWaits,
-)
+from sim.world.agents.draws import scaled_array
 from sim.world.agents.failover import FailoverTimers
 from sim.world.agents.gateway_work import GatewayMeter, LinkUse
 from sim.world.agents.held import HeldMessages
@@ -81,37 +69,39 @@ class FaultHandler:
         yield lose_shards, state, state.down, state.down, 0
         yield send_missed, state
 
-    def apply(self, change: Change, now_ns: int) -> None:
+    def apply(self, change: changes.Change, now_ns: int) -> None:
         """Apply a fault or attack to the model, which has been simulated up to `now_ns`."""
         self.arrays.state.marked_ns[0] = now_ns
-        if isinstance(change, NodeDown | NodeUp | Disconnect | CopiesLost):
+        if isinstance(
+            change, changes.NodeDown | changes.NodeUp | changes.Disconnect | changes.CopiesLost
+        ):
             self.arrays.state.registry.troubled[0] = 1
             if self.failover is not None:
                 self.failover.forget()
         match change:
-            case NodeDown(node):
+            case changes.NodeDown(node):
                 self._crash_node(node, now_ns)
-            case NodeUp(node):
+            case changes.NodeUp(node):
                 self._restart_node(node, now_ns)
-            case ServiceRate():
+            case changes.ServiceRate():
                 self._throttle_node(change)
-            case LinkRates():
+            case changes.LinkRates():
                 self._set_link_rates(change)
-            case LinkChange():
+            case changes.LinkChange():
                 self._change_links(change, now_ns)
-            case TunnelWaits():
+            case changes.TunnelWaits():
                 self._set_tunnel_waits(change)
-            case MachineBacklogs():
+            case changes.MachineBacklogs():
                 self.arrays.make_room_until(now_ns)
                 self.held.release(self.arrays.state, change, now_ns)
-            case Disconnect():
+            case changes.Disconnect():
                 self._disconnect_agents(change, now_ns)
-            case Surge():
+            case changes.Surge():
                 self.ahead.discard_arrivals()
                 self.workload.surge(change)
-            case CopiesLost():
+            case changes.CopiesLost():
                 self.hosts.lose_replicas(self.arrays.state, change, now_ns)
-            case Attack(place, on):
+            case changes.Attack(place, on):
                 self._switch_attack(place, on)
 
     def _check_node_exists(self, node: int) -> None:
@@ -137,7 +127,7 @@ class FaultHandler:
         self.arrays.make_room(0, int(stored[receivers].sum()))
         restart(self.arrays.state, node, receivers, now_ns)
 
-    def _throttle_node(self, change: ServiceRate) -> None:
+    def _throttle_node(self, change: changes.ServiceRate) -> None:
         node = change.node
         state = self.arrays.state
         self._check_node_exists(node)
@@ -148,7 +138,7 @@ class FaultHandler:
         self.payload.network.throttle(node, change.service_ppm, change.links_ppm)
         self.meter.throttle(node, change.links_ppm)
 
-    def _set_link_rates(self, change: LinkRates) -> None:
+    def _set_link_rates(self, change: changes.LinkRates) -> None:
         up = np.array(change.uplink_ppm, dtype=np.int64)
         down = np.array(change.downlink_ppm, dtype=np.int64)
         nodes = len(self.parameters.node_region)
@@ -160,7 +150,7 @@ class FaultHandler:
             stations.state["factor_ppm"] = down
         self.payload.network.set_rates(up, down)
 
-    def _change_links(self, change: LinkChange, now_ns: int) -> None:
+    def _change_links(self, change: changes.LinkChange, now_ns: int) -> None:
         links = self.arrays.state.links
         pairs = np.ix_(np.array(change.sources, np.int64), np.array(change.targets, np.int64))
         region = links.region
@@ -169,7 +159,8 @@ class FaultHandler:
         reopens = not change.blocked and (links.loss_ppb[pairs] > PPB).any()
         links.loss_ppb[pairs] = 2 * PPB if change.blocked else loss
         links.extra_ns[pairs] = change.extra_delay_ns + self._waits_ns[pairs]
-        links.special[pairs] = change != LinkChange(sources=change.sources, targets=change.targets)
+        restored = changes.LinkChange(sources=change.sources, targets=change.targets)
+        links.special[pairs] = change != restored
         self._mark_changed_links()
         self.outages.links_changed(self.arrays.state)
         if reopens and len(self.arrays.state.registry.records):
@@ -177,7 +168,7 @@ class FaultHandler:
         if self.dht is not None:
             self.dht.cut(change, now_ns)
 
-    def _set_tunnel_waits(self, change: TunnelWaits) -> None:
+    def _set_tunnel_waits(self, change: changes.TunnelWaits) -> None:
         links = self.arrays.state.links
         waits_ns = np.array(change.waits_ns, np.int64)[np.ix_(links.region, links.region)]
         links.extra_ns[:] += waits_ns - self._waits_ns
@@ -190,14 +181,14 @@ class FaultHandler:
         links.special[self._waits_ns > 0] = 1
         links.altered[:] = links.special.any(axis=1)
 
-    def _disconnect_agents(self, change: Disconnect, now_ns: int) -> None:
+    def _disconnect_agents(self, change: changes.Disconnect, now_ns: int) -> None:
         population = self.arrays.state.population
         if change.back_ns <= now_ns:
             raise ValueError(f"return at {change.back_ns} ns is not after {now_ns} ns")
         index = np.arange(self.parameters.agents, dtype=np.int64)
         key = self.disconnect_key
-        draw = (mix_array(key, index, now_ns) >> np.uint64(32)) * np.uint64(PPM) >> np.uint64(32)
-        affected = (population["session"] & 1 == 1) & (draw.astype(np.int64) < change.share_ppm)
+        draw = scaled_array(mix_array(key, index, now_ns), PPM)
+        affected = (population["session"] & 1 == 1) & (draw < change.share_ppm)
         if change.region is not None:
             affected &= self.arrays.state.contacts["region"] == change.region
         if change.homes is not None:

@@ -15,12 +15,7 @@ from sim.world.agents.kernels.sums import count_connected
 from sim.world.agents.kinds import GRID_NS
 from sim.world.agents.outages import Outages
 from sim.world.agents.service.setbacks import Requests, stored_requests
-from sim.world.agents.service.victims import (
-    VictimOutcomes,
-    VictimRequests,
-    is_flooded,
-    requested_samples,
-)
+from sim.world.agents.service.victims import VictimOutcomes, VictimRequests, is_flooded, subsample
 from sim.world.agents.state.codes import RETURNS
 from sim.world.agents.state.model import AgentModelState
 from sim.world.agents.tables import Counters, DrainedTables
@@ -91,9 +86,7 @@ class RowCollector:
         seconds = self.traffic.take(present + final) + self.commits.take()
         if self.victims:
             for rows in seconds:
-                rows["samples"] = requested_samples(
-                    rows["samples"], self.sample_key, self.sample_ppm
-                )
+                rows["samples"] = subsample(rows["samples"], self.sample_key, self.sample_ppm)
         return combine_seconds(seconds + self.copies.take() + self.outages.take(present + final))
 
     def count_totals(self, state: AgentModelState) -> Totals:

@@ -16,16 +16,10 @@ from sim.world.agents.failover import FailoverTimers
 from sim.world.agents.gateway_work import GatewayMeter
 from sim.world.agents.held import HeldMessages
 from sim.world.agents.hosts import Hosts
+from sim.world.agents.kernels import stages
 from sim.world.agents.kernels.faults import end_searches, register_elsewhere
 from sim.world.agents.kernels.offline_store import expire
 from sim.world.agents.kernels.replicas import forget_missed, publish_pass
-from sim.world.agents.kernels.stages import (
-    answer_queries,
-    deliver,
-    run_relays,
-    send_batches,
-    submit,
-)
 from sim.world.agents.kernels.sums import count_connected
 from sim.world.agents.kinds import GRID_NS, TRANSACTION
 from sim.world.agents.outages import Outages
@@ -34,7 +28,7 @@ from sim.world.agents.parts.results import RowCollector
 from sim.world.agents.parts.timers import RequestTimers, SessionTimers
 from sim.world.agents.payload import PayloadBook
 from sim.world.agents.population import affine
-from sim.world.agents.room import GrowingState, interval_growth, with_step
+from sim.world.agents.room import GrowingState, check_room, with_step
 from sim.world.agents.settings import ClosedLoop
 from sim.world.agents.state.model import AgentModelState
 from sim.world.agents.workload import WorkloadDraws, empty_arrivals
@@ -76,16 +70,16 @@ class Stepper:
 
     def _later_stages(self) -> tuple[Any, ...]:
         """Return the kernels that follow `submit`, in their order."""
-        relays = [run_relays] if self.parameters.relay else []
-        return answer_queries, send_batches, *relays, deliver
+        relays = [stages.run_relays] if self.parameters.relay else []
+        return stages.answer_queries, stages.send_batches, *relays, stages.deliver
 
     def kernel_calls(self, state: AgentModelState) -> Iterator[KernelCall]:
         """Yield an example of each kernel call that simulating an interval may make."""
         int64s = state.keys
-        yield submit, state, self._arrivals, self.payload.open, self.payload.closed, 0, 0
+        yield stages.submit, state, self._arrivals, self.payload.open, self.payload.closed, 0, 0
         for kernel in self._later_stages():
             yield kernel, state, 0, 0
-        yield interval_growth, state, 0, 0, 0
+        yield check_room, state, 0, 0, 0
         yield count_connected, state
         yield expire, state, int64s, 0
         yield publish_pass, state, 0
@@ -108,15 +102,15 @@ class Stepper:
             self.requests.retry_timed_out(t0)
         self.arrays.make_room_until(t1)
         closed = self.payload.closed
-        count = submit(self.arrays.state, self._arrivals, self.payload.open, closed, t0, t1)
+        count = stages.submit(self.arrays.state, self._arrivals, self.payload.open, closed, t0, t1)
         return closed[0, :count].copy()
 
     def deliver(self, t0: int, t1: int) -> None:
         """Run the remaining stages of (t0, t1]."""
         if self.dht is not None:
             self.dht.look_up(self.arrays.state)
-        for stages in self._later_stages():
-            stages(self.arrays.state, t0, t1)
+        for kernel in self._later_stages():
+            kernel(self.arrays.state, t0, t1)
         if self.parameters.expires_at(t1):
             self._expire_stored_messages(t1)
         if t1 % GRID_NS == 0:
@@ -151,9 +145,8 @@ class Stepper:
         if self.failover is None:
             return
         state = self.arrays.state
-        if due := self.failover.update_searches(
-            state, self.outages.leaving_agents(state), boundary_ns
-        ):
+        leaving = self.outages.leaving_agents(state)
+        if due := self.failover.update_searches(state, leaving, boundary_ns):
             state.registry.troubled[0] = 1
             self.arrays.make_room_to_share(due)
             self.failover.register(self.arrays.state, boundary_ns)

@@ -44,9 +44,9 @@ def fine_latencies(counts: TrafficCounts) -> Iterator[SingleLatencies | FineCoun
     for name, histogram, is_exact in histograms:
         if histogram.counted.item():
             yield (
-                _exact_latencies(name, histogram, regions)
+                _exact_values(name, histogram, regions)
                 if is_exact
-                else _bucket_counts(name, histogram)
+                else _fine_counts(name, histogram)
             )
 
 
@@ -54,7 +54,7 @@ def _has_every_sample(histogram: Histogram) -> bool:
     return bool(histogram.counted.item() <= len(histogram.single))
 
 
-def _exact_latencies(name: str, histogram: Histogram, regions: int) -> SingleLatencies:
+def _exact_values(name: str, histogram: Histogram, regions: int) -> SingleLatencies:
     rows = np.asarray(histogram.single[: histogram.counted.item()])
     pair, destination = np.divmod(rows["flow"].astype(np.int64), regions)
     kind, source = np.divmod(pair, regions)
@@ -62,7 +62,7 @@ def _exact_latencies(name: str, histogram: Histogram, regions: int) -> SingleLat
     return SingleLatencies(name, seconds, kind, source, destination, rows["latency_ns"].copy())
 
 
-def _bucket_counts(name: str, histogram: Histogram) -> FineCounts:
+def _fine_counts(name: str, histogram: Histogram) -> FineCounts:
     places = np.flatnonzero(histogram.fine)
     kind, bucket = np.divmod(places, FINE_BUCKETS)
     return FineCounts(name, kind, bucket, histogram.fine[places])

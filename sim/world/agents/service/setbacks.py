@@ -43,7 +43,7 @@ class SetbackJudge:
         was_tried = ~np.isin(requests["reason"], (kinds.DELIVERED, kinds.SENDER_OFFLINE))
         failed = requests["attempt"].astype(np.int64) + was_tried
         lasted_ns = np.where(failed > 0, self._last_sent_ns(failed), self._deadline_ns)
-        return _group_into_rows(second, requests, self.of_ended(state, requests), lasted_ns)
+        return _count_rows(second, requests, self.of_ended(state, requests), lasted_ns)
 
     def of_ended(self, state: AgentModelState, requests: Requests) -> I64:
         """Return the outcome of each setback, as its index in `tables.SETBACK_OUTCOMES`."""
@@ -110,9 +110,7 @@ class SetbackJudge:
         """Judge the honest requests that are still under way when the run ends."""
         second = (now_ns - 1) // SECOND_NS
         lasted_ns = self._last_sent_ns(requests["attempt"].astype(np.int64))
-        return _group_into_rows(
-            second, requests, self.of_waiting(state, requests, now_ns), lasted_ns
-        )
+        return _count_rows(second, requests, self.of_waiting(state, requests, now_ns), lasted_ns)
 
     def of_waiting(self, state: AgentModelState, requests: Requests, now_ns: int) -> I64:
         """Return the outcome of each request that is still under way."""
@@ -181,7 +179,7 @@ def _absences(state: AgentModelState, requests: Requests, left_ns: I64) -> tuple
     return messages[was_away], back_ns[was_away]
 
 
-def _group_into_rows(second: int, requests: Requests, outcome: I64, lasted_ns: I64) -> I64:
+def _count_rows(second: int, requests: Requests, outcome: I64, lasted_ns: I64) -> I64:
     """Count equal requests. `lasted_ns` is how long after its creation each met its failure."""
     step = (requests["created_ns"] - 1) // GRID_NS
     is_unserved = np.isin(outcome, (tables.FAILED, tables.LATE, tables.RETRYING))

@@ -14,6 +14,7 @@ from numpy.typing import NDArray
 
 from sim.protocol.units import PPM
 from sim.world.agents import kinds, tables
+from sim.world.agents.draws import scaled_array
 from sim.world.agents.parameters import AgentParameters, AttackParameters, DhtAttack, Flood
 from sim.world.agents.population import Population
 from sim.world.agents.service.setbacks import Requests, SetbackJudge
@@ -59,11 +60,9 @@ def victim_groups(
     return [victims for victims in named if len(victims)]
 
 
-def requested_samples(samples: I64, sample_key: int, sample_ppm: int) -> I64:
+def subsample(samples: I64, sample_key: int, sample_ppm: int) -> I64:
     """Return those of int64[columns, samples] that the scenario has asked for."""
-    bits = mix_array(sample_key, samples[_IDENT]) >> np.uint64(32)
-    draws_ppm = bits * np.uint64(PPM) >> np.uint64(32)
-    return samples[:, draws_ppm < sample_ppm]
+    return samples[:, scaled_array(mix_array(sample_key, samples[_IDENT]), PPM) < sample_ppm]
 
 
 def is_flooded(state: AgentModelState, idents: I64) -> NDArray[np.bool_]:

@@ -8,19 +8,12 @@ import numpy as np
 from numpy.typing import NDArray
 
 from sim.protocol.units import PPM
-from sim.world.agents import draws
+from sim.world.agents import draws, settings
 from sim.world.agents.draws import Table as DrawTable
 from sim.world.agents.kernels.stations import Stations, idle_stations
 from sim.world.agents.kinds import FINAL_REASONS, GATES, KINDS, REASONS
 from sim.world.agents.parameters import DHT_GATEWAYS, AgentParameters, Lies, Workers, work_ns
 from sim.world.agents.population import Population, session_tables
-from sim.world.agents.settings import (
-    QUOTA_BUCKETS,
-    AgentQuota,
-    ClosedLoop,
-    RetryBudget,
-    TransactionBudget,
-)
 from sim.world.agents.state import rows
 from sim.world.agents.state.codes import RELAY_STAGES, STAGES
 from sim.world.agents.state.counts import TrafficCounts, empty_counts
@@ -243,7 +236,7 @@ def _idle_shard_hosts(p: AgentParameters) -> Stations:
 def _thinkers(p: AgentParameters) -> tuple[DrawTable, int]:
     """Return the think-time table and the largest number of agents that can be thinking."""
     for traffic in p.traffic:
-        if isinstance(traffic.arrivals, ClosedLoop):
+        if isinstance(traffic.arrivals, settings.ClosedLoop):
             return draws.exponential_table(traffic.arrivals.think_ns), p.agents
     return (0,), 0
 
@@ -269,13 +262,15 @@ def _admission_state(p: AgentParameters, nodes: int) -> dict[str, Any]:
     }
 
 
-def _token_bucket_count(p: AgentParameters, limit: AgentQuota | TransactionBudget | None) -> int:
-    return 0 if limit is None else min(p.agents, QUOTA_BUCKETS) + 1
+def _token_bucket_count(
+    p: AgentParameters, limit: settings.AgentQuota | settings.TransactionBudget | None
+) -> int:
+    return 0 if limit is None else min(p.agents, settings.QUOTA_BUCKETS) + 1
 
 
 def _admission_constants(p: AgentParameters) -> dict[str, int]:
-    quota = p.admission.per_agent or AgentQuota()
-    budget = p.admission.transactions or TransactionBudget()
+    quota = p.admission.per_agent or settings.AgentQuota()
+    budget = p.admission.transactions or settings.TransactionBudget()
     step_ns = max(1, 10**18 // p.admission.rate_nhz)
     return {
         "admission_step_ns": step_ns,
@@ -294,10 +289,10 @@ def _admission_constants(p: AgentParameters) -> dict[str, int]:
 
 
 def _kernel_constants(p: AgentParameters) -> NDArray[Any]:
-    budget = p.retries.budget or RetryBudget()
+    budget = p.retries.budget or settings.RetryBudget()
     directory = p.directory
     sessions = p.sessions
-    loops = [t.size_bytes for t in p.traffic if isinstance(t.arrivals, ClosedLoop)]
+    loops = [t.size_bytes for t in p.traffic if isinstance(t.arrivals, settings.ClosedLoop)]
     values = {
         "agents": p.agents,
         "ingress_work_ns": p.ingress.service_ns,

@@ -13,15 +13,7 @@ import numpy as np
 
 from sim.protocol.units import PPM
 from sim.world.kernels.shared import cold, inlined, inner, mix64, noinline, prefetch, scaled64
-from sim.world.routing.nodes import (
-    MOMENT_LAST,
-    MOMENT_SHIFT,
-    MOMENT_ZERO,
-    PLANTED_DRAW,
-    SEEN_WORDS,
-    SPARE_DRAWS,
-    TRIES,
-)
+from sim.world.routing import nodes
 
 _GOLDEN = np.uint64(0x9E3779B97F4A7C15)
 _M1 = np.uint64(0xBF58476D1CE4E5B9)
@@ -68,7 +60,7 @@ def alive_at(node: Any, t_ns: int) -> bool:
 @inlined
 def moment_of(t_ns: int) -> int:
     """Convert a time to a moment, the coarse time that `nodes.packed_states` packs."""
-    return min(max((t_ns >> MOMENT_SHIFT) + MOMENT_ZERO, 0), MOMENT_LAST)
+    return min(max((t_ns >> nodes.MOMENT_SHIFT) + nodes.MOMENT_ZERO, 0), nodes.MOMENT_LAST)
 
 
 @inlined
@@ -81,7 +73,7 @@ def alive(B: Any, position: int, table: Any) -> int:
     if table[3] >= 0 and was_cut_off(B, position, table[3], table[1]):
         return 0
     word = np.int64(B.states[position])
-    if (word >> 1) & MOMENT_LAST < table[2]:
+    if (word >> 1) & nodes.MOMENT_LAST < table[2]:
         return int(word & 1)
     return int(was_alive(B, position, table[1], table[2]))
 
@@ -99,7 +91,7 @@ def was_cut_off(B: Any, position: int, host: int, filled_ns: int) -> bool:
 def was_alive(B: Any, position: int, filled_ns: int, moment: int) -> bool:
     """Return whether a node whose state changed in or after `moment` was alive at `filled_ns`."""
     word = np.int64(B.states[position])
-    since = (word >> 1) & MOMENT_LAST
+    since = (word >> 1) & nodes.MOMENT_LAST
     before = word >> 16
     if moment == since or moment == before:
         return alive_at(B.node[node_at(B, position)], filled_ns)
@@ -133,10 +125,10 @@ def draw_positions(B: Any, begun: Any, first: int, size: int, draws: int, table:
     """
     k = B.constants[0].k
     length = np.uint64(size)
-    tries = TRIES * k
-    for word in range(SEEN_WORDS):
+    tries = nodes.TRIES * k
+    for word in range(nodes.SEEN_WORDS):
         B.seen[word] = _ZERO
-    block, enough = (draws, draws) if draws > k else (k + (k & 1) + SPARE_DRAWS, k)
+    block, enough = (draws, draws) if draws > k else (k + (k & 1) + nodes.SPARE_DRAWS, k)
     count: Any = 0
     drawn = 0
     while count < k and drawn < tries:
@@ -146,12 +138,12 @@ def draw_positions(B: Any, begun: Any, first: int, size: int, draws: int, table:
             B.near[2 * pair + 1] = other = first + np.int64(((bits & _LOW) * length) >> _32)
             prefetch(B.states, one)
             prefetch(B.states, other)
-        count = keep_new(B, block, count, enough, size > 64 * SEEN_WORDS, table)
+        count = keep_new(B, block, count, enough, size > 64 * nodes.SEEN_WORDS, table)
         if drawn == 0 and size < 2 * k:
             # Without this, a range with fewer than k live nodes would use up all draws.
             k = min(k, count_alive(B, first, size, table))
         drawn += block
-        block = min(2 * SPARE_DRAWS, tries - drawn)
+        block = min(2 * nodes.SPARE_DRAWS, tries - drawn)
         enough = k
     return count
 
@@ -225,7 +217,7 @@ def plant(B: Any, x: int, code: int, count: int, first: int, end: int) -> None:
     room = lower_bound(B.planted, low, len(B.planted), end) - low
     if room == 0:
         return
-    begun = mix64(B.draw[PLANTED_DRAW], B.node[x].ident, code)
+    begun = mix64(B.draw[nodes.PLANTED_DRAW], B.node[x].ident, code)
     for i in range(count):
         bits = mix64(begun, B.ids[B.found[i]], 0)
         if scaled64(bits, PPM) < B.constants[0].planted_ppm:

@@ -162,7 +162,7 @@ def compare(case: Case, seen: Counter[str]) -> None:
                 # So few that they are used again and again.
                 patch.setattr("sim.world.agents.copies._FIRST_PLACES", places)
                 # Marks are set anew within a case, too.
-                patch.setattr("sim.world.agents.model._HORIZON_S", 1)
+                patch.setattr("sim.world.agents.parts.timers._HORIZON_S", 1)
             model = AgentModel(case.parameters, case.network, chance)
             answers = run_script(model, case, slices_ns, ahead, thread)
         seen["in_a_thread"] += model._clock._ahead_ns > 0

@@ -170,7 +170,7 @@ def test_lookups_that_two_threads_share_end_as_on_one(
 
     shared, *on_one = history()
     assert not shared
-    monkeypatch.setattr(dht_directory, "CACHED_NODES", 0)
+    monkeypatch.setattr("sim.world.routing.nodes.CACHED_NODES", 0)
     monkeypatch.setattr(dht_directory, "_CHUNK", 4)
     if eager:
         monkeypatch.setattr(dht_directory, "ThreadPoolExecutor", EagerThread)

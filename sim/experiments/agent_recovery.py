@@ -18,7 +18,7 @@ from sim.scenario.model import Scenario
 from sim.world.agents.kinds import GRID_NS
 from sim.world.agents.population import Neighbours
 from sim.world.agents.settings import Failover
-from sim.world.agents.state import REGISTRY_BURST
+from sim.world.agents.state.registry import REGISTRY_BURST
 from sim.world.chance import Chance
 
 _SAMPLE = 10_000

@@ -54,9 +54,9 @@ def lacks_kernels(scenario: Scenario) -> bool:
     """Return whether the scenario needs a kernel that takes long to compile and is not cached."""
     if scenario.agents is None:
         return False
-    stages = ["submit", "answer_queries", "carry", "deliver"]
+    stages = ["submit", "answer_queries", "send_batches", "deliver"]
     if not isinstance(scenario.agents.next_hop, Direct):
-        stages.append("carry_on")
+        stages.append("run_relays")
     kernels = ["agents.kernels.copies.solve", *(f"agents.kernels.stages.{s}" for s in stages)]
     if not isinstance(routing := scenario.agents.directory.routing, OneHop):
         in_turn = routing.style == "iterative" or routing.disjoint_paths > 1

@@ -42,9 +42,9 @@ from sim.record.metrics import outcomes
 from sim.scenario import geography, sybils
 from sim.search.capacity import resources
 from sim.study.survival import chain, trials
-from sim.world.agents import state as agent_state
 from sim.world.agents.kinds import GRID_NS
 from sim.world.agents.outages import Outages
+from sim.world.agents.state import model as agent_state
 from sim.world.cloud.tunnels import Tunnel
 
 Patch = pytest.MonkeyPatch

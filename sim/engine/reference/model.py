@@ -71,7 +71,7 @@ from sim.world.agents.kinds import GRID_NS, MESSAGE
 from sim.world.agents.parameters import AgentParameters, Traffic, Workers, work_ns
 from sim.world.agents.population import affine, draw_population
 from sim.world.agents.settings import QUOTA_BUCKETS, AgentQuota, ClosedLoop, TransactionBudget
-from sim.world.agents.state import flow_limits
+from sim.world.agents.state.links import flow_limits
 from sim.world.agents.tables import STORED, Counters, DrainedTables
 from sim.world.agents.workload import WorkloadDraws
 from sim.world.chance import I64, Chance, mix

@@ -17,7 +17,7 @@ from sim.world.agents.changes import LinkChange
 from sim.world.agents.draws import below, jittered, scaled
 from sim.world.agents.kinds import DELIVERED, GATEWAY_DOWN, NEVER, PPB
 from sim.world.agents.parameters import AgentParameters
-from sim.world.agents.state import CELLS
+from sim.world.agents.state.codes import CELLS
 from sim.world.agents.tables import Counters, DrainedTables, capped_bucket
 from sim.world.chance import I64, mix
 from sim.world.network.jitter import shape_table

@@ -20,7 +20,7 @@ from sim.world.agents.draws import jittered, scaled
 from sim.world.agents.kinds import GRID_NS, NEVER, RE_HOME, WRITING
 from sim.world.agents.parameters import DENY, STALE_LIE, work_ns
 from sim.world.agents.population import Neighbours
-from sim.world.agents.state import base_hosts, registration_limits
+from sim.world.agents.state.registry import base_hosts, registration_limits
 from sim.world.chance import mix
 from sim.world.registry.limits import ADMITTED, RegistrationMeter
 from sim.world.registry.placement import Placement, coordinator, hand_over, repaired

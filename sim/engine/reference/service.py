@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from sim.engine.reference.parts import Message, second_of
 from sim.world.agents import kinds, tables
 from sim.world.agents.kinds import GRID_NS
-from sim.world.agents.state import retry_waits
+from sim.world.agents.state.model import retry_waits
 
 if TYPE_CHECKING:
     from sim.engine.reference.model import Reference

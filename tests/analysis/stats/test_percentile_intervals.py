@@ -32,7 +32,7 @@ from sim.scenario.sections.checks import DurationCheck
 from sim.scenario.sections.until import Until
 from sim.settings.quantities import Approximate, AtLeast, range_of
 from sim.study.schedule import next_target
-from sim.world.agents import state
+from sim.world.agents.state import counts as agent_counts
 
 MS = 1_000_000
 MEDIAN = "commit_latency_p50"
@@ -168,7 +168,7 @@ def test_intervals_hold_the_median_of_a_known_distribution(requests: int, is_exa
 def test_agents_latencies_agree_with_the_single_messages(
     most_exact: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(state, "MOST_EXACT", most_exact)
+    monkeypatch.setattr(agent_counts, "MOST_EXACT", most_exact)
     changes = {"duration": "3 s", "record.detail": "messages", "record.sample": "100 %"}
     probe = Probe(sim.load_scenario("smoke").set(changes), 0)
     probe.run().end()
@@ -189,7 +189,7 @@ def test_agents_latencies_agree_with_the_single_messages(
 def test_honest_users_latencies_are_as_fine_as_those_of_all(
     most_exact: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(state, "MOST_EXACT", most_exact)
+    monkeypatch.setattr(agent_counts, "MOST_EXACT", most_exact)
     network = sim.load_scenario("smoke").set({"duration": "2 s"})
     probe = Probe(network.with_attack("agent_spam", agents={"share": "20 %"}, rate="2 /s"), 0)
     probe.run().end()

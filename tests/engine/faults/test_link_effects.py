@@ -101,7 +101,7 @@ def test_loss_of_the_network_compounds_with_that_of_faults_for_agents(tmp_path: 
     )
     made.advance(0)
     assert made.agent_model is not None
-    assert made.agent_model._world.links.loss_ppb[0, 2] == 1_000_000_000 - 900_000_000 // 4
+    assert made.agent_model._arrays.state.links.loss_ppb[0, 2] == 1_000_000_000 - 900_000_000 // 4
 
 
 @pytest.mark.integration

@@ -10,7 +10,7 @@ import pytest
 from sim.engine import run as running
 from sim.engine.build import Replicate
 from sim.engine.transport.node import Node
-from sim.world.agents.state import CELLS
+from sim.world.agents.state.codes import CELLS
 from tests.engine.worlds import AGENTS, BUSY, MS, Ran, crash, on_disk, ran, world
 
 GRID_NS = 100 * MS
@@ -85,7 +85,7 @@ def test_agents_are_faster_with_what_consensus_leaves(tmp_path: Path) -> None:
 def carried_into(made: Replicate, node: Node, way: int, cell: int) -> int:
     """Bits of a cell that agents have begun before it: they keep the rate they had then."""
     assert made.agent_model is not None
-    return int(made.agent_model._world.use.bits[way, node.id, cell % CELLS]) + BATCH_BITS
+    return int(made.agent_model._arrays.state.use.bits[way, node.id, cell % CELLS]) + BATCH_BITS
 
 
 @pytest.mark.integration
@@ -168,7 +168,7 @@ def test_a_throttled_lane_gets_its_part_of_what_is_left(tmp_path: Path) -> None:
     (link, _) = made.nodes[0].links
     assert 6_000_000 <= link.agents.bits_per_s <= 12_000_000
     assert made.agent_model is not None
-    factor = int(made.agent_model._world.uplink.state["factor_ppm"][0])
+    factor = int(made.agent_model._arrays.state.uplink.state["factor_ppm"][0])
     assert factor == -(-15_000_000 * 10**6 // link.agents.bits_per_s)
     assert made.agent_model._copies._net.queues["factor_ppm"][0, 0] == factor
 

@@ -7,7 +7,7 @@ from sim.analysis.results import results_of
 from sim.search.capacity.search import CapacityRequest, measure_capacity
 from sim.search.plan import records
 from sim.search.plan.evidence import PointEvidence
-from sim.world.agents import state
+from sim.world.agents.state import counts as agent_counts
 from tests.analysis.load.networks import four_regions, poisson
 
 SECOND = 10**9
@@ -17,7 +17,7 @@ LOAD = {"agents.count": 100, "agents.workload": {"transactions": poisson(0.5)}}
 
 @pytest.fixture(autouse=True)
 def histograms_only(monkeypatch):
-    monkeypatch.setattr(state, "MOST_EXACT", 0)
+    monkeypatch.setattr(agent_counts, "MOST_EXACT", 0)
 
 
 def bounded(at_most_ns):

@@ -102,7 +102,7 @@ LONG_WORK: dict[str, tuple[str, object]] = {
     "plan": ("sim.answers.work.Work.study", begin),
     "curve": ("sim.search.curve.runs.CurveRuns.complete", begin),
     "fit": ("sim.search.curve.runs.CurveRuns.complete", begin),
-    "worst": ("sim.search.worst.search._searched", begin),
+    "worst": ("sim.search.worst.search._run_search", begin),
     "dht": ("sim.experiments.work.ExperimentWork.starmap", begin),
     "baselines": ("sim.experiments.work.ExperimentWork.starmap", begin),
     "targets": ("sim.experiments.targets.timed_figures", begin),

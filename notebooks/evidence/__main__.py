@@ -14,7 +14,7 @@ import sys
 from collections.abc import Sequence
 
 from notebooks.evidence.catalogue import MEASUREMENTS
-from notebooks.evidence.measurement import outdated
+from notebooks.evidence.measurement import outdated_names
 from notebooks.evidence.pages import page_texts, stored_frames
 from sim.record.folder.store import write_text
 from tests.docs.examples import PAGES, renew_page
@@ -36,7 +36,7 @@ def _stale_names() -> list[str]:
 def _list() -> int:
     stale = _stale_names()
     for name, each in MEASUREMENTS.items():
-        kept = "outdated" if name in outdated() else "current"
+        kept = "outdated" if name in outdated_names() else "current"
         print(f"{name:<18} {'STALE' if name in stale else kept:<8} {each.cost}")
     return 1 if stale else 0
 
@@ -52,7 +52,7 @@ def main(names: Sequence[str]) -> int:
         return 2
     chosen = [name for name in names if name in MEASUREMENTS]
     if "stale" in names:
-        chosen += [*_stale_names(), *outdated()]
+        chosen += [*_stale_names(), *outdated_names()]
     for name in [name for name in MEASUREMENTS if name in chosen]:
         print(f"measuring {name}: {MEASUREMENTS[name].cost}", flush=True)
         MEASUREMENTS[name].regenerate()

@@ -63,7 +63,7 @@ def _run_searches(targets: Iterator[Target], cpu_s: int) -> pl.DataFrame:
     return pl.DataFrame(rows)
 
 
-def scored(searches: pl.DataFrame) -> pl.DataFrame:
+def scored_searches(searches: pl.DataFrame) -> pl.DataFrame:
     """Return the searches of mutants that count. A mutant with its own tactic counts as missed."""
     counted = searches.filter(~pl.col("outcome").is_in([scoring.OBVIOUS, scoring.RAISES]))
     if "has_own_tactic" not in counted.columns:

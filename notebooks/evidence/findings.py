@@ -122,12 +122,12 @@ def _rows(*, is_repaired: bool) -> pl.DataFrame:
     """Run the scenarios, and return one row for each."""
     rows = []
     for name in scenario_names(is_repaired=is_repaired):
-        rows.append(measured(name))
+        rows.append(measure_finding(name))
         print(f"findings/{name}: {rows[-1]['verdict']}", flush=True)
     return pl.DataFrame(rows, infer_schema_length=None)
 
 
-def measured(name: str) -> dict[str, Any]:
+def measure_finding(name: str) -> dict[str, Any]:
     """Run one scenario, and return what the attackers have and what they achieve."""
     scenario = load_scenario(f"findings/{name}")
     probe = Probe(scenario).run()

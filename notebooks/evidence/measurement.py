@@ -71,11 +71,11 @@ class Measurement:
 
     def is_stale(self) -> bool:
         """Return whether the results have changed, and the pages do not say so."""
-        return self.name not in outdated() and bool(self.changes())
+        return self.name not in outdated_names() and bool(self.changes())
 
     def mark_outdated(self) -> None:
         """Keep the figures for now, and let their pages say that the model has changed since."""
-        _store_outdated(outdated() | {self.name})
+        _store_outdated(outdated_names() | {self.name})
 
     def regenerate(self) -> None:
         """Measure, and replace the data file."""
@@ -85,10 +85,10 @@ class Measurement:
         self.metrics_file.parent.mkdir(parents=True, exist_ok=True)
         write_text(self.file, rows.write_csv())
         write_text(self.metrics_file, json.dumps(runs, indent=1) + "\n")
-        _store_outdated(outdated() - {self.name})
+        _store_outdated(outdated_names() - {self.name})
 
 
-def outdated() -> set[str]:
+def outdated_names() -> set[str]:
     return set(json.loads(OUTDATED.read_text("utf-8"))) if OUTDATED.exists() else set()
 
 

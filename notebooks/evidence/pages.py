@@ -17,7 +17,7 @@ from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 from notebooks.evidence import bug_searches, findings, leader_rates, target_edges, targets
 from notebooks.evidence.catalogue import MEASUREMENTS
-from notebooks.evidence.measurement import COMMAND, ROOT, outdated
+from notebooks.evidence.measurement import COMMAND, ROOT, outdated_names
 from sim.analysis.formatting import time_text
 from sim.docs.entries import code
 from sim.experiments.scorecard.answer import margin_text, verdict_text
@@ -72,7 +72,7 @@ def _origin(frame: pl.DataFrame) -> str:
 
 
 def _is_outdated(frame: pl.DataFrame) -> bool:
-    return frame["command"][0].removeprefix(f"{COMMAND} ") in outdated()
+    return frame["command"][0].removeprefix(f"{COMMAND} ") in outdated_names()
 
 
 def _environment() -> Environment:
@@ -93,7 +93,7 @@ def _environment() -> Environment:
         "where": _where,
         "other_than": lambda frame, **values: frame.remove(**values),
         "code_list": lambda names: code(*names),
-        "scored": bug_searches.scored,
+        "scored": bug_searches.scored_searches,
         "time": time_text,
         "stake": findings.stake_text,
         "goals_table": findings.goals_table,

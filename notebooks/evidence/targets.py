@@ -178,7 +178,7 @@ def _judge_change(name: str) -> dict[str, Any]:
 def _judge_spike(spike: tuple[str, int]) -> dict[str, Any]:
     """Return whether a design recovers from a spike, by the rule of `capacity --recover-from`."""
     design, factor = spike
-    scenario = Disturbance.parse(f"{factor}x {_SPIKE}").applied(sim.load_scenario(design))
+    scenario = Disturbance.parse(f"{factor}x {_SPIKE}").apply_to(sim.load_scenario(design))
     with tempfile.TemporaryDirectory() as out:
         run = sim.open_run(sim.run(scenario, out, progress=False).path)
         missed = recovery_trial(run, scenario, factor).missed

@@ -61,7 +61,7 @@ def join(*parts: str, by: str = "  ") -> str:
     return by.join(filter(None, parts))
 
 
-def rounded(value: float, digits: int) -> str:
+def number_text(value: float, digits: int) -> str:
     """Format a number with `digits` significant digits, or as an integer: `0.0123`, `2,491`."""
     size = floor(log10(abs(value))) if value else 0
     text = f"{value:,.{max(digits - 1 - size, 0)}f}"
@@ -83,7 +83,7 @@ def compact(count: int) -> str:
 
 def percent(share: float) -> str:
     """Format a fraction of 1 as a percentage: `95 %`."""
-    return f"{rounded(share * 100, 4)} %"
+    return f"{number_text(share * 100, 4)} %"
 
 
 def multiple(value: float, unit: str) -> tuple[float, str]:
@@ -99,7 +99,7 @@ def multiple(value: float, unit: str) -> tuple[float, str]:
 def amount(value: float, unit: str, digits: int = 4) -> str:
     """Format a value that is stored in `unit` (`ns`, `ppm`, `bytes` or a count): `2.5 ms`."""
     size, name = multiple(value, unit)
-    return join(rounded(value / size, digits), name, by=" ")
+    return join(number_text(value / size, digits), name, by=" ")
 
 
 def interval(value: Interval, unit: str) -> str:
@@ -131,7 +131,7 @@ def mean_text(name: str, mean: Interval, mark: str = "") -> str:
 def as_printed(value: float, unit: str, digits: int) -> float:
     """Return the value that `amount` prints, in the stored unit."""
     size, _ = multiple(value, unit)
-    return float(rounded(value / size, digits).replace(",", "")) * size
+    return float(number_text(value / size, digits).replace(",", "")) * size
 
 
 def printed_reach(reach: float, estimate: float, shown: float, digits: int = REACH_DIGITS) -> float:
@@ -250,7 +250,7 @@ def rate_text(count: int | None, duration_ns: int) -> str:
     """Format a count over a duration as a rate per second: `9.5/s`, `12,400/s`."""
     if count is None or not duration_ns:
         return UNRECORDED
-    return f"{rounded(count * 10**9 / duration_ns, DIGITS)}/s"
+    return f"{number_text(count * 10**9 / duration_ns, DIGITS)}/s"
 
 
 def clock(seconds: float) -> str:
@@ -294,6 +294,6 @@ def in_words(text: str) -> str:
     return _NAME.sub(lambda name: name["own"] or metric_label(name[0]), text)
 
 
-def capitalised(text: str) -> str:
+def capitalise(text: str) -> str:
     """Return a text with a capital first letter, and all other letters unchanged."""
     return text[:1].upper() + text[1:]

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from math import inf
 from statistics import fmean
 
-from sim.analysis.formatting import DIGITS, amount, interval, rounded
+from sim.analysis.formatting import DIGITS, amount, interval, number_text
 from sim.analysis.results import Settings
 from sim.analysis.stats.intervals import Bounded, Interval, bounded_interval
 from sim.protocol.units import PPM
@@ -129,7 +129,7 @@ class Difference:
     def relative_text(self) -> str:
         """Format `shown_shares` in per cent."""
         return " to ".join(
-            f"{'+' if share > 0 else ''}{rounded(share * 100, _RELATIVE_DIGITS)} %"
+            f"{'+' if share > 0 else ''}{number_text(share * 100, _RELATIVE_DIGITS)} %"
             for share in self.shown_shares
         )
 

@@ -86,7 +86,7 @@ class Answer(Displayed):
 
     def _page(self, more: Sequence[TextTable] = ()) -> str:
         """Return the report: the card, the figure, `more` tables, and the stored scenario."""
-        from sim.export.report.page import filled
+        from sim.export.report.page import render_template
 
         file = self.path and self.path / "scenario.yaml"
         card = self.card()
@@ -98,7 +98,7 @@ class Answer(Displayed):
             "tables": [*card.tables, *more],
             "scenario": file.read_text(encoding="utf-8") if file and file.is_file() else "",
         }
-        return filled("answer.html.j2", values)
+        return render_template("answer.html.j2", values)
 
     def _figure_html(self) -> str:
         from sim.plots.style import svg

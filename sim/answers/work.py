@@ -19,7 +19,7 @@ from typing import Any, Self, TypeAlias, TypeVar
 import polars as pl
 
 from sim.analysis.card import Card, TextTable
-from sim.analysis.formatting import rounded
+from sim.analysis.formatting import number_text
 from sim.analysis.results import stored_results
 from sim.answers import stored
 from sim.answers.ahead import AHEAD, StudiesAhead, move_study
@@ -419,8 +419,8 @@ class Work(ExitStack):
     def shortfall(self) -> str:
         """Return the sentences that open the answer of a search that ran out of time."""
         return (
-            f"The time ran out after {rounded(self.cpu_s, 3)} s of CPU time, so this covers only "
-            f"what was tried. Repeat the search, or use `creto-sim resume`, to continue it."
+            f"The time ran out after {number_text(self.cpu_s, 3)} s of CPU time, so this covers "
+            f"only what was tried. Repeat the search, or use `creto-sim resume`, to continue it."
         )
 
     def finish(

@@ -13,7 +13,7 @@ import polars as pl
 
 from sim.analysis.card import Card, TextTable
 from sim.analysis.diagnosis.conclusions import OBSTACLES
-from sim.analysis.diagnosis.wording import listed
+from sim.analysis.diagnosis.wording import list_text
 from sim.analysis.formatting import amount, join, plural
 from sim.analysis.message_trace import GLYPHS, Scene, Stretch, cluster_lines, scene
 from sim.answers.answer import FAILED, INCONCLUSIVE, MET, Answer
@@ -412,7 +412,7 @@ class Timeline(Answer):
         for row in self.data.filter(pl.col("other_alerts") != "").iter_rows(named=True):
             rows_of.setdefault(row["other_alerts"].replace("_", " "), []).append(self._name(row))
         for others, names in rows_of.items():
-            rows = f" for {listed(names)}" if self.data.height > 1 else ""
+            rows = f" for {list_text(names)}" if self.data.height > 1 else ""
             yield f"Not counted{rows}, since they also fire without that attack or fault: {others}."
         for obstacle in filter(None, self.data["no_control"].unique(maintain_order=True)):
             why = OBSTACLES[obstacle]

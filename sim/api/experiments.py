@@ -45,7 +45,7 @@ from sim.record.folder.stored_scenario import recorded_scenario
 from sim.scenario.loading.own import seen_from
 from sim.scenario.model import Scenario
 from sim.settings import spellings
-from sim.settings.document import written
+from sim.settings.document import yaml_text
 from sim.settings.fields import to_plain
 from sim.study.runner import WorkerPool
 
@@ -283,7 +283,7 @@ def run_live(
         plan = LivePlan(tried, machines[: loaded.validators.count], links == "emulated")
         both = comparison.compare(plan, work.status)
         if save and both.conflict is None:
-            text = written(seen_from(Path(save).parent, to_plain(both.twin)))
+            text = yaml_text(seen_from(Path(save).parent, to_plain(both.twin)))
             Path(save).write_text(text, encoding="utf-8")
             footer = f"`creto-sim run` repeats the column `simulated` with the scenario {save}"
         folder = folder_for(out, loaded, "live", links, machines)

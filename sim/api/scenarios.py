@@ -17,7 +17,7 @@ from sim.scenario.loading import load, removal
 from sim.scenario.loading.own import seen_from
 from sim.scenario.notes.outline import outline, size_of
 from sim.scenario.notes.warnings import warnings_of
-from sim.settings.document import written
+from sim.settings.document import yaml_text
 from sim.settings.errors import ScenarioErrors
 from sim.settings.fields import kinds_of, to_plain
 
@@ -113,7 +113,7 @@ class Scenario(model.Scenario, Displayed):
         """
         file = Path(path)
         plain = seen_from(file.parent, to_plain(self))
-        file.write_text(written(plain), encoding="utf-8", newline="\n")
+        file.write_text(yaml_text(plain), encoding="utf-8", newline="\n")
         return file
 
     def _with_item(self, section: str, kind: str | type, settings: Mapping[str, Any]) -> Scenario:

@@ -16,7 +16,7 @@ from sim.protocol.messages import (
     TimeoutMessage,
     VoteMessage,
 )
-from sim.protocol.sync import answer
+from sim.protocol.sync import serve_blocks
 from sim.protocol.types import Operation, Timeout, Vote, digest
 from sim.settings.fields import Count, duration
 from sim.settings.selection import End
@@ -118,7 +118,7 @@ class PeerFlood(ValidatorAttack):
             request = BlocksRequest(b"", validator.chain.epoch.root_height, validator.epoch)
             if self.what == "requests":
                 return request
-            return answer(validator.chain, request, validator.parameters.sync_blocks)
+            return serve_blocks(validator.chain, request, validator.parameters.sync_blocks)
         if me not in self._votes:
             vote = Vote(0, 0, digest("flood"), me, FORGED)
             if self.what == "valid_votes":

@@ -29,7 +29,7 @@ AT_RANDOM = ("invent", "flood")
 _TWINS = 520
 
 
-def told(lie: str, validator: Any, message: Message) -> list[Message]:
+def apply_lie(lie: str, validator: Any, message: Message) -> list[Message]:
     """Return what a victim receives in place of `message` under the Byzantine action `lie`."""
     if lie == "withhold":
         return []

@@ -252,14 +252,14 @@ def print_banner(screen: Console, scenario: Scenario) -> None:
 
     The box has the scenario's question without the explanations that follow it.
     """
-    from sim.engine.judging.untested import foreseen
+    from sim.engine.judging.untested import untested_warnings
     from sim.scenario.notes.data_notes import data_notes
     from sim.scenario.notes.format_notes import format_notes
     from sim.scenario.notes.warnings import warnings_of
 
     notes = [printable(note) for note in (*data_notes(scenario), *format_notes(scenario))]
     warnings = [f"warning: {warning}" for warning in warnings_of(scenario)]
-    warnings += [f"warning: {sentence}" for sentence in foreseen(scenario)]
+    warnings += [f"warning: {sentence}" for sentence in untested_warnings(scenario)]
     if not screen.is_terminal:
         for line in (f"{scenario.title}: {size_of(scenario)}", *notes, *warnings):
             screen.out(line)

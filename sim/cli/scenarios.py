@@ -175,15 +175,17 @@ def _upgrade_lines(scenario: str, overrides: list[str], loaded: Scenario) -> lis
 
 def _print_checked(screen: Console, name: str, loaded: Scenario) -> int:
     """Print what `check` says of a valid scenario, and return its exit code."""
-    from sim.engine.judging.untested import foreseen
+    from sim.engine.judging.untested import untested_warnings
     from sim.scenario.loading.inputs import input_files
     from sim.scenario.notes.data_notes import data_notes
-    from sim.scenario.notes.offered import offered
+    from sim.scenario.notes.offered import offered_requests
     from sim.scenario.notes.stake_notes import file_notes
     from sim.scenario.notes.warnings import warnings_of
 
     code = MET
-    traffic = "".join(f"about {count:,} {what}, " for what, count in offered(loaded).items())
+    traffic = "".join(
+        f"about {count:,} {what}, " for what, count in offered_requests(loaded).items()
+    )
     digest = f"scenario digest {loaded.digest[:8]}"
     screen.out(f"{name}: ok: {size_of(loaded)}, {traffic}{digest}")
     # The files of a program are inputs, and checking does not run them.
@@ -197,7 +199,7 @@ def _print_checked(screen: Console, name: str, loaded: Scenario) -> int:
         screen.out(printable(f"{name}: {note}"))
     for warning in warnings_of(loaded):
         print_error(printable(f"{name}: warning: {warning}"))
-    for sentence in foreseen(loaded):
+    for sentence in untested_warnings(loaded):
         code = INCONCLUSIVE
         screen.out(f"{name}: not tested: {sentence}")
     return code

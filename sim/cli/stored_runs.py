@@ -14,7 +14,7 @@ from sim.cli.exit_codes import UsageError, print_error
 from sim.cli.outdated_runs import remark_on_run
 from sim.escapes import command_line, printable
 from sim.scenario.loading import library
-from sim.scenario.loading.run_folders import LATEST, pinned
+from sim.scenario.loading.run_folders import LATEST, resolve_latest
 
 if TYPE_CHECKING:
     from sim.record.folder.listing import ListedRun
@@ -40,7 +40,7 @@ def run_folder(given: Path) -> Path:
     if not names:
         return given
     for name in names:
-        if (latest := pinned(results_of(name) / LATEST)).is_dir():
+        if (latest := resolve_latest(results_of(name) / LATEST)).is_dir():
             print_error(f"the latest run of {given} is {latest}")
             if file is not None and (remark := remark_on_run(latest, file)):
                 print_error(printable(remark))

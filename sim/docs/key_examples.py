@@ -16,26 +16,28 @@ _WIDTH = 76
 
 
 @cache
-def _stated() -> dict[str, dict[str, Any]]:
+def _stated_values() -> dict[str, dict[str, Any]]:
     text = Path(__file__).with_suffix(".toml").read_text("utf-8")
     return tomllib.loads(text, parse_float=Decimal)
 
 
 def base() -> dict[str, Any]:
     """Return the scenario that every example extends."""
-    return _stated()["base"]
+    return _stated_values()["base"]
 
 
 def data_files() -> dict[str, str]:
     """Return the text of each data file that examples name."""
-    return _stated()["files"]
+    return _stated_values()["files"]
 
 
 def _look_up(table: str, key: DocumentedKey, shortest: int = 1) -> Any:
     """Return a table's entry for the longest suffix of a key's path, or None if it has none."""
     steps = ["", *key.path.split(".")]
     ends = (".".join(steps[first:]) for first in range(len(steps) - shortest + 1))
-    return next((_stated()[table][end] for end in ends if end in _stated()[table]), None)
+    return next(
+        (_stated_values()[table][end] for end in ends if end in _stated_values()[table]), None
+    )
 
 
 def value_of(key: DocumentedKey) -> Any:
@@ -94,7 +96,7 @@ def example_of(key: DocumentedKey) -> dict[str, Any]:
     needs = dict[str, Any]()
     while key.parent is not None:
         for part in _look_up("needs", key) or ():
-            needs = merged(needs, _stated()["parts"][part])
+            needs = merged(needs, _stated_values()["parts"][part])
         value = _around(key, value)
         key = key.parent
     return merged(needs, value)

@@ -37,7 +37,7 @@ def commands(program: Any) -> dict[str, str]:
         sections.append(f"## {heading}")
         for command in members:
             link = f"[{code(command.name)}]({anchor(f'creto-sim {command.name}')})"
-            rows.append((heading, link, first_sentence(_unescaped(command.help))))
+            rows.append((heading, link, first_sentence(_unescape(command.help))))
             sections.append(_command(command, shared))
     return {
         "overview": table(("Group", "Command", "Purpose"), rows),
@@ -53,7 +53,7 @@ def _command(command: Any, shared: Mapping[str, str]) -> str:
     example = command.epilog.removeprefix("Example: ")
     return paragraphs(
         f"### `creto-sim {command.name}`",
-        prose(_unescaped(command.help)),
+        prose(_unescape(command.help)),
         table(("Argument or option", "Description"), own),
         others and f"[Shared options](#shared-options): {others}",
         f"Example: {code(example)}",
@@ -69,10 +69,10 @@ def _options(command: Any) -> list[tuple[str, str]]:
 
 
 def _row(parameter: Any) -> tuple[str, str]:
-    return code(_usage(parameter)), _unescaped(parameter.help or "") + _default(parameter)
+    return code(_usage(parameter)), _unescape(parameter.help or "") + _default(parameter)
 
 
-def _unescaped(help_text: str) -> str:
+def _unescape(help_text: str) -> str:
     """Remove the backslashes that protect brackets from the terminal's markup."""
     return help_text.replace("\\[", "[")
 
@@ -114,7 +114,7 @@ def python_api() -> dict[str, str]:
         sections.append(f"{'##' if name in public else '###'} `{name}`")
         first = first_names.setdefault(id(value), name)
         if first == name:
-            sections.append(_described(name, value, shared))
+            sections.append(_describe(name, value, shared))
         else:
             sections.append(f"See [{code(first)}]({anchor(first)}).")
     return {
@@ -135,7 +135,7 @@ def _with_members(public: Mapping[str, Any]) -> dict[str, Any]:
     return values
 
 
-def _described(name: str, value: Any, shared: Mapping[str, str]) -> str:
+def _describe(name: str, value: Any, shared: Mapping[str, str]) -> str:
     is_function = inspect.isfunction(value) or inspect.ismethod(value)
     return paragraphs(
         f"```python\n{_signature(name, value)}\n```" if is_function else "",

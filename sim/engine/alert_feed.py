@@ -161,7 +161,7 @@ class AlertFeed:
         """Set a gauge for the current second. It is cleared when the second ends."""
         self._gauges.setdefault(metric, {})[series] = value
 
-    def state(self, figures: Iterable[tuple[str, str, int]]) -> None:
+    def set_metrics(self, figures: Iterable[tuple[str, str, int]]) -> None:
         """Set (metric, series, value) from other components. Counters are totals so far."""
         for metric, series, value in figures:
             if METRIC[metric].counter:
@@ -195,7 +195,7 @@ class AlertFeed:
         self._update_weight_gauges()
         self._update_validator_gauges(nodes, chains)
         self._update_impairment_gauges(nodes)
-        self.state((*key, count) for key, count in self._chain_rows.suspects.items())
+        self.set_metrics((*key, count) for key, count in self._chain_rows.suspects.items())
         self.gauge("silent_region_pairs", self._count_silent_pairs())
         for monitor in monitors.active:
             broken = monitor.violation

@@ -19,7 +19,7 @@ from sim.engine.agents.steps import schedule_steps
 from sim.engine.alert_feed import AlertFeed
 from sim.engine.attacks import carried
 from sim.engine.attacks.on_agents import turning_points
-from sim.engine.attacks.twins_cut import waiting_twins
+from sim.engine.attacks.twins_cut import conditional_twins
 from sim.engine.availability.of_agents import CertifiedAgentPayload
 from sim.engine.availability.of_clients import CertifiedClientPayload
 from sim.engine.availability.stated import certificate_costs, certificates_of
@@ -30,7 +30,7 @@ from sim.engine.clouds.services import CloudServices
 from sim.engine.clouds.standby import Standby
 from sim.engine.clouds.tunnels import TunnelTraffic
 from sim.engine.events.row_stream import RowStream
-from sim.engine.faults.injector import FaultInjector, change_times, fault_rows
+from sim.engine.faults.injector import FaultInjector, change_times, fault_recorder
 from sim.engine.faults.on_agents import AgentModelFaults
 from sim.engine.faults.rollouts import turning_points as rollout_points
 from sim.engine.machines.lending import Lending
@@ -42,14 +42,14 @@ from sim.engine.recording.machine_rows import MachineRows
 from sim.engine.recording.pauses import PauseRows
 from sim.engine.resolved import ResolvedScenario
 from sim.engine.transport.accounts import MessageTrace
-from sim.engine.transport.node import Chained, Node, core_of
+from sim.engine.transport.node import Chained, Node, state_machine_of
 from sim.engine.transport.order import MessageOrder
 from sim.engine.transport.overlay import Overlay
 from sim.engine.transport.paths import NetworkPaths
 from sim.engine.transport.traffic import ConsensusTraffic
 from sim.engine.transport.transport import Transport
 from sim.engine.validators.driver import Driver
-from sim.engine.validators.lockstep import LockstepCore
+from sim.engine.validators.lockstep import LockstepValidator
 from sim.engine.validators.peer_limits import limits_of, strangers_of
 from sim.engine.validators.processes import ProcessTransport
 from sim.engine.validators.protocol_parameters import consensus_parameters, ledger_parameters
@@ -129,7 +129,7 @@ def build_machine_rows(
     received = payload.received_bytes if isinstance(payload, ClientPayload) else None
     machine_rows = MachineRows(rows, resolved.nodes, received, _top_shares_ppm(resolved.scenario))
     if resolved.chained:
-        chain_rows.first_proposals.append(machine_rows.leaders.proposed)
+        chain_rows.first_proposals.append(machine_rows.leaders.on_proposed)
     return machine_rows
 
 
@@ -194,8 +194,8 @@ def schedule_agents(
         paths = GatewayPaths(transport, agent_model, resolved.regions)
         faults.follow(paths, resolved.env, is_attacked=bool(resolved.validator_attacks))
     faults.follow_links(resolved.env)
-    for when_ns in faults.changes(resolved.scenario.duration_ns):
-        resolved.env.at(when_ns, faults.rules_changed, when_ns, URGENT)
+    for when_ns in faults.change_times(resolved.scenario.duration_ns):
+        resolved.env.at(when_ns, faults.apply_link_rules, when_ns, URGENT)
 
 
 def schedule_lending(
@@ -219,10 +219,10 @@ def agent_change_times(
     return [
         *([0] if has_paths else []),
         *change_times(entries, duration_ns),
-        *faults.changes(duration_ns),
+        *faults.change_times(duration_ns),
         *turning_points(resolved.agent_attacks),
         *carried.turning_points(resolved.scenario),
-        *rollout_points(resolved.releases, duration_ns),
+        *rollout_points(resolved.rollouts, duration_ns),
     ]
 
 
@@ -237,7 +237,7 @@ def is_foreseen(resolved: ResolvedScenario, standby: Standby | None) -> bool:
         return False
     if resolved.scenario.clouds is not None and resolved.scenario.clouds.tunnels is not None:
         return False
-    if standby is not None or waiting_twins(resolved.validator_attacks.values()):
+    if standby is not None or conditional_twins(resolved.validator_attacks.values()):
         return False
     if carried.attacks_on_batches(resolved.scenario):
         return False
@@ -292,15 +292,15 @@ def build_driver(
         env=resolved.env,
         nodes=nodes,
         payload=payload,
-        signatures=Signatures(signer, resolved.owned, kept=_statements(scenario, len(nodes))),
+        signatures=Signatures(signer, resolved.owned, kept=_statements_kept(scenario, len(nodes))),
         monitors=monitors,
         chain_rows=chain_rows,
         batch_certificate_bytes=certificate_costs(scenario, resolved.costs).in_block_bytes,
     )
     for node in nodes:
-        if isinstance(node.validator, LockstepCore):
-            node.validator.received = monitors.received
-    sizes, costs, aggregate_ns = schemes.applied(scenario.signatures, resolved.costs)
+        if isinstance(node.validator, LockstepValidator):
+            node.validator.received = monitors.on_received
+    sizes, costs, aggregate_ns = schemes.sizes_and_costs(scenario.signatures, resolved.costs)
     kind: Callable[..., Transport] = Transport
     if (process := scenario.validators.process) is not None:
         costs = costs.scaled(process.sign_ns, process.verify_ns)
@@ -310,7 +310,7 @@ def build_driver(
     if host is not None:
         order.is_strict = host.program.ordered
         order.may_overtake = not host.program.ordered
-        host.decided = lambda block: chain_rows.decided(block, resolved.env.now)
+        host.decided = lambda block: chain_rows.on_decided(block, resolved.env.now)
     driver.transport = kind(
         env=resolved.env,
         order=order,
@@ -318,29 +318,29 @@ def build_driver(
         aggregate_ns=aggregate_ns,
         paths=paths,
         dissemination=scenario.consensus.dissemination,
-        streams=resolved.chance,
+        streams=resolved.streams,
         traffic=traffic,
         receiver=driver,
         limits=limits_of(resolved),
         bounds=monitors.peers,
         connections=scenario.network.connections or ConnectionSettings(),
     )
-    _shape_transport(resolved, driver.transport, sizes)
+    _configure_transport(resolved, driver.transport, sizes)
     if isinstance(payload, ClientPayload):
-        payload.connect(driver.transport, resolved.chance.key("clients/batches"))
+        payload.connect(driver.transport, resolved.streams.key("clients/batches"))
     elif isinstance(payload, CertifiedAgentPayload):
         payload.connect(driver.transport)
     return driver
 
 
-def _shape_transport(resolved: ResolvedScenario, transport: Transport, sizes: Sizes) -> None:
+def _configure_transport(resolved: ResolvedScenario, transport: Transport, sizes: Sizes) -> None:
     """Configure the transport's erasure coding, graph of peers and order of sending."""
     scenario = resolved.scenario
     nodes = resolved.nodes
     how = scenario.consensus.dissemination
     if (outages := transport.connections.outages) is not None:
         outages.are_all_busy = has_bulk_traffic(scenario)
-    key = resolved.chance.key("validators/relays")
+    key = resolved.streams.key("validators/relays")
     if isinstance(how, Coded):
         stakes = resolved.census.stakes
         signs_slices = how.signs_slices(scenario.protocol.kind)
@@ -355,7 +355,7 @@ def _shape_transport(resolved: ResolvedScenario, transport: Transport, sizes: Si
         stakes = resolved.census.stakes
         transport.broadcasts.priorities = [*stakes, *[0] * (len(nodes) - len(stakes))]
     if scenario.lockstep is None:  # Rounds have an order of their own, which scripts rely on.
-        transport.inbound.ties.key = resolved.chance.key("validators/ties")
+        transport.inbound.ties.key = resolved.streams.key("validators/ties")
 
 
 def has_bulk_traffic(scenario: Scenario) -> bool:
@@ -388,14 +388,14 @@ def build_compliance(
     from sim.engine.compliance.runtime import ComplianceRuntime
 
     keeper = resolved.scenario.compliance.audit.keeper
-    rows.on_columns["audit"].append(partial(clouds.audited, keeper))
+    rows.on_columns["audit"].append(partial(clouds.copy_audit_records, keeper))
     runtime = ComplianceRuntime(resolved, rows, monitors, transport, signer, store)
     for table in _AUDITED_TABLES:
-        rows.on_row[table].append(partial(runtime.heard, table))
+        rows.on_row[table].append(partial(runtime.audit_row, table))
     return runtime
 
 
-def _statements(scenario: Scenario, identities: int) -> int:
+def _statements_kept(scenario: Scenario, identities: int) -> int:
     """Return how many signed statements must be kept: a vote and a timeout per node and block.
 
     The blocks are those that validators store for their peers, and those of the epochs whose
@@ -442,7 +442,7 @@ def build_agent_model(resolved: ResolvedScenario) -> AgentModel | None:
     # A scenario without agents need not wait for this import.
     from sim.world.agents.model import AgentModel
 
-    return AgentModel(parameters, resolved.tables, resolved.chance)
+    return AgentModel(parameters, resolved.tables, resolved.streams)
 
 
 def build_signer(scenario: Scenario, identities: int) -> RealSigner | None:
@@ -471,16 +471,16 @@ def build_injector(
     """Return the part that begins and ends faults. None is scheduled yet."""
     return FaultInjector(
         driver=driver,
-        chance=resolved.chance,
+        streams=resolved.streams,
         agent_faults=agent_faults,
-        revive=_reviver(driver, monitors),
-        record=fault_rows(rows, resolved.env),
-        healed=monitors.healed,
+        revive=_restart_handler(driver, monitors),
+        record=fault_recorder(rows, resolved.env),
+        healed=monitors.on_healed,
         clouds=clouds,
     )
 
 
-def _reviver(driver: Driver, monitors: Monitors) -> Callable[[Node, bool], None]:
+def _restart_handler(driver: Driver, monitors: Monitors) -> Callable[[Node, bool], None]:
     """Return the function that sends a restarted validator its first event.
 
     The validator's state machine (core) itself forgets what a crash loses. The same core is kept
@@ -490,12 +490,12 @@ def _reviver(driver: Driver, monitors: Monitors) -> Callable[[Node, bool], None]
 
     def revive(node: Node, amnesia: bool) -> None:
         # A crash before anything was persisted leaves nothing to forget: no amnesia.
-        monitors.restarted(node.id, amnesia=amnesia)
+        monitors.on_restart(node.id, amnesia=amnesia)
         if not monitors.context.baseline:
-            monitors.held(node.id, driver.env.now, cast("Chained", node.validator).chain)
+            monitors.on_held(node.id, driver.env.now, cast("Chained", node.validator).chain)
         elif amnesia:
             # Only the main protocol hands its stored state to the driver. The others keep theirs.
-            core_of(node).erase()
+            state_machine_of(node).erase()
         driver.handle(node, Restarted(node.persisted))
         if isinstance(driver.payload, ProgramClients):
             driver.payload.submit(node.id)
@@ -510,7 +510,7 @@ def schedule_operations(scenario: Scenario, driver: Driver, chain_rows: ChainRow
 
     def submit(due: tuple[Node, Operation]) -> None:
         node, operation = due
-        chain_rows.operation(operation, env.now, "submitted")
+        chain_rows.record_operation(operation, env.now, "submitted")
         if node.up:
             driver.handle(node, OperationSubmitted(driver.signatures.sign_operation(operation)))
 

@@ -19,7 +19,7 @@ from sim.scenario.notes.exposure import genesis_stakes
 from sim.scenario.notes.stake_notes import voting_weights
 from sim.scenario.sections.validators import DEALT_STAKES, Validators
 from sim.scenario.sybils import with_newcomers
-from sim.settings.labels import LabelColumns, labelled
+from sim.settings.labels import LabelColumns, ids_with_labels
 from sim.settings.selection import (
     ByCount,
     ByStake,
@@ -106,7 +106,7 @@ class Census:
         if isinstance(selection, Lightest):
             return up_to_share(self.weights[:count], selection.lightest_ppm, heaviest=False)
         if isinstance(selection, WithLabel):
-            return tuple(labelled(selection.label, self.labels))
+            return tuple(ids_with_labels(selection.label, self.labels))
         assert isinstance(selection, InRegion | InZone | OfProvider)
         return tuple(in_place(selection, self.regions[:count]))
 

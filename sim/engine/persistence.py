@@ -25,7 +25,7 @@ class EarlierRun(NamedTuple):
     root: bytes
 
 
-def keep_accounts(store: RocksStore, row: Mapping[str, Any]) -> None:
+def store_account(store: RocksStore, row: Mapping[str, Any]) -> None:
     """Write the stake and reputation in a row of the table `validators` to the store."""
     account = StoredAccount(row["stake"], row["unbonding"], row["reputation"])
     store.write_account(row["epoch"], row["validator"], account)

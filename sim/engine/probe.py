@@ -20,7 +20,7 @@ from sim.record.forked_process import refuse_broken_fork
 from sim.record.tables.closed import ClosedTables
 from sim.record.tables.digests import TableDigest, replicate_digest, run_digest
 from sim.record.tables.recorder import MemoryRecorder, Sink
-from sim.record.tables.steps import end_step, stepped
+from sim.record.tables.steps import end_step, sink_for
 from sim.scenario import kernel_choice
 from sim.scenario.model import Scenario
 from sim.world.kernels.compiler import interpreted, is_interpreted
@@ -53,7 +53,7 @@ class Probe:
         self._is_interpreted = self._has_started = self._has_ended = False
         if rows is None:
             self._recorder = MemoryRecorder(**recording_of(scenario))
-            rows = stepped(self._recorder, scenario.record.step_ns)
+            rows = sink_for(self._recorder, scenario.record.step_ns)
             self._is_interpreted = kernel_choice.takes_sources(scenario)
         with self._kernels():
             self.world: Replicate = build(scenario, replicate, rows, variation=variation)

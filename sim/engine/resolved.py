@@ -21,8 +21,8 @@ from sim.engine.genesis import Census, leader_seed, ledger_of, stakes, validator
 from sim.engine.links.access import links_of
 from sim.engine.persistence import EarlierRun, read_earlier_run
 from sim.engine.programs.core import ProgramHost
-from sim.engine.transport.node import Core, Node
-from sim.engine.validators.lockstep import LockstepCore
+from sim.engine.transport.node import Node, StateMachine
+from sim.engine.validators.lockstep import LockstepValidator
 from sim.engine.validators.protocol_parameters import consensus_parameters
 from sim.engine.variation import UNVARIED, Variation
 from sim.faults.base import Injection
@@ -51,7 +51,7 @@ class ResolvedScenario:
     """A scenario with all its random choices and defaults resolved, ready for `build`."""
 
     scenario: Scenario
-    chance: Chance
+    streams: Chance
     env: Loop
     regions: list[str]
     tables: NetworkTables
@@ -65,10 +65,10 @@ class ResolvedScenario:
     later: tuple[EpochParameters, ...]
     """The epochs that `validators.changes` begins. Each follows the block of its `root_height`."""
     census: Census
-    core: Callable[[int], Core]
+    new_state_machine: Callable[[int], StateMachine]
     """Returns a new protocol state machine for a validator."""
     nodes: list[Node]
-    releases: tuple[RolloutState, ...]
+    rollouts: tuple[RolloutState, ...]
     validator_attacks: dict[int, list[TimedAttack]]
     agent_attacks: tuple[TimedAgentAttack, ...]
     past: EarlierRun | None
@@ -100,7 +100,7 @@ def resolve(
     """Return the components of one replicate of a scenario, before they are connected."""
     forget_used_files()
     unvaried = with_numbered_attackers(scenario, streams)
-    scenario = variation.applied(unvaried)
+    scenario = variation.apply_to(unvaried)
     varied = variation.chance(streams)
     regions = validator_regions(scenario)
     tables = network_tables(scenario)
@@ -112,7 +112,7 @@ def resolve(
     chained = True
     program = None
     later = list[EpochParameters]()
-    factory: Callable[[int], Core]
+    factory: Callable[[int], StateMachine]
     if isinstance(scenario.protocol, protocols.Creto):
         ledger = ledger_of(scenario, genesis, len(regions), past, varied)
         first = ledger.next_epoch(ledger.genesis_block).parameters
@@ -139,12 +139,12 @@ def resolve(
             rates = tables.flow_bits_per_s[node.region, [peer.region for peer in nodes]].tolist()
             node.links[0].limit_flows(rates, scenario.network.flow_limit_bits_per_s)
         if scenario.lockstep is not None:
-            node.validator = LockstepCore(node.validator, len(nodes), scenario.lockstep)
+            node.validator = LockstepValidator(node.validator, len(nodes), scenario.lockstep)
     rollouts = rollout_states(scenario, census)
     begun = (e for e in rollouts if variation.begins("faults", e.index, e.settings.at_ns))
     return ResolvedScenario(
         scenario=scenario,
-        chance=varied,
+        streams=varied,
         env=env,
         regions=regions,
         tables=tables,
@@ -154,9 +154,9 @@ def resolve(
         first=first,
         later=tuple(later),
         census=census,
-        core=factory,
+        new_state_machine=factory,
         nodes=nodes,
-        releases=tuple(begun),
+        rollouts=tuple(begun),
         validator_attacks=validator_attacks(scenario, unvaried, census, streams, rollouts),
         agent_attacks=agent_attacks(scenario, tables, census, streams),
         past=past,
@@ -214,7 +214,7 @@ def _replica_factory(
 
 
 def _build_nodes(
-    scenario: Scenario, env: Loop, factory: Callable[[int], Core], regions: list[int]
+    scenario: Scenario, env: Loop, factory: Callable[[int], StateMachine], regions: list[int]
 ) -> list[Node]:
     network = scenario.network
     return [

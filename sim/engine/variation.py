@@ -47,7 +47,7 @@ class Variation:
         """Return the random streams for this variation's leaders, delays and requests."""
         return Chance(streams.seed, streams.replicate + self.luck * _REPLICATES_APART)
 
-    def applied(self, scenario: Scenario) -> Scenario:
+    def apply_to(self, scenario: Scenario) -> Scenario:
         """Return a scenario without the effects of the attacks, rules and operations left out.
 
         Faults stay as they are, because their times decide the order in which they are numbered.

@@ -112,19 +112,21 @@ def bench(agents: Sequence[int] = SIZES, seconds: int = 10) -> Iterator[BenchFig
     tenth slower after a minute than at first. The reference model simulates `REFERENCE_AGENTS` for
     at most 3 s.
     """
-    steady = isolated(measure_consensus, 6 * seconds)
+    steady = run_isolated(measure_consensus, 6 * seconds)
     yield from _consensus_figures("steady", steady)
-    yield from _consensus_figures("view-change storm", isolated(measure_storm, seconds))
-    yield from _consensus_figures("PBFT", isolated(measure_pbft, seconds))
-    reference = isolated(measure_reference, min(seconds, 3))
+    yield from _consensus_figures("view-change storm", run_isolated(measure_storm, seconds))
+    yield from _consensus_figures("PBFT", run_isolated(measure_pbft, seconds))
+    reference = run_isolated(measure_reference, min(seconds, 3))
     name = f"SimPy reference, {reference.agents:,} agents"
     yield BenchFigure(f"{name}: delivered", reference.messages_per_cpu_s, "messages/CPU-s")
     for count in agents:
-        yield from _agent_model_figures(isolated(measure_agent_model, count, seconds), reference)
+        yield from _agent_model_figures(
+            run_isolated(measure_agent_model, count, seconds), reference
+        )
         if count == MAIN_AGENTS:
-            yield from _bare_figures(*isolated(measure_beside_bare_loop, 4 * seconds))
+            yield from _bare_figures(*run_isolated(measure_beside_bare_loop, 4 * seconds))
     count = min(max(agents), MAIN_AGENTS)
-    yield from isolated(whole_run_figures, count, 6 * seconds)
+    yield from run_isolated(whole_run_figures, count, 6 * seconds)
 
 
 def _consensus_figures(state: str, speed: ConsensusSpeed) -> Iterator[BenchFigure]:
@@ -154,7 +156,7 @@ def _bare_figures(model: Speed, bare: Speed) -> Iterator[BenchFigure]:
     yield BenchFigure(f"{name}: the agent model costs", share, "% of the loop")
 
 
-def isolated(measure: Callable[P, R], *args: P.args, **kwargs: P.kwargs) -> R:
+def run_isolated(measure: Callable[P, R], *args: P.args, **kwargs: P.kwargs) -> R:
     """Call `measure` in a fresh process, so that the peak memory is its own."""
     with ProcessPoolExecutor(max_workers=1, mp_context=get_context("spawn")) as pool:
         return pool.submit(measure, *args, **kwargs).result()
@@ -260,7 +262,7 @@ def measure_beside_bare_loop(seconds: int = 40) -> tuple[Speed, Speed]:
     The two alternate every simulated second, because a shared machine's speed varies by a third
     from moment to moment. The loop runs twice, the first time to refill the CPU caches.
     """
-    from sim.world.agents.kernels.bare_loop import bare_cell, bare_state
+    from sim.world.agents.kernels.bare_loop import bare_state, run_bare_step
     from sim.world.agents.model import AgentModel
 
     streams = Chance(1, 0)
@@ -271,7 +273,7 @@ def measure_beside_bare_loop(seconds: int = 40) -> tuple[Speed, Speed]:
 
     def bare_second() -> None:
         for cell in itertools.islice(cells, SECOND_NS // GRID_NS):
-            bare_cell(state, cell)
+            run_bare_step(state, cell)
 
     before = sum(model.counters().delivered)
     model_ns = 0

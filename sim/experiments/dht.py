@@ -21,7 +21,7 @@ import polars as pl
 from sim.analysis.stats.theory import mean_hops, poisoned_success
 from sim.answers.errors import Unworkable
 from sim.experiments.base import Starmap
-from sim.experiments.bench import isolated, main_job
+from sim.experiments.bench import main_job, run_isolated
 from sim.settings.fields import duration
 from sim.settings.quantities import QuantityError
 from sim.world.agents.draws import weibull_mean_ns, weibull_residual_table, weibull_table
@@ -167,7 +167,7 @@ def cost(plan: StudySize) -> pl.DataFrame:
     lookups alone and is the best of five passes, because a busy machine only adds to it.
     """
     sizes = [size for size in SIZES if size <= plan.nodes]
-    return pl.DataFrame([isolated(_cost, n, style, plan) for style in WAYS for n in sizes])
+    return pl.DataFrame([run_isolated(_cost, n, style, plan) for style in WAYS for n in sizes])
 
 
 def _cost(count: int, style: int, plan: StudySize) -> dict[str, int]:

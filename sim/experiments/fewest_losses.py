@@ -42,7 +42,7 @@ def lose_groups(scenario: Scenario, grouping: Grouping, shown: Sequence[Group]) 
     def stops(count: int) -> bool:
         loss = loss_of(grouping, grouping.worst(count))
         # One group fewer than the answer is always run, since arithmetic does not see every halt.
-        if count < halting - 1 and trials.expected(loss).chain == GOES_ON:
+        if count < halting - 1 and trials.prediction(loss).chain == GOES_ON:
             return False
         together[count] = trials.survives(loss, with_load=False)
         return together[count].stops

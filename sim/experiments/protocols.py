@@ -93,7 +93,7 @@ class CommitTimes(NullRecorder):
         latency_ns: int,
     ) -> None:
         if kind == "block" and self.replicate is not None:
-            self.commits.append((finished_ns, *self.replicate.traffic.offered()))
+            self.commits.append((finished_ns, *self.replicate.traffic.offered_totals()))
 
     def append_row(self, table: str, **values: Any) -> None:
         if table == "blocks" and values["quorum_committed_ns"] >= 0:

@@ -83,7 +83,7 @@ class Model:
         medians = resolved.tables.median_ns
         self._delay_ns = [[stretch * int(medians[a, b]) for b in regions] for a in regions]
         size = len(regions)
-        self._key = resolved.chance.key("published/quirks")
+        self._key = resolved.streams.key("published/quirks")
         self._chain = chain
         self._quirks = quirks
         self._limits = scenario.consensus

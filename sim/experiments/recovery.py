@@ -33,7 +33,7 @@ from sim.study.survival.losses import Loss, places
 from sim.study.survival.outcomes import GOES_ON, HALTS, LossSurvival
 from sim.study.survival.trials import Trials
 from sim.world.chance import Chance
-from sim.world.cloud.recovery import BY_ITS_END, BY_ITSELF, Episode, episode
+from sim.world.cloud.recovery import BY_ITS_END, BY_ITSELF, Episode, sample_recovery
 from sim.world.network.links import FOREVER_NS
 from sim.world.network.regions import provider_of
 
@@ -68,11 +68,11 @@ def _telling(agents: AgentExposure, trials: Trials, some: Sequence[Loss]) -> lis
     cut_off = {place: agents.cut_off(place.validators).total() for place in some}
     kinds: dict[tuple[bool, bool], list[Loss]] = {}
     for place in some:
-        if cut_off[place] or trials.expected(place).chain != HALTS:
+        if cut_off[place] or trials.prediction(place).chain != HALTS:
             kind = cut_off[place] > 0, agents.serves_agents(place.validators)
             kinds.setdefault(kind, []).append(place)
     return [
-        max(alike, key=lambda each: (cut_off[each], -trials.expected(each).left_ppm))
+        max(alike, key=lambda each: (cut_off[each], -trials.prediction(each).left_ppm))
         for alike in kinds.values()
     ]
 
@@ -88,7 +88,7 @@ def survivals_of(
     for scope, result in results.items():
         some = [place for place in places(scenario) if place.scope == scope]
         if result is None:
-            answers = list(map(Trials(scenario).expected, some))
+            answers = list(map(Trials(scenario).prediction, some))
         else:
             answers = [LossSurvival(**fields) for fields in result]
         found |= dict(zip(some, answers, strict=True))
@@ -192,10 +192,10 @@ def _draw(
         length = incidents.draw_ns(stream)
         ends_before_the_rise = survival.has_risen and length < (survival.stopped_ns or 0)
         quorum = trials.quorum if ends_before_the_rise else needed
-        found = back = episode(stages, weights, lost, quorum, length, stream, uncopied)
+        found = back = sample_recovery(stages, weights, lost, quorum, length, stream, uncopied)
         if move.back_ns != 0 and found.how != BY_ITS_END and (found.how == BY_ITSELF or uncopied):
             # The chain did not wait for all lost validators, but their agents do.
-            back = episode(stages, weights, lost, sum(weights), length, restarts, uncopied)
+            back = sample_recovery(stages, weights, lost, sum(weights), length, restarts, uncopied)
         if uncopied or stages.recovery.standby == "none":
             # Records have no copy either if the chain waits for the outage to end.
             found = replace(found, records_lost_ns=-1)
@@ -373,7 +373,7 @@ def _ranking(scope: str, drawn: pl.DataFrame) -> Ranking:
     return Ranking(scope, ordered, tuple(best), decided_by, unresolved)
 
 
-def chosen(ranked: Sequence[Ranking]) -> tuple[str, ...]:
+def best_topologies(ranked: Sequence[Ranking]) -> tuple[str, ...]:
     """Return the topologies that are among the best for losses of zones, regions and providers."""
     first = ranked[0].shares if ranked else ()
     return tuple(name for name, _ in first if all(name in each.best for each in ranked))
@@ -423,7 +423,7 @@ def standing(scenario: Scenario) -> tuple[str, ...]:
     sites = {} if scenario.clouds is None else scenario.clouds.recovery.sites
     trials = Trials(scenario)
     regions = (each for each in places(scenario) if each.scope == "region" and each.name in sites)
-    return tuple(each.name for each in regions if trials.expected(each).chain == HALTS)
+    return tuple(each.name for each in regions if trials.prediction(each).chain == HALTS)
 
 
 def back_ns(probe: Probe, at_ns: int) -> int:

@@ -18,7 +18,7 @@ from sim.experiments.recovery import (
     BOTH_TARGETS,
     Ranking,
     Survivals,
-    chosen,
+    best_topologies,
     quantile,
     rankings,
     recoveries,
@@ -91,7 +91,7 @@ def recovery_answer(
     card = Card(title="Recovery from the loss of a place", answer=advice, more_tables=tables)
     shares = {f"{n}, {r.scope}": 100 * share.estimate for r in ranked for n, share in r.shares}
     draw = partial(bars, "Losses that meet both targets", "share (%)", shares, "{:.1f}")
-    return PlainAnswer("recovery", card, frames, draw, {"chosen": list(chosen(ranked))})
+    return PlainAnswer("recovery", card, frames, draw, {"chosen": list(best_topologies(ranked))})
 
 
 def _survival_frame(survivals: Mapping[str, Survivals]) -> pl.DataFrame:
@@ -351,7 +351,7 @@ def _doubts(survivals: Mapping[str, Survivals]) -> str:
 
 def _choice(ranked: Sequence[Ranking]) -> str:
     """Return which topology to choose."""
-    best = chosen(ranked)
+    best = best_topologies(ranked)
     if not best:
         first = ", ".join(f"{' or '.join(each.best)} for a {each.scope}" for each in ranked)
         return f"No topology is best for every loss. Choose {first}."

@@ -20,7 +20,7 @@ import polars as pl
 from sim.analysis import bookkeeping
 from sim.analysis.card import Card, TextTable, title_of
 from sim.analysis.concentration import AREA, PROVIDER, REGION, VALIDATOR, Group, Grouping, groupings
-from sim.analysis.formatting import rounded, time_text
+from sim.analysis.formatting import number_text, time_text
 from sim.analysis.splitting_groups import MOST_GROUPS, SplittingSearch
 from sim.answers.answer import Answer
 from sim.answers.errors import Unworkable
@@ -180,7 +180,7 @@ class Resilience(Answer):
     def _survival(self, grouping: Grouping, groups: Sequence[Group]) -> LossSurvival:
         """Return the outcome of losing one group, or the worst groups together."""
         key = groups[0].key if len(groups) == 1 else (grouping.by, len(groups))
-        found = self.followed.get(key) or self._trials.expected(loss_of(grouping, groups))
+        found = self.followed.get(key) or self._trials.prediction(loss_of(grouping, groups))
         run = self.measured.get(key)
         if run is None or not run.has_halted or found.chain == RECOVERS:
             return found
@@ -312,7 +312,7 @@ class Resilience(Answer):
     @property
     def _is_split(self) -> bool:
         """Whether no part of the graph of peers holds a quorum, even without any loss."""
-        return self._trials.expected(Loss(_NOBODY.name, frozenset())).chain == HALTS
+        return self._trials.prediction(Loss(_NOBODY.name, frozenset())).chain == HALTS
 
     @property
     def _idle_outcome(self) -> str:
@@ -400,7 +400,7 @@ class Resilience(Answer):
         """Return whether a loss leaves the weight of a quorum, but in no one part of the graph."""
         lost = Loss("", frozenset(each for group in groups for each in group.validators))
         is_light = sum(group.weight for group in groups) <= self._spare
-        return is_light and self._trials.expected(lost).chain == HALTS
+        return is_light and self._trials.prediction(lost).chain == HALTS
 
     def _table(self) -> TextTable:
         heads = ["lost", "chain", "nodes", "weight"]
@@ -423,7 +423,7 @@ class Resilience(Answer):
         if found is None:
             return cells
         counts = (count for count in (found.blocks, found.transactions) if count is not None)
-        cells += [rounded(count * SECOND_NS / self.scenario.duration_ns, 3) for count in counts]
+        cells += [number_text(count * SECOND_NS / self.scenario.duration_ns, 3) for count in counts]
         times = (found.latency_p50_ns, found.latency_p99_ns)
         return cells + ["-" if time is None else time_text(time) for time in times]
 

@@ -15,7 +15,7 @@ from pathlib import Path
 
 from sim.engine.build import Replicate
 from sim.engine.lifecycle.phases import Phase
-from sim.engine.run import Progress, ReplicateIndex, graceful, replicate
+from sim.engine.run import Progress, ReplicateIndex, graceful_stop, replicate
 from sim.escapes import label_value
 from sim.monitor.alerts import GRID_NS, Sample, exported_name, exported_value
 from sim.record.folder.runs import Run, RunError
@@ -99,7 +99,10 @@ def figures(
         built.alerts.on_sample = keep
 
     place = ReplicateIndex(point, len(points), number, scenario.replicates)
-    with tempfile.TemporaryDirectory(prefix="creto-sim-metrics-") as folder, graceful() as stop:
+    with (
+        tempfile.TemporaryDirectory(prefix="creto-sim-metrics-") as folder,
+        graceful_stop() as stop,
+    ):
         result, _ = replicate(
             one, Path(folder) / "run", place, progress, stop, phase=phase, built=listen
         )

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any, TypeAlias
 
-from sim.settings.labels import LabelColumns, labelled, labels_text
+from sim.settings.labels import LabelColumns, ids_with_labels, labels_text
 from sim.settings.selection import InRegion, InZone, OfProvider, WithLabel
 from sim.world.network.regions import provider_of, spread_over_zones
 
@@ -54,7 +54,7 @@ def members(
 ) -> tuple[int, ...]:
     """Return the validators that a selection names, ascending. `regions` has each one's region."""
     if isinstance(end, WithLabel):
-        return tuple(labelled(end.label, labels or {}))
+        return tuple(ids_with_labels(end.label, labels or {}))
     if hasattr(end, "ids"):
         return tuple(sorted(end.ids))
     found = {index for place in places_of(end) for index in in_place(place, regions)}

@@ -174,7 +174,7 @@ def simulated(twin: Scenario, pace_of: Sequence[ProcessReport] = ()) -> Figures:
     probe.run().end()
     rows.rows["ending"] = [{"time_ns": twin.duration_ns}]
     cpu_ns = sum(node.cpu.busy_ns for node in replicate.nodes)
-    return rows.figures(twin, *replicate.traffic.offered(), cpu_ns)
+    return rows.figures(twin, *replicate.traffic.offered_totals(), cpu_ns)
 
 
 def real_blocks(reports: Sequence[ProcessReport], end_ns: int) -> dict[BlockId, dict[str, Any]]:

@@ -81,13 +81,15 @@ class ProcessNode(LiveNode):
         self._disk = disk
         self._real = signer
         self._framing = Framing(validator, has_clients=resolved.scenario.clients is not None)
-        self._draws = CopyDraws(resolved.chance, self.id, process.size)
+        self._draws = CopyDraws(resolved.streams, self.id, process.size)
         injections = fault_injections(resolved.scenario, resolved.census)
         rules = link_rules(resolved.scenario, resolved.census, injections)
         self._paths = NetworkPaths(resolved.nodes, resolved.tables, rules, resolved.regions)
         self._downtimes = downtimes(resolved)
         if isinstance(process.payload, ClientPayload):
-            process.payload.obey(self._paths, self._is_up, resolved.chance.key("clients/batches"))
+            process.payload.apply_faults(
+                self._paths, self._is_up, resolved.streams.key("clients/batches")
+            )
         self._booked_ns = 0
 
     def _is_up(self, node: int, now_ns: int) -> bool:
@@ -190,7 +192,7 @@ class ProcessNode(LiveNode):
         """Send a message over the scenario's link, unless a rule drops it."""
         now_ns = self._cluster.now_ns()
         bits = self._draws.bits(to, message)
-        verdict = self._paths.ruled(self.id, to, now_ns, bits)
+        verdict = self._paths.link_verdict(self.id, to, now_ns, bits)
         if verdict is not None and verdict.dropped:
             write = partial(self._write, None, 0, bytes(size_bytes))
         if self._links is None:
@@ -219,7 +221,7 @@ class ValidatorProcess(NodeEnvironment):
     def __init__(
         self, me: int, plan: LivePlan, resolved: ResolvedScenario, book: dict[int, tuple[str, int]]
     ) -> None:
-        order_key = resolved.chance.key("live/broadcast-order")
+        order_key = resolved.streams.key("live/broadcast-order")
         super().__init__(resolved.first.root, len(book), order_key, payload_of(resolved))
         self.plan = plan
         self.resolved = resolved

@@ -216,7 +216,7 @@ class ValidatorService(NodeEnvironment):
         framing = Framing(self.state.core, has_clients=scenario.clients is not None)
         for event, now_ns in journal.events(framing.codec):
             self.state.step(event, now_ns)
-        order_key = resolved.chance.key("live/broadcast-order")
+        order_key = resolved.streams.key("live/broadcast-order")
         super().__init__(network_id(scenario), len(peers), order_key, self.state.payload)
         self.metrics = ValidatorMetrics()
         self.metrics.counts["forks", "finality"] = int(self.state.core.halted)

@@ -38,7 +38,7 @@ class Accountability(Monitor):
         """For each side, the periods of one view timeout in which it has heard the other."""
         self.untested = ""
 
-    def _committed(self, node: int, now_ns: int, seen: Committed) -> None:
+    def _on_committed(self, node: int, now_ns: int, seen: Committed) -> None:
         self._heights[node] = seen.height
         parting = self._context.parting
         if parting is None:
@@ -51,10 +51,10 @@ class Accountability(Monitor):
         elif block is not None:
             self._rivals &= ~(1 << node)
 
-    def _forked(self, node: int, now_ns: int, seen: Forked) -> None:
+    def _on_forked(self, node: int, now_ns: int, seen: Forked) -> None:
         self._is_reported |= seen.kind == "finality"
 
-    def heard(self, node: int, sender: int, now_ns: int) -> None:
+    def on_heard(self, node: int, sender: int, now_ns: int) -> None:
         """Observe that a message of one honest validator has reached another after a conflict."""
         parting = self._context.parting
         side = self._rivals >> node & 1
@@ -65,7 +65,7 @@ class Accountability(Monitor):
         if have_chosen and len(periods) < _PERIODS_TO_CONVICT:
             periods.add(now_ns // self._context.view_timeout_ns)
 
-    def _accused(self, node: int, now_ns: int, seen: Accused) -> None:
+    def _on_accused(self, node: int, now_ns: int, seen: Accused) -> None:
         evidence = seen.evidence
         offender = evidence.offender
         if self._context.accountable >> offender & 1 and not self._convicted >> offender & 1:

@@ -107,8 +107,8 @@ def _format_fact(key: str, value: Any) -> str:
 
 
 def handlers_of(listener: object) -> dict[type, Handler]:
-    """Return a listener's handlers by type. The method `_committed` handles `Committed`."""
-    found = {kind: getattr(listener, f"_{kind_of(kind)}", None) for kind in _SHOWN}
+    """Return a listener's handlers by type. The method `_on_committed` handles `Committed`."""
+    found = {kind: getattr(listener, f"_on_{kind_of(kind)}", None) for kind in _SHOWN}
     return {kind: handler for kind, handler in found.items() if handler is not None}
 
 
@@ -218,7 +218,7 @@ class Monitor:
 
     A subclass in one of `monitors.MODULES` is active in every run to which it `applies`. It
     overrides the hooks that it needs and calls `_fire` when the invariant is violated. It receives
-    an observation, or a message that is being signed, if it has a method of that name: `_committed`
+    an observation, or a message that is being signed, in a method named after it: `_on_committed`
     receives `Committed`.
     """
 
@@ -245,25 +245,25 @@ class Monitor:
         """Return whether the monitor can check this run."""
         return cls.of_baselines or not context.baseline
 
-    def received(self, node: int, now_ns: int, message: Message) -> None:
+    def on_received(self, node: int, now_ns: int, message: Message) -> None:
         """Observe a verified message from a Byzantine validator that reaches an honest one."""
 
-    def proposed(self, block: Block, now_ns: int) -> None:
+    def on_proposed(self, block: Block, now_ns: int) -> None:
         """Observe a block of an honest proposer, both when it is built and when it is sent."""
 
     def each_second(self, now_ns: int, chains: Mapping[int, Chain]) -> None:
         """Observe the chains of all honest validators, by validator id, once per second."""
 
-    def restarted(self, node: int) -> None:
+    def on_restart(self, node: int) -> None:
         """Observe that a validator has restarted. Its next commit may be at any height."""
 
-    def held(self, node: int, now_ns: int, chain: Chain) -> None:
+    def on_held(self, node: int, now_ns: int, chain: Chain) -> None:
         """Observe the chain of a restarted validator before it receives any message."""
 
-    def distrusted(self, node: int) -> None:
+    def on_distrusted(self, node: int) -> None:
         """Observe that a validator is no longer expected to sign consistently."""
 
-    def healed(self, now_ns: int) -> None:
+    def on_healed(self, now_ns: int) -> None:
         """Observe that a fault or an attack has ended."""
 
     def finish(self, now_ns: int) -> None:

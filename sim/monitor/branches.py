@@ -52,7 +52,7 @@ class OrphansReturned(Monitor):
     def applies(cls, context: MonitorContext) -> bool:
         return context.knows_blocks and not context.baseline
 
-    def _reconciled(self, node: int, now_ns: int, seen: Reconciled) -> None:
+    def _on_reconciled(self, node: int, now_ns: int, seen: Reconciled) -> None:
         owed = self._owed.setdefault(node, {})
         for block_id in seen.orphaned:
             block = self._context.block(block_id)
@@ -104,7 +104,7 @@ class ConflictNoticed(Monitor):
         super().__init__(context)
         self._first_report: tuple[int, int, Forked] | None = None
 
-    def _forked(self, node: int, now_ns: int, seen: Forked) -> None:
+    def _on_forked(self, node: int, now_ns: int, seen: Forked) -> None:
         if seen.kind == "finality" and self._first_report is None:
             self._first_report = node, now_ns, seen
 

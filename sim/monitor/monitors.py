@@ -101,29 +101,29 @@ class Monitors:
             for handler in handlers:
                 handler(node, boxed_ns, observation)
 
-    def restarted(self, node: int, *, amnesia: bool = False) -> None:
+    def on_restart(self, node: int, *, amnesia: bool = False) -> None:
         """Record that a validator has restarted.
 
         If it lost its persisted state (`amnesia`), it may contradict what it signed before, so it
         may be convicted like a Byzantine validator. Its commits are still checked.
         """
         for monitor in self.active:
-            monitor.restarted(node)
+            monitor.on_restart(node)
         if amnesia:
             self._distrust(node)
 
-    def held(self, node: int, now_ns: int, chain: Chain) -> None:
+    def on_held(self, node: int, now_ns: int, chain: Chain) -> None:
         """Pass on the chain of a restarted validator: its own blocks, or a restored backup."""
         if self.is_honest(node):
             for monitor in self.active:
-                monitor.held(node, now_ns, chain)
+                monitor.on_held(node, now_ns, chain)
 
-    def corrupted(self, node: int) -> None:
+    def on_corrupted(self, node: int) -> None:
         """Stop treating a validator as honest, because an adversary has corrupted it."""
         self._of[node] = self._byzantine_routes
         self._distrust(node)
 
-    def released(self, node: int) -> None:
+    def on_released(self, node: int) -> None:
         """Check a validator's commits again, because its adversary has released it.
 
         Its earlier signatures may still convict it, as after a crash that lost its persisted state.
@@ -133,12 +133,12 @@ class Monitors:
     def _distrust(self, node: int) -> None:
         self.context.accountable &= ~(1 << node)
         for monitor in self.active:
-            monitor.distrusted(node)
+            monitor.on_distrusted(node)
 
-    def healed(self, now_ns: int) -> None:
+    def on_healed(self, now_ns: int) -> None:
         """Record that a fault or an attack has ended."""
         for monitor in self.active:
-            monitor.healed(now_ns)
+            monitor.on_healed(now_ns)
 
     def set_idle(self, now_ns: int, is_idle: bool) -> None:
         """Record that a chain without empty blocks begins or ceases to have nothing to commit."""
@@ -151,22 +151,22 @@ class Monitors:
         heals = (each.open_heal_ns(now_ns) for each in self.active if isinstance(each, Liveness))
         return next(filter(None, heals), None)
 
-    def received(self, node: int, now_ns: int, message: Message) -> None:
+    def on_received(self, node: int, now_ns: int, message: Message) -> None:
         """Pass on a verified message from a Byzantine validator that is about to reach `node`."""
         if self.is_honest(node):
             for monitor in self.active:
-                monitor.received(node, now_ns, message)
+                monitor.on_received(node, now_ns, message)
 
-    def heard(self, node: int, sender: int, now_ns: int) -> None:
+    def on_heard(self, node: int, sender: int, now_ns: int) -> None:
         """Record that a message of `sender` has reached `node`. It matters only after a fork."""
         if self.is_honest(node) and self.is_honest(sender):
-            self.accountability.heard(node, sender, now_ns)
+            self.accountability.on_heard(node, sender, now_ns)
 
-    def proposed(self, block: Block, now_ns: int) -> None:
+    def on_proposed(self, block: Block, now_ns: int) -> None:
         """Pass on a block when its proposer builds it, and again when it is sent."""
         if self.is_honest(block.proposer):
             for monitor in self.active:
-                monitor.proposed(block, now_ns)
+                monitor.on_proposed(block, now_ns)
 
     def each_second(self, now_ns: int, chains: Mapping[int, Chain]) -> None:
         """Pass on the honest validators' chains. `chains` is empty for a protocol of `Rules`."""

@@ -23,7 +23,7 @@ class SaidOnce(Monitor):
     def applies(cls, context: MonitorContext) -> bool:
         return context.baseline
 
-    def _word(self, node: int, now_ns: int, message: Word) -> None:
+    def _on_word(self, node: int, now_ns: int, message: Word) -> None:
         if message.durable or not self._context.accountable >> node & 1:
             return
         slot = (node, type(message), message.view, message.height)
@@ -49,22 +49,22 @@ class InvariantMonitor(Monitor):
     def applies(cls, context: MonitorContext) -> bool:
         return False  # It is created only for the invariants that a scenario names.
 
-    def _committed(self, node: int, now_ns: int, seen: Committed) -> None:
+    def _on_committed(self, node: int, now_ns: int, seen: Committed) -> None:
         block = self._context.block(seen.block)
         if block is not None:
             self._report(node, now_ns, self._invariant.committed(node, now_ns, block))
 
-    def _view_changed(self, node: int, now_ns: int, seen: ViewChanged) -> None:
+    def _on_view_changed(self, node: int, now_ns: int, seen: ViewChanged) -> None:
         self._report(node, now_ns, self._invariant.entered(node, now_ns, seen.view))
 
-    def _word(self, node: int, now_ns: int, message: Message) -> None:
+    def _on_word(self, node: int, now_ns: int, message: Message) -> None:
         self._report(node, now_ns, self._invariant.signed(node, now_ns, message))
 
-    def _vote(self, node: int, now_ns: int, message: Message) -> None:
-        self._word(node, now_ns, message)
+    def _on_vote(self, node: int, now_ns: int, message: Message) -> None:
+        self._on_word(node, now_ns, message)
 
-    def _timeout(self, node: int, now_ns: int, message: Message) -> None:
-        self._word(node, now_ns, message)
+    def _on_timeout(self, node: int, now_ns: int, message: Message) -> None:
+        self._on_word(node, now_ns, message)
 
     def finish(self, now_ns: int) -> None:
         self._report(NOBODY, now_ns, self._invariant.ended(now_ns))

@@ -35,7 +35,7 @@ class Liveness(Monitor):
     def applies(cls, context: MonitorContext) -> bool:
         return context.commit_within_ns is not None
 
-    def healed(self, now_ns: int) -> None:
+    def on_healed(self, now_ns: int) -> None:
         self._healed_ns = now_ns
 
     def set_idle(self, now_ns: int, is_idle: bool) -> None:
@@ -48,7 +48,7 @@ class Liveness(Monitor):
         """Return when the last fault ended, if that was before `now_ns` and no commit followed."""
         return self._healed_ns if self._since_ns < self._healed_ns < now_ns else None
 
-    def _committed(self, node: int, now_ns: int, seen: Committed) -> None:
+    def _on_committed(self, node: int, now_ns: int, seen: Committed) -> None:
         if seen.height <= self._height:
             return
         self._height = seen.height

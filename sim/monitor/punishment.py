@@ -72,12 +72,12 @@ class DoubleVotersConvicted(OffenceMonitor):
         liars = context.turncoats or context.honest != (1 << context.validators) - 1
         return OffenceMonitor.applies(context) and liars
 
-    def restarted(self, node: int) -> None:
+    def on_restart(self, node: int) -> None:
         # A restart loses the votes that the validator had collected.
         self._votes[node].clear()
         self._places[node] = (0, 0)
 
-    def received(self, node: int, now_ns: int, message: Message) -> None:
+    def on_received(self, node: int, now_ns: int, message: Message) -> None:
         if type(message) is VoteMessage:
             self._record_vote(node, now_ns, message.vote)
 
@@ -93,17 +93,17 @@ class DoubleVotersConvicted(OffenceMonitor):
             key = ("double_vote", vote.voter, vote.epoch, vote.view)
             first(self._due, key, (node, now_ns))
 
-    def _accused(self, node: int, now_ns: int, seen: Accused) -> None:
+    def _on_accused(self, node: int, now_ns: int, seen: Accused) -> None:
         self._convicted[seen.evidence.key()] = None
 
-    def _certified(self, node: int, now_ns: int, seen: Certified) -> None:
+    def _on_certified(self, node: int, now_ns: int, seen: Certified) -> None:
         remember(self._collected, (node, seen.qc.epoch, seen.qc.view), None)
 
-    def _dropped(self, node: int, now_ns: int, seen: Dropped) -> None:
+    def _on_dropped(self, node: int, now_ns: int, seen: Dropped) -> None:
         if seen.queue == "evidence":
             self._full |= 1 << node
 
-    def _view_changed(self, node: int, now_ns: int, seen: ViewChanged) -> None:
+    def _on_view_changed(self, node: int, now_ns: int, seen: ViewChanged) -> None:
         if seen.epoch != self._places[node][0]:
             self._votes[node].clear()
         self._places[node] = (seen.epoch, seen.view)
@@ -142,11 +142,11 @@ class EvidenceProposed(OffenceMonitor):
         self._due: dict[BlockId, list[tuple[OffenceKey, int]]] = {}
         self._made: dict[BlockId, None] = {}
 
-    def restarted(self, node: int) -> None:
+    def on_restart(self, node: int) -> None:
         # A restart loses the validator's evidence pool.
         self._held[node].clear()
 
-    def proposed(self, block: Block, now_ns: int) -> None:
+    def on_proposed(self, block: Block, now_ns: int) -> None:
         # Use the time at which the block is built, because a slow disk can delay sending it.
         held = self._held[block.proposer]
         if block.id in self._made:
@@ -167,7 +167,7 @@ class EvidenceProposed(OffenceMonitor):
         if due:
             remember(self._due, block.id, due)
 
-    def _accused(self, node: int, now_ns: int, seen: Accused) -> None:
+    def _on_accused(self, node: int, now_ns: int, seen: Accused) -> None:
         held = self._held[node]
         key = seen.evidence.key()
         first(held, key, now_ns)
@@ -175,7 +175,7 @@ class EvidenceProposed(OffenceMonitor):
         for other in [each for each in held if each[:2] == key[:2] and each[2] != key[2]]:
             del held[other]
 
-    def _committed(self, node: int, now_ns: int, seen: Committed) -> None:
+    def _on_committed(self, node: int, now_ns: int, seen: Committed) -> None:
         block = self._take_new_block(seen.block)
         if block is None:
             return
@@ -212,7 +212,7 @@ class Jail(OffenceMonitor):
         self._due: dict[int, dict[int, int]] = {}
         """For each epoch, the validators that must have no vote, and when each was convicted."""
 
-    def _committed(self, node: int, now_ns: int, seen: Committed) -> None:
+    def _on_committed(self, node: int, now_ns: int, seen: Committed) -> None:
         for epoch in [epoch for epoch in self._due if epoch <= seen.epoch]:
             self._check_due(epoch, self._due.pop(epoch), now_ns)
         block = self._take_new_block(seen.block)
@@ -262,7 +262,7 @@ class Penalty(OffenceMonitor):
         self._due: dict[int, tuple[int, int, int, int]] = {}
         """For each offender of this epoch: holdings, stake at risk, penalty in ppm, and time."""
 
-    def _committed(self, node: int, now_ns: int, seen: Committed) -> None:
+    def _on_committed(self, node: int, now_ns: int, seen: Committed) -> None:
         block = self._take_new_block(seen.block)
         ledger = self._context.ledger
         if block is None or ledger is None or self._context.conflict_ns is not None:

@@ -42,11 +42,11 @@ class ChainQuality(Monitor):
         has_reputation = ledger is not None and ledger.parameters.leader_window > 0
         return has_reputation and context.stable_ns is not None
 
-    def _view_changed(self, node: int, now_ns: int, seen: ViewChanged) -> None:
+    def _on_view_changed(self, node: int, now_ns: int, seen: ViewChanged) -> None:
         if now_ns < (self._context.stable_ns or 0):
             self._unstable = max(self._unstable, (seen.epoch, seen.view))
 
-    def _committed(self, node: int, now_ns: int, seen: Committed) -> None:
+    def _on_committed(self, node: int, now_ns: int, seen: Committed) -> None:
         context = self._context
         ledger = context.ledger
         block = context.block(seen.block)

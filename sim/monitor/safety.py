@@ -97,17 +97,17 @@ class Agreement(Monitor):
         self._final = _FinalBlocks()
         self._chains: Mapping[int, Chain] = {}
 
-    def _committed(self, node: int, now_ns: int, seen: Committed) -> None:
+    def _on_committed(self, node: int, now_ns: int, seen: Committed) -> None:
         known = self._final.at(seen.height)
         if known is None:
             self._final.add(seen.height, _Final(seen.block, node, now_ns))
         elif known.block != seen.block:
             self._conflict(node, now_ns, seen.block, seen.epoch, seen.height, known)
 
-    def _snapshot_installed(self, node: int, now_ns: int, seen: SnapshotInstalled) -> None:
-        self._committed(node, now_ns, _as_commit(seen))
+    def _on_snapshot_installed(self, node: int, now_ns: int, seen: SnapshotInstalled) -> None:
+        self._on_committed(node, now_ns, _as_commit(seen))
 
-    def _forked(self, node: int, now_ns: int, seen: Forked) -> None:
+    def _on_forked(self, node: int, now_ns: int, seen: Forked) -> None:
         if seen.kind != "finality" or self._context.conflict_ns is not None:
             return
         ours, theirs = seen.branches
@@ -126,7 +126,7 @@ class Agreement(Monitor):
             why="a finality fork is reported",
         )
 
-    def held(self, node: int, now_ns: int, chain: Chain) -> None:
+    def on_held(self, node: int, now_ns: int, chain: Chain) -> None:
         """Compare a validator's final chain from its tip down to the first block that matches.
 
         A block's id covers its parent, so all blocks below a matching one match too.
@@ -154,7 +154,7 @@ class Agreement(Monitor):
 
     def finish(self, now_ns: int) -> None:
         for node, chain in self._chains.items():
-            self.held(node, now_ns, chain)
+            self.on_held(node, now_ns, chain)
 
     def _conflict(
         self, node: int, now_ns: int, block: BlockId, epoch: int, height: int, known: _Final
@@ -188,7 +188,7 @@ class CertificateUniqueness(Monitor):
     def applies(cls, context: MonitorContext) -> bool:
         return not context.synchronous
 
-    def _certified(self, node: int, now_ns: int, seen: Certified) -> None:
+    def _on_certified(self, node: int, now_ns: int, seen: Certified) -> None:
         qc = seen.qc
         block, signers, since_ns = first(
             self._shown, (qc.epoch, qc.view), (qc.block, qc.signers, now_ns)
@@ -216,7 +216,7 @@ class BatchAvailability(Monitor):
     def applies(cls, context: MonitorContext) -> bool:
         return bool(context.withheld)
 
-    def _committed(self, node: int, now_ns: int, seen: Committed) -> None:
+    def _on_committed(self, node: int, now_ns: int, seen: Committed) -> None:
         block = self._context.block(seen.block)
         for ref in () if block is None else block.payload:
             if ref in self._context.withheld:
@@ -241,20 +241,20 @@ class CommitMonotonicity(Monitor):
         self._times = [0] * context.validators
         self._parents: dict[BlockId, BlockId | None] = {}
 
-    def restarted(self, node: int) -> None:
+    def on_restart(self, node: int) -> None:
         self._last[node] = None
 
-    def _reconciled(self, node: int, now_ns: int, seen: Reconciled) -> None:
+    def _on_reconciled(self, node: int, now_ns: int, seen: Reconciled) -> None:
         self._last[node] = None
 
-    def _snapshot_installed(self, node: int, now_ns: int, seen: SnapshotInstalled) -> None:
+    def _on_snapshot_installed(self, node: int, now_ns: int, seen: SnapshotInstalled) -> None:
         last = self._last[node]
         self._last[node] = _as_commit(seen)
         if last is not None and seen.height <= last.height:
             since_ns = self._times[node]
             self._fire(node, now_ns, since_ns, height=seen.height, height_before=last.height)
 
-    def _committed(self, node: int, now_ns: int, seen: Committed) -> None:
+    def _on_committed(self, node: int, now_ns: int, seen: Committed) -> None:
         last = self._last[node]
         self._last[node] = seen
         since_ns = self._times[node]
@@ -280,10 +280,10 @@ class LedgerEquality(Monitor):
 
     name = "ledger_equality"
 
-    def _snapshot_installed(self, node: int, now_ns: int, seen: SnapshotInstalled) -> None:
-        self._committed(node, now_ns, _as_commit(seen))
+    def _on_snapshot_installed(self, node: int, now_ns: int, seen: SnapshotInstalled) -> None:
+        self._on_committed(node, now_ns, _as_commit(seen))
 
-    def _committed(self, node: int, now_ns: int, seen: Committed) -> None:
+    def _on_committed(self, node: int, now_ns: int, seen: Committed) -> None:
         state, other, since_ns = first(self._shown, seen.block, (seen.state, node, now_ns))
         if state != seen.state:
             self._fire(
@@ -306,7 +306,7 @@ class PinnedParameters(Monitor):
 
     name = "pinned_parameters"
 
-    def _epoch_changed(self, node: int, now_ns: int, seen: EpochChanged) -> None:
+    def _on_epoch_changed(self, node: int, now_ns: int, seen: EpochChanged) -> None:
         known, other, since_ns = first(self._shown, seen.epoch, (seen, node, now_ns))
         if known == seen or (seen.root != known.root and self._context.conflict_ns is not None):
             return
@@ -350,7 +350,7 @@ class Validity(Monitor):
     def applies(cls, context: MonitorContext) -> bool:
         return context.knows_blocks and context.chained
 
-    def _committed(self, node: int, now_ns: int, seen: Committed) -> None:
+    def _on_committed(self, node: int, now_ns: int, seen: Committed) -> None:
         if seen.block in self._seen or seen.height <= self._highest - KEEP:
             return
         is_rival = seen.height <= self._highest

@@ -74,10 +74,10 @@ class VoteSafety(Monitor):
         self._judged: dict[BlockId, tuple[str | None, int]] = {}
         """For each block: the rule that forbids voting for it, if any, and the view of its QC."""
 
-    def distrusted(self, node: int) -> None:
+    def on_distrusted(self, node: int) -> None:
         self._signed[node] = None
 
-    def _vote(self, node: int, now_ns: int, message: VoteMessage) -> None:
+    def _on_vote(self, node: int, now_ns: int, message: VoteMessage) -> None:
         signed = self._signed[node]
         if signed is None:
             return
@@ -99,7 +99,7 @@ class VoteSafety(Monitor):
         if known[1] > signed.lock_view:
             signed.lock_view = known[1]
 
-    def _timeout(self, node: int, now_ns: int, message: TimeoutMessage) -> None:
+    def _on_timeout(self, node: int, now_ns: int, message: TimeoutMessage) -> None:
         if self._signed[node] is not None:
             self._check_timeout(node, now_ns, message.timeout)
 

@@ -55,7 +55,7 @@ class BoundedWaits(Monitor):
     def applies(cls, context: MonitorContext) -> bool:
         return context.stable_ns is not None and not context.baseline
 
-    def _committed(self, node: int, now_ns: int, seen: Committed) -> None:
+    def _on_committed(self, node: int, now_ns: int, seen: Committed) -> None:
         self._heights[node] = seen.height
         if seen.height > self._height:
             self._height = seen.height
@@ -63,7 +63,7 @@ class BoundedWaits(Monitor):
             self._is_honest_turn.clear()
             self._since_ns = now_ns
 
-    def _view_changed(self, node: int, now_ns: int, seen: ViewChanged) -> None:
+    def _on_view_changed(self, node: int, now_ns: int, seen: ViewChanged) -> None:
         if (seen.epoch, seen.view) <= (self._epoch, self._view):
             return
         self._check_length(node, now_ns)
@@ -83,7 +83,7 @@ class BoundedWaits(Monitor):
             if view not in self._is_honest_turn:
                 self._is_honest_turn[view] = self._has_honest_leader(epoch, view)
 
-    def proposed(self, block: Block, now_ns: int) -> None:
+    def on_proposed(self, block: Block, now_ns: int) -> None:
         height = self._heights[block.proposer]
         if now_ns >= self._stable_ns and not (self._due and self._due[-1][1] >= height):
             self._due.append((now_ns, height))

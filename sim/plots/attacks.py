@@ -10,7 +10,7 @@ import numpy as np
 import polars as pl
 
 from sim.analysis.events import disturbances
-from sim.analysis.formatting import rounded
+from sim.analysis.formatting import number_text
 from sim.analysis.replicate import RunData
 from sim.plots.over_time import EVENT_COLOURS
 from sim.plots.style import COLOURS, FAINT, HATCHED, INK, literal, new_figure, style
@@ -273,7 +273,7 @@ def _bar_labels(rows: pl.DataFrame, column: str, unit: float) -> list[str]:
     """Return the values of a column as text. A lower bound begins with `>`."""
     labels = []
     for row in rows.iter_rows(named=True):
-        text = "" if row[column] is None else rounded(row[column] / unit, 3)
+        text = "" if row[column] is None else number_text(row[column] / unit, 3)
         labels.append(f"> {text}" if _is_bound(row, column) else text)
     return labels
 
@@ -285,4 +285,4 @@ def _is_bound(row: dict[str, Any], column: str) -> bool:
 def _size(count: int, validators: int, weight_percent: float) -> str:
     if not count:
         return "by agents, without a validator"
-    return f"{count} of {validators} validators, {rounded(weight_percent, 3)} % of the weight"
+    return f"{count} of {validators} validators, {number_text(weight_percent, 3)} % of the weight"

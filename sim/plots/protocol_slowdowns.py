@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import polars as pl
 
-from sim.analysis.formatting import rounded
+from sim.analysis.formatting import number_text
 from sim.plots.style import COLOURS, INK, literal, new_figure, style
 
 if TYPE_CHECKING:
@@ -45,7 +45,7 @@ def slowdowns(frame: pl.DataFrame, *, ax: Axes | None = None) -> Figure:
     for axis, cells in zip(axes, panels, strict=True):
         for cell in cells.iter_rows(named=True):
             _draw_cell(axis, protocols.index(cell["protocol"]), cell)
-        stakes = sorted({rounded(each, 2) for each in cells["stake_percent"]}, key=float)
+        stakes = sorted({number_text(each, 2) for each in cells["stake_percent"]}, key=float)
         label = cells["attackers"][0]
         span = f"{' to '.join(dict.fromkeys((stakes[0], stakes[-1])))} %"
         stake = f"{span} of the stake"
@@ -69,9 +69,9 @@ def _draw_cell(axis: Axes, place: int, cell: dict[str, Any]) -> None:
     text = f"nothing in {cell['tried']} attacks"
     if slowdown is not None:
         axis.barh(place, slowdown - 1, 0.62, left=1, color=COLOURS[0])
-        text = rounded(slowdown, 2)
+        text = number_text(slowdown, 2)
         if crash > _APART * slowdown:
-            text += f" (crash {rounded(crash, 2)})"
+            text += f" (crash {number_text(crash, 2)})"
     axis.plot(crash, place, "D", ms=4, color=COLOURS[1])
     end = (max(slowdown or 1, crash), place)
     axis.annotate(text, end, (5, 0), textcoords="offset points", va="center", size=7, color=INK)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import polars as pl
 
-from sim.analysis.formatting import rounded
+from sim.analysis.formatting import number_text
 from sim.escapes import printable
 from sim.plots.style import COLOURS, FAINT, HATCHED, INK, literal, new_figure, style
 
@@ -86,11 +86,11 @@ def _draw_losses(left: Axes, right: Axes, rows: Sequence[Mapping[str, Any]]) -> 
             if value:
                 look = {"edgecolor": colour, **HATCHED} if is_bound else {"color": colour}
                 axes.barh(y, value, 0.65, **look)
-            text = rounded(value, 3) if value else row["chain"] if axes is left else ""
+            text = number_text(value, 3) if value else row["chain"] if axes is left else ""
             if value and is_bound:
                 text = f"> {text}"
             if value and loaded and axes is left:
-                text += f" ({rounded(row['transactions_per_s'], 3)} tx/s)"
+                text += f" ({number_text(row['transactions_per_s'], 3)} tx/s)"
             if value and axes is left and row["chain"] != "goes on":
                 text += f", {row['chain']}"
             place: dict[str, Any] = {"textcoords": "offset points", "va": "center", "fontsize": 6}

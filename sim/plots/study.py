@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
 
-from sim.analysis.formatting import capitalised, metric_label, multiple, thousands
+from sim.analysis.formatting import capitalise, metric_label, multiple, thousands
 from sim.analysis.stats.intervals import Interval
 from sim.analysis.stats.sensitivity import Sensitivity, sobol_of
 from sim.analysis.study_frames import shares_met
@@ -403,7 +403,7 @@ def _scale(study: Study, metric: RunMetric) -> tuple[float, str]:
 
 
 def _title(metric: RunMetric) -> str:
-    return capitalised(metric.title)
+    return capitalise(metric.title)
 
 
 def _label(metric: RunMetric, unit: str, name: str | None = None) -> str:

@@ -39,7 +39,7 @@ from sim.protocol.ledger_state import (
     LedgerState,
     OffenceKey,
 )
-from sim.protocol.membership import limit_churn, seated
+from sim.protocol.membership import limit_churn, seated_stakes
 from sim.protocol.multi_signature import members
 from sim.protocol.pacemaker import shared_seed
 from sim.protocol.reputation_tracker import Activity
@@ -306,7 +306,7 @@ def _genesis_state(
     uptimes = tuple(a.uptime for a in genesis)
     if any(not 0 <= uptime <= PPM for uptime in uptimes):
         raise ValueError(f"genesis uptimes must be within 0..{PPM}")
-    voting = seated(stakes.eligible(stake, parameters.stake), zeros, parameters.max_seats)
+    voting = seated_stakes(stakes.eligible(stake, parameters.stake), zeros, parameters.max_seats)
     count = sum(1 for s in voting if s)
     if count < parameters.least_members:
         raise ValueError(
@@ -491,7 +491,7 @@ def _close_epoch(state: LedgerState, root: BlockId, parameters: LedgerParameters
     scores = reputation.update(accounts.reputation, activities, parameters.reputation)
     uptimes = _uptimes(state, parameters)
     level, reason = _next_quorum_level(state, uptimes, parameters.quorum)
-    voting = seated(stakes.eligible(stake, terms), weights, parameters.max_seats)
+    voting = seated_stakes(stakes.eligible(stake, terms), weights, parameters.max_seats)
     # If too few validators qualify, keep the old members: a chain must not vote itself away.
     least_uptime = parameters.weights.min_uptime_ppm
     able = sum(1 for s, uptime in zip(voting, uptimes, strict=True) if s and uptime >= least_uptime)

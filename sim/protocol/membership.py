@@ -9,7 +9,9 @@ from sim.protocol.units import PPM
 from sim.protocol.weighted_voting import capped_table
 
 
-def seated(stakes: Sequence[int], weights: Sequence[int], seats: int | None) -> tuple[int, ...]:
+def seated_stakes(
+    stakes: Sequence[int], weights: Sequence[int], seats: int | None
+) -> tuple[int, ...]:
     """Return `stakes` with all but the `seats` largest set to 0.
 
     Among equal stakes, a validator that has voting weight keeps its seat, and then the lower id.

@@ -35,7 +35,7 @@ from sim.protocol.types import (
     ValidatorId,
     Vote,
 )
-from sim.protocol.words import DEEPEST, Again, Certificate, Missing, Word, equal_words, parts
+from sim.protocol.words import DEEPEST, Again, Certificate, Missing, Word, aggregable_groups, parts
 
 
 class Proposal(NamedTuple):
@@ -264,7 +264,7 @@ def _aggregate(items: tuple[Any, ...], sizes: Sizes) -> tuple[tuple[Any, ...], i
     bitmap_bytes = 0
     sent: list[Any] = []
     merged: set[int] = set()
-    for group in equal_words(items):
+    for group in aggregable_groups(items):
         bitmap_bytes += max([signed.by for signed in group]) // 8 + 1
         for signed in group[1:]:
             merged.add(id(signed))

@@ -15,7 +15,7 @@ ANYTHING = b""
 """As `wanted`, this asks for the peer's highest certified block."""
 
 
-def answer(chain: Chain, request: BlocksRequest, limit: int) -> BlocksResponse:
+def serve_blocks(chain: Chain, request: BlocksRequest, limit: int) -> BlocksResponse:
     """Return up to `limit` blocks of the requester's epoch, ascending, with their certificate.
 
     A requester in an earlier epoch gets that epoch's blocks, and the epoch proof with the last one.

@@ -142,7 +142,7 @@ def parts(message: Any) -> list[Any]:
     return found
 
 
-def equal_words(items: tuple[Any, ...]) -> list[list[Word]]:
+def aggregable_groups(items: tuple[Any, ...]) -> list[list[Word]]:
     """Return the groups of two or more signed messages among `items` that differ only in signer.
 
     A scheme that aggregates sends and verifies such a group as one statement with one signature.

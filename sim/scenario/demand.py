@@ -271,7 +271,7 @@ def _elapsed_text(time_ns: int) -> str:
     return f"{round(hours, 1):g} h" if hours >= 1 else DURATION.approximate(time_ns, 3)
 
 
-def peak_words(scenario: Scenario) -> Iterator[str]:
+def peak_texts(scenario: Scenario) -> Iterator[str]:
     """Yield each busiest time in words, or nothing if the load is steady."""
     return (f"{each.places} {each.when}" for each in busiest_times(scenario) if each.when)
 

@@ -33,7 +33,7 @@ from sim.world.network.graphs import (
 from sim.world.network.latency_tables import (
     LatencyTable,
     filled_paths,
-    located,
+    locate_place,
     place_name,
     read_latencies,
 )
@@ -91,7 +91,9 @@ def region_at(network: NetworkSettings | _Links, name: str) -> Region | None:
     if own := network.regions.get(name):
         return custom_region(name, own.latitude_microdegrees, own.longitude_microdegrees)
     delays = network.delays
-    return point_of(name) or (located(delays, name) if isinstance(delays, LatencyTable) else None)
+    return point_of(name) or (
+        locate_place(delays, name) if isinstance(delays, LatencyTable) else None
+    )
 
 
 def paths_between(network: NetworkSettings, names: Sequence[str]) -> PlaceMatrix:

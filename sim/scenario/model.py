@@ -37,7 +37,7 @@ from sim.scenario.sections.recording import STANDARD, Record
 from sim.scenario.sections.sweep import LEFT_OUT, Sweep, set_path, value_text, values_at
 from sim.scenario.sections.until import Until
 from sim.settings.alerting import AlertRule
-from sim.settings.document import written
+from sim.settings.document import yaml_text
 from sim.settings.errors import Finding, Path
 from sim.settings.fields import Count, Derived, Text, duration, settings, to_plain, yaml_key
 from sim.settings.reading import read_fields
@@ -179,7 +179,7 @@ class Scenario:
 
     def to_yaml(self) -> str:
         """Return every field, defaults included, as YAML that loads to an equal scenario."""
-        return written(to_plain(self))
+        return yaml_text(to_plain(self))
 
     def alert_rules(self) -> tuple[AlertRule, ...]:
         """Return the alert rules that runs evaluate and that `export` writes."""

@@ -16,7 +16,7 @@ from sim.scenario.model import Scenario
 from sim.scenario.notes.exposure import genesis_stakes
 from sim.scenario.sections.validators import DEALT_STAKES
 from sim.scenario.sybils import groups_of, seats_taken
-from sim.settings.labels import labelled
+from sim.settings.labels import ids_with_labels
 from sim.settings.quantities import plural
 from sim.settings.selection import WithLabel
 from sim.world.network.graphs import GraphFile
@@ -97,7 +97,7 @@ class Names:
             selection = getattr(entry, "nodes", None)
             if not isinstance(selection, WithLabel) or "name" in dict(selection.label):
                 continue
-            if labelled(selection.label, scenario.validators.labels) == sorted(nodes):
+            if ids_with_labels(selection.label, scenario.validators.labels) == sorted(nodes):
                 return " and ".join(
                     f"{label} {' or '.join(f'“{value}”' for value in values)}"
                     for label, values in selection.label

@@ -19,7 +19,7 @@ from sim.scenario.demand import at_fullest, at_mean, busiest_times, serving
 from sim.scenario.hardware import Hardware, hardware_of
 from sim.scenario.model import Scenario
 from sim.scenario.notes.estimate import view_s
-from sim.scenario.notes.offered import offered, online_share
+from sim.scenario.notes.offered import offered_requests, online_share
 from sim.scenario.sections.chain import Crypto
 from sim.scenario.sections.state_sync import application_bytes
 from sim.scenario.sections.validators import Workers
@@ -101,7 +101,7 @@ def expected_growth(scenario: Scenario, *, at_peak: bool = False) -> Growth:
     scenario = spikes.at_peak(busiest_times(scenario)[0].scenario) if at_peak else at_mean(scenario)
     blocks_per_s = 1 / view_s(scenario)
     costs = load_costs(scenario.crypto.costs, scenario.crypto.suite)
-    sizes = schemes.applied(scenario.signatures, costs)[0]
+    sizes = schemes.sizes_and_costs(scenario.signatures, costs)[0]
     signatures = 2 if sizes.aggregated else scenario.validators.count + 1
     blocks = blocks_per_s * signatures * sizes.signature
     payload = 0.0
@@ -113,7 +113,7 @@ def expected_growth(scenario: Scenario, *, at_peak: bool = False) -> Growth:
 
 
 def _bytes_per_s(scenario: Scenario, name: str, flow: Messages | Transactions) -> float:
-    per_s = offered(scenario)[name] * SECOND_NS / scenario.duration_ns
+    per_s = offered_requests(scenario)[name] * SECOND_NS / scenario.duration_ns
     return per_s * (flow.size_bytes + flow.size_spread_bytes / 2)
 
 
@@ -222,7 +222,7 @@ def _connection_limits(scenario: Scenario) -> dict[str, float]:
     return limits
 
 
-def exceeded(uses: Iterable[ProviderUse]) -> list[str]:
+def exceeded_limits(uses: Iterable[ProviderUse]) -> list[str]:
     """Name the busiest region that exceeds each limit of `provider_uses`."""
     over = {use.name: use for use in sorted(uses, key=lambda use: use.used) if use.used > 1}
     return [f"{use.region} needs {use.used * 100:.0f} % of the {use.name}" for use in over.values()]
@@ -240,7 +240,9 @@ def crowding_notes(scenario: Scenario) -> list[str]:
         region = gateways[home]
         machines = validators[region] * max(1, agents.edges_in(region))
         connections[region] += count * online_share(agents) / machines
-    return [f"by estimate, {text}" for text in exceeded(provider_uses(scenario, connections, {}))]
+    return [
+        f"by estimate, {text}" for text in exceeded_limits(provider_uses(scenario, connections, {}))
+    ]
 
 
 def local_disk_bytes(scenario: Scenario, machine: Machine | None) -> int:

@@ -26,7 +26,7 @@ class Rng:
         """Draw an integer between `low` and `high`, both included."""
         return int(self._stream.integers(low, high + 1))
 
-    def chance(self, percent: int) -> bool:
+    def flip(self, percent: int) -> bool:
         """Return True with a probability of `percent` %."""
         return self.whole(0, 99) < percent
 
@@ -64,7 +64,7 @@ class Rng:
             case list():
                 return self.pick([self.fill(item, groups) for item in ranges])
             case "maybe":
-                return self.chance(50)
+                return self.flip(50)
             case "members" | "others" if groups is not None:
                 return {"ids": self.some(groups[ranges], 1, len(groups[ranges]))}
             case str() if " to " in ranges:

@@ -35,7 +35,7 @@ def parts_of(protocol: ProtocolLike) -> dict[str, Any]:
             parts.setdefault(str(section), []).append(kept)
     given = protocol if isinstance(protocol, Mapping) else {"kind": protocol}
     parts = {"protocol": {**given, "kind": _kind(given.get("kind", "creto"))}, **parts}
-    findings, errors = own.checked(parts)
+    findings, errors = own.check_classes(parts)
     if errors:
         raise ScenarioErrors(errors)
     if findings:

@@ -466,7 +466,7 @@ def reads_as_text(value: str) -> bool:
     return not (_NOTHING.fullmatch(value) or any(trap[0].fullmatch(value) for trap in _TRAPS))
 
 
-def written(plain: object) -> str:
+def yaml_text(plain: object) -> str:
     """Return plain values as YAML text that reads back as the same values."""
     from ruamel.yaml import YAML
     from ruamel.yaml.representer import RoundTripRepresenter

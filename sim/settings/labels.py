@@ -77,7 +77,7 @@ def label_named(name: str, labels: LabelColumns) -> str | None:
     return name if name in labels else next((n for n in labels if bare(n) == bare(name)), None)
 
 
-def labelled(wanted: Wanted, labels: LabelColumns) -> list[int]:
+def ids_with_labels(wanted: Wanted, labels: LabelColumns) -> list[int]:
     """Return the validators that have one of the wanted values of every wanted label, ascending."""
     chosen: set[int] | None = None
     for name, values in wanted:

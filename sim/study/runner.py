@@ -18,7 +18,7 @@ from pathlib import Path
 
 from sim.engine.lifecycle.checkpoints import folder_of, remove_checkpoint, stamp_of
 from sim.engine.lifecycle.stopping import honour_sigterm
-from sim.engine.run import Detail, RunOutcome, StopRequest, graceful, identity, new_directory
+from sim.engine.run import Detail, RunOutcome, StopRequest, graceful_stop, identity, new_directory
 from sim.monitor.verdict import by_point
 from sim.record.folder.own_files import changes
 from sim.record.folder.runs import (
@@ -111,7 +111,7 @@ def run_study(
     if detail is not None:
         scenario = replace(scenario, record=scenario.record.at(detail))
     refuse_broken_fork()
-    with _slots(pool, scenario) as slots, graceful() as stop:
+    with _slots(pool, scenario) as slots, graceful_stop() as stop:
         writer = new_directory(scenario, Path(out), command)
         outcome = _run(scenario, writer, slots, pool, stop, progress, started)
     honour_sigterm(stop, outcome)
@@ -143,7 +143,7 @@ def resume_study(
     scenario = scenario_to_simulate(run, checkpoints=True)
     with _slots(pool, scenario) as slots:
         writer = RunWriter.resume(run)
-        with graceful() as stop:
+        with graceful_stop() as stop:
             outcome = _run(scenario, writer, slots, pool, stop, progress, started, run)
     honour_sigterm(stop, outcome)
     return outcome

@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from sim.engine.lifecycle.stopping import graceful, honour_sigterm
+from sim.engine.lifecycle.stopping import graceful_stop, honour_sigterm
 from sim.engine.run import new_directory
 from sim.record.folder.runs import Run, StoredResult, open_run
 from sim.record.folder.writer import RunWriter
@@ -68,7 +68,7 @@ class StudyQueue:
         Raises what `run_study` raises.
         """
         self._wanted = [study, *(each for each in self._wanted if each is not study)]
-        with graceful() as stop:
+        with graceful_stop() as stop:
             while not (study.has_ended or stop.requested or is_late()):
                 self._supervisor.step()
                 if study.opened is not None:

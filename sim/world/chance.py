@@ -114,13 +114,13 @@ def mix(key: int, a: int, b: int = 0) -> int:
     return z ^ (z >> 31)
 
 
-def as_word(bits: int) -> int:
+def as_i64(bits: int) -> int:
     """Reinterpret an unsigned 64-bit value as a signed integer."""
     return bits - (bits >> 63 << 64)
 
 
-def mix_word(key: i64, a: i64, b: i64) -> i64:
-    """Return an integer whose low 64 bits equal `mix`; `key` must come from `as_word`.
+def mix_i64(key: i64, a: i64, b: i64) -> i64:
+    """Return an integer whose low 64 bits equal `mix`; `key` must come from `as_i64`.
 
     Under mypyc this uses wrapping machine words, whereas `mix` allocates a Python integer at each
     step.

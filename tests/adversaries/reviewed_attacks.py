@@ -22,7 +22,7 @@ from sim.protocol.pacemaker import VIEWS_AHEAD
 from sim.protocol.state_sync.messages import Chunk, ChunkRequest, SnapshotOffer, SnapshotRequest
 from sim.protocol.state_sync.of_chain import ChainSource
 from sim.protocol.state_sync.server import offer
-from sim.protocol.sync import answer
+from sim.protocol.sync import serve_blocks
 from sim.protocol.types import QC, TC, Block, Operation, Timeout, Vote, digest
 from sim.world.crypto.signer import FORGED
 
@@ -167,7 +167,7 @@ class ServeJustInTime(ClaimAndStaySilent):
         if not isinstance(token, BlocksRequest):
             return super().on_alarm(me, token, now_ns)
         core = self.coalition.cores[me]
-        return [Send(self.victim, answer(core.chain, token, core.parameters.sync_blocks))]
+        return [Send(self.victim, serve_blocks(core.chain, token, core.parameters.sync_blocks))]
 
 
 class SitOnChunks(ValidatorAttack):

@@ -42,7 +42,7 @@ def test_the_answers_about_losses_state_two_thirds():
     scenario = sim.load_scenario(FIVE)
     trials = Trials(scenario)
     loss = Loss("two", frozenset({3, 4}))
-    for found in (trials.expected(loss), trials.survives(loss)):
+    for found in (trials.prediction(loss), trials.survives(loss)):
         assert "is left, and the quorum is more than two thirds" in found.reason()
     halts = dict(sim.resilience(scenario, simulate=False).card().lines)["halts"]
     assert halts == "when a third or more of the voting weight is lost"

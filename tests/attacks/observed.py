@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 import sim
 from sim.attacks.message_kinds import names_of, subject_of
 from sim.engine.judging.no_effect import without_effect
-from sim.engine.judging.untested import absent
+from sim.engine.judging.untested import absent_entries
 from sim.engine.probe import Probe
 from sim.protocol.effects import Broadcast, RequestBlocks, Send
 from sim.protocol.events import BlocksReceived, MessageReceived
@@ -125,7 +125,7 @@ class ObservedRun:
 
     def is_reported(self) -> bool:
         """Return whether the verdict says of some attack or rule that it went untested."""
-        names = absent(self.world.resolved) | without_effect(self.world, _no_table)
+        names = absent_entries(self.world.resolved) | without_effect(self.world, _no_table)
         return any(name.startswith("adversaries") for name in names)
 
     def said(self, name: str | None, *, is_sent: bool = True) -> list[Copy]:

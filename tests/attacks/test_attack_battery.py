@@ -13,7 +13,7 @@ import pytest
 import sim
 from sim.protocol.messages import proposed_block
 from sim.protocol.words import Word
-from sim.scenario.rules.protocol import NEXT_LEADER_COLLECTS, ON_WORDS
+from sim.scenario.rules.protocol import NEXT_LEADER_COLLECTS, ON_SIGNED_MESSAGES
 from tests.attacks.effects import CASES
 from tests.attacks.observed import (
     ATTACKER,
@@ -142,7 +142,7 @@ def check_attack(protocol: str, broadcast: str, kind: str) -> None:
 
 
 def test_every_attack_on_all_protocols_has_a_claim() -> None:
-    assert set(ON_ANY) == set(ON_WORDS)
+    assert set(ON_ANY) == set(ON_SIGNED_MESSAGES)
 
 
 @pytest.mark.integration

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from sim.attacks.base import Alarm, Coalition, Edited, ValidatorAttack, own_vote
-from sim.engine.attacks.attach import AttackedCore, TimedAttack
+from sim.engine.attacks.attach import AttackedValidator, TimedAttack
 from sim.engine.build import Replicate
 from sim.protocol.effects import Send
 from sim.protocol.evidence import double_vote, header_of
@@ -253,7 +253,7 @@ def probed(folder: Path, when: dict[str, Any] | None) -> Probe:
     (engaged,) = node.attacked._attacks
     attack = Probe()
     attack.join(engaged.attack.coalition)
-    node.take_over(AttackedCore(node.attacked.core, (replace(engaged, attack=attack),)))
+    node.take_over(AttackedValidator(node.attacked.core, (replace(engaged, attack=attack),)))
     made.start()
     made.advance(4 * SECOND)
     return attack
@@ -369,7 +369,7 @@ def forging(folder: Path, attack: ValidatorAttack, **sections: Any) -> Replicate
     assert node.attacked is not None
     coalition = node.attacked._attacks[0].attack.coalition
     attack.join(coalition)
-    node.take_over(AttackedCore(node.attacked.core, (TimedAttack(0, attack, 0, FOREVER),)))
+    node.take_over(AttackedValidator(node.attacked.core, (TimedAttack(0, attack, 0, FOREVER),)))
     return made
 
 
@@ -456,7 +456,7 @@ def test_alarms_go_off_on_time_and_end_with_the_attack_and_with_a_crash(tmp_path
     attacked = made.nodes[FORGER].attacked
     assert attacked is not None
     made.nodes[FORGER].take_over(
-        AttackedCore(attacked.core, (TimedAttack(0, clock, 0, 1_350_000_000),))
+        AttackedValidator(attacked.core, (TimedAttack(0, clock, 0, 1_350_000_000),))
     )
     made.start()
     made.advance(2 * SECOND)

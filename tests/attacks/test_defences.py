@@ -10,7 +10,7 @@ import pytest
 
 import sim
 from sim.engine.probe import Probe
-from sim.engine.transport.node import core_of
+from sim.engine.transport.node import state_machine_of
 from sim.engine.transport.transmission import Transmission
 from sim.protocol.peer_defences import LONGEST_SHUT_OUT_NS, ShutOuts
 from sim.settings.errors import ScenarioErrors
@@ -60,7 +60,7 @@ def test_draws_by_weight_do_not_keep_a_validator_on_a_slow_link_behind() -> None
     changes |= {"duration": "12 s", "clients": {"rate": "2000 /s"}, "faults": [slow, down]}
     changes |= {"validators.count": 20, "validators.placement": [WEST, EAST, EUROPE]}
     probe = Probe(sim.load_scenario("designs/repaired", changes)).run()
-    height = core_of(probe.world.nodes[14]).chain.tree.final.height
+    height = state_machine_of(probe.world.nodes[14]).chain.tree.final.height
     assert height > probe.metrics["blocks_committed"] - 5 > 30
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 import sim
-from sim.engine.transport.node import core_of
+from sim.engine.transport.node import state_machine_of
 from sim.scenario.notes.exposure import genesis_stakes
 from sim.settings.errors import ScenarioErrors
 from tests.engine.worlds import AGENTS, SECOND, WEST, ran, scenario, world
@@ -107,7 +107,7 @@ def test_the_ranks_follow_the_epoch(tmp_path):
     assert uplink.ranks().candidates == {4}
     replicate.start()
     replicate.advance(2 * SECOND)
-    assert uplink.ranks().epoch is core_of(replicate.nodes[0]).chain.epoch
+    assert uplink.ranks().epoch is state_machine_of(replicate.nodes[0]).chain.epoch
     assert 4 in uplink.ranks().members_ppm
 
 

@@ -9,7 +9,7 @@ import polars as pl
 import pytest
 
 import sim
-from sim.engine.attacks.twins_sides import balanced
+from sim.engine.attacks.twins_sides import split_by_weight
 from sim.engine.probe import Probe
 from sim.scenario.notes.warnings import warnings_of
 from sim.settings.quantities import AtLeast
@@ -139,7 +139,7 @@ def test_a_protocol_with_fixed_members_takes_only_seated_identities() -> None:
 
 def test_balanced_sides_differ_by_less_than_the_lightest_validator() -> None:
     weights = [9, 14, 30, 11, 12, 25, 17]
-    first, second = balanced(range(7), weights)
+    first, second = split_by_weight(range(7), weights)
     assert sorted(first + second) == list(range(7))
     assert abs(sum(weights[i] for i in first) - sum(weights[i] for i in second)) <= 2
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from sim.compiled.arrays import IS_PACKED
-from sim.experiments.bench import ConsensusSpeed, isolated, measure_pbft, measure_validators
+from sim.experiments.bench import ConsensusSpeed, measure_pbft, measure_validators, run_isolated
 from tests.engine.worlds import EAST, WEST, scenario
 
 pytestmark = pytest.mark.benchmark
@@ -24,7 +24,7 @@ def tell(what: str, speed: ConsensusSpeed) -> None:
 def test_pbft_among_512_validators() -> None:
     """The run is long enough for old ballots to be pruned, so that memory has reached its peak."""
     n = 512
-    speed = isolated(measure_pbft, 1, validators=n, warm_up_s=1)
+    speed = run_isolated(measure_pbft, 1, validators=n, warm_up_s=1)
     tell(f"PBFT, {n} validators", speed)
     assert speed.blocks >= 11
     assert speed.by_kind["prepare"] >= (n - 1) ** 2 * (speed.blocks - 2)
@@ -50,6 +50,6 @@ def test_a_view_change_among_1500_validators(tmp_path: Path) -> None:
         },
         quorum=None,
     )
-    speed = isolated(measure_validators, asked, 1, 2)
+    speed = run_isolated(measure_validators, asked, 1, 2)
     tell(f"a view change, {n:,} validators", speed)
     assert speed.by_kind["timeout"] >= n * n * 2 // 3

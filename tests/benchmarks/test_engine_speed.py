@@ -9,13 +9,13 @@ from sim.experiments.bench import (
     BenchFigure,
     ConsensusSpeed,
     bench,
-    isolated,
     measure_agent_model,
     measure_beside_bare_loop,
     measure_consensus,
     measure_pbft,
     measure_reference,
     measure_storm,
+    run_isolated,
 )
 
 pytestmark = pytest.mark.benchmark
@@ -32,7 +32,7 @@ def tell(what: str, speed: ConsensusSpeed | AgentModelSpeed) -> None:
 
 def test_steady_consensus() -> None:
     """Target: 100,000 deliveries a CPU-second, aiming at 200,000."""
-    speed = isolated(measure_consensus, 60)
+    speed = run_isolated(measure_consensus, 60)
     tell(f"consensus, {N} validators, steady", speed)
     print(dict(speed.by_kind))
     assert speed.blocks >= 180
@@ -43,7 +43,7 @@ def test_steady_consensus() -> None:
 
 def test_view_change_storm() -> None:
     """Every view of one second fails, and each brings n (n - 1) timeouts."""
-    speed = isolated(measure_storm, 4)
+    speed = run_isolated(measure_storm, 4)
     tell(f"consensus, {N} validators, view-change storm", speed)
     print(dict(speed.by_kind))
     assert speed.blocks == 0
@@ -52,7 +52,7 @@ def test_view_change_storm() -> None:
 
 def test_pbft() -> None:
     """Target: 100,000 deliveries a CPU-second, in less than 200 MiB above the imports."""
-    speed = isolated(measure_pbft, 5)
+    speed = run_isolated(measure_pbft, 5)
     tell(f"PBFT, {N} validators", speed)
     print(dict(speed.by_kind))
     assert speed.blocks >= 20
@@ -62,9 +62,11 @@ def test_pbft() -> None:
 
 def test_agent_model_against_its_reference() -> None:
     """Target: 3 million messages a CPU-second at 1M agents, 100 times the reference."""
-    reference = isolated(measure_reference, 2)
+    reference = run_isolated(measure_reference, 2)
     tell(f"SimPy reference, {reference.agents:,} agents", reference)
-    speeds = [isolated(measure_agent_model, agents, 5) for agents in (reference.agents, 1_000_000)]
+    speeds = [
+        run_isolated(measure_agent_model, agents, 5) for agents in (reference.agents, 1_000_000)
+    ]
     for fast in speeds:
         tell(f"agent model, {fast.agents:,} agents", fast)
     print(f"{speeds[0].messages_per_cpu_s / reference.messages_per_cpu_s:,.0f} times the reference")
@@ -78,7 +80,7 @@ def test_agent_model_against_its_reference() -> None:
 
 def test_agent_model_beside_the_bare_loop() -> None:
     """Target: at most 4 times."""
-    fast, bare = isolated(measure_beside_bare_loop, 20)
+    fast, bare = run_isolated(measure_beside_bare_loop, 20)
     print(f"\na message: {fast.message_ns} ns in the model, {bare.message_ns} in the bare loop")
     assert bare.messages == 20 * 201_000
     assert fast.messages == pytest.approx(bare.messages, rel=0.1)

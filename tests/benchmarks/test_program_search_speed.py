@@ -7,7 +7,7 @@ import pytest
 
 import sim
 from sim.cli.program_starters import STARTERS
-from sim.engine.programs.core import ProgramCore
+from sim.engine.programs.core import ProgramValidator
 from sim.search.explore.programs.series import RUNS_PER_PROCESS, Series, run_series
 from sim.search.explore.programs.trials import under_test
 
@@ -19,7 +19,7 @@ def test_runs_that_share_a_process(tmp_path: Path, monkeypatch: pytest.MonkeyPat
         path.write_text(text)
     tested = under_test(sim.load_scenario(file), None)
     replies = []
-    translated = ProgramCore._translated
+    translated = ProgramValidator._decode_effects
 
     def recorded(core, effects):
         replies.append(effects)
@@ -31,7 +31,7 @@ def test_runs_that_share_a_process(tmp_path: Path, monkeypatch: pytest.MonkeyPat
         assert [ran.trouble for ran in runs] == [None] * RUNS_PER_PROCESS
         return sum(ran.counts["cpu_ns"] for ran in runs) / 1e9, replies.copy()
 
-    monkeypatch.setattr(ProgramCore, "_translated", recorded)
+    monkeypatch.setattr(ProgramValidator, "_decode_effects", recorded)
     run_series(Series(tested, 1, range(2), inf))  # The first runs also build the scenario's reader.
     numbers = range(RUNS_PER_PROCESS, 2 * RUNS_PER_PROCESS)
     apart_s, replies_apart = measured([range(number, number + 1) for number in numbers])

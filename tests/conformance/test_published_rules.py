@@ -163,7 +163,7 @@ def test_settings_that_cannot_hold_are_refused(settings: dict[str, Any], key: st
 
 @pytest.mark.parametrize("minimum", [100_000, 1_000])
 def test_a_price_is_a_number_of_minimum_stakes(minimum: int) -> None:
-    design = full_network(CODED.set({"ledger.min_stake": minimum})).calm
+    design = full_network(CODED.set({"ledger.min_stake": minimum})).baseline
     # k of 150 + k nodes first reach 18 %, 25 % and 34 % at these numbers.
     for goal, identities in (("halt", 33), ("halt unslashed", 50), ("fork", 78)):
         price = identities * minimum / (127_450_000 + identities * minimum)
@@ -172,14 +172,14 @@ def test_a_price_is_a_number_of_minimum_stakes(minimum: int) -> None:
 
 def test_the_small_copy_keeps_the_part_that_stake_has_in_raw_scores() -> None:
     full = full_network(CODED.set({"weights.one_vote_each": False}))
-    weights = small_network(full, 12).calm.weights
+    weights = small_network(full, 12).baseline.weights
     scores = 12 * (weights.reputation_ppm / 2 + weights.uptime_ppm)
     assert weights.stake_ppm / (weights.stake_ppm + scores) == pytest.approx(0.4 / 60.4, rel=1e-3)
 
 
 @pytest.mark.integration
 def test_an_operation_that_the_maximum_stake_forbids_is_not_taken_for_censored() -> None:
-    calm = small_network(full_network(CODED), 4).calm
+    calm = small_network(full_network(CODED), 4).baseline
     job = Job(scenario=calm, goal="censor", blocks=2 * EPOCH, epoch_blocks=EPOCH)
     outcome = run_job(replace(job, victim=Market(calm).largest()))
     assert not outcome.reached

@@ -6,7 +6,7 @@ import polars as pl
 import pytest
 
 from notebooks.evidence import deployments
-from notebooks.evidence.bug_searches import scored
+from notebooks.evidence.bug_searches import scored_searches
 from notebooks.evidence.catalogue import MEASUREMENTS
 from notebooks.evidence.measurement import ORIGIN
 from sim.search.explore.scoring.mutants import CAUGHT, OBVIOUS, RAISES, SURVIVED
@@ -93,7 +93,7 @@ def test_only_the_truncated_tail_disagrees_with_theory() -> None:
 
 
 def test_the_search_finds_most_planted_bugs_but_not_all() -> None:
-    assert 0.5 < scored(stored("monadbft_mutants"))["outcome"].eq(CAUGHT).mean() < 1
+    assert 0.5 < scored_searches(stored("monadbft_mutants"))["outcome"].eq(CAUGHT).mean() < 1
     assert stored("known_flaws")["outcome"].eq(CAUGHT).mean() > 0.5
 
 
@@ -104,7 +104,7 @@ def test_a_score_leaves_out_what_any_run_shows_and_what_has_its_own_tactic() -> 
             "has_own_tactic": [False, False, False, True, False],
         }
     )
-    assert scored(searches)["outcome"].to_list() == [CAUGHT, SURVIVED, SURVIVED]
+    assert scored_searches(searches)["outcome"].to_list() == [CAUGHT, SURVIVED, SURVIVED]
 
 
 @pytest.mark.slow

@@ -54,13 +54,13 @@ def test_other_data_gives_other_pages() -> None:
 @pytest.mark.parametrize(("added_ns", "is_noticed"), [(1, False), (5_000_000, True)])
 def test_only_a_visible_change_in_delays_moves_a_fingerprint(added_ns, is_noticed, monkeypatch):
     measure = fingerprints._of_design.__wrapped__
-    before, sample = measure("phase7"), Wire._drawn
+    before, sample = measure("phase7"), Wire._sample_delay
 
     def sample_later(*arguments):
         bits, delay_ns = sample(*arguments)
         return bits, delay_ns + added_ns
 
-    monkeypatch.setattr(Wire, "_drawn", sample_later)
+    monkeypatch.setattr(Wire, "_sample_delay", sample_later)
     assert bool(fingerprints.drift(before, measure("phase7"))) == is_noticed
 
 
@@ -89,9 +89,9 @@ def test_a_regenerated_file_is_current_until_its_fingerprint_changes(
     assert made.is_stale()
     assert made.changes() == ["small: blocks was 7, and is now 8"]
     made.mark_outdated()
-    assert (made.is_stale(), measurement.outdated()) == (False, {"blocks"})
+    assert (made.is_stale(), measurement.outdated_names()) == (False, {"blocks"})
     made.regenerate()
-    assert (made.is_stale(), measurement.outdated()) == (False, set())
+    assert (made.is_stale(), measurement.outdated_names()) == (False, set())
     inputs.append("a crash")
     assert made.is_stale()
 

@@ -121,5 +121,5 @@ def test_each_figure_is_that_of_the_attack_which_is_worse_for_it() -> None:
 @unless_outdated("findings", "findings_repaired")
 @pytest.mark.parametrize("name", ["silence_repaired", "framing_phase7", "framing_coded"])
 def test_a_new_run_gives_the_stored_cell(name: str) -> None:
-    measurement, found = FINDINGS[name.endswith("_repaired")], findings.measured(name)
+    measurement, found = FINDINGS[name.endswith("_repaired")], findings.measure_finding(name)
     assert found == within_tolerance(stored(name)), f"run {measurement.command}"

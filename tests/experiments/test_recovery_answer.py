@@ -8,7 +8,7 @@ import pytest
 from sim.experiments.agent_recovery import AgentExposure
 from sim.experiments.recovery import (
     _telling,
-    chosen,
+    best_topologies,
     rankings,
     recoveries,
     survivals_of,
@@ -33,7 +33,7 @@ def ranked(draws, **quick):
 
 def test_the_rto_decides_between_topologies_that_both_miss_the_rpo():
     found = ranked(100, one_region=15, two_regions=100)
-    assert chosen(found) == ("two_regions",)
+    assert best_topologies(found) == ("two_regions",)
     assert "it meets the RTO most often if a region is lost" in _choice(found)
 
 
@@ -43,7 +43,7 @@ def test_the_rto_decides_between_topologies_that_both_miss_the_rpo():
 )
 def test_more_draws_are_advised_only_where_they_may_help(draws, first, second, may_help):
     found = ranked(draws, a=first, b=second)
-    assert set(chosen(found)) == {"a", "b"}
+    assert set(best_topologies(found)) == {"a", "b"}
     assert ("--draws" in _choice(found)) == may_help
 
 

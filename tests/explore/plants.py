@@ -13,7 +13,7 @@ import pytest
 
 from sim.search.draws import Rng
 from sim.search.explore.counterexample.counterexample import Counterexample
-from sim.search.explore.counterexample.judging import breach, is_real, shortened
+from sim.search.explore.counterexample.judging import breach, is_real, shrink_schedule
 from sim.search.explore.rounds.network import SmallNetwork
 from sim.search.explore.search import Exploration, Explorer, random_schedule
 from sim.search.fuzz.generate import draw
@@ -50,7 +50,7 @@ def drawn(network: SmallNetwork, end: float) -> Exploration:
         schedule = random_schedule(rng, network, 10)
         broke = network.play(schedule)[0] or breach(network, schedule)
         if broke and is_real(network, schedule, broke):
-            return Exploration(broke=broke, schedule=shortened(network, schedule, broke))
+            return Exploration(broke=broke, schedule=shrink_schedule(network, schedule, broke))
     return Exploration()
 
 

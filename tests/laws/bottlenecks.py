@@ -5,7 +5,7 @@ from __future__ import annotations
 from sim.analysis.diagnosis.limits import RunLimits
 from sim.analysis.utilisation import SATURATED_PPM, ClassLoad
 from sim.engine.judging.machine_use import MachineAccount
-from sim.search.capacity.resources import Relief, relief
+from sim.search.capacity.resources import Upgrade, upgrade_of
 from sim.search.draws import Rng
 from sim.settings.fields import to_plain
 from tests.laws.case import Case
@@ -26,11 +26,11 @@ def _limits(case: Case) -> RunLimits:
     return RunLimits(MachineAccount(case.scenario, case.probe.tables))
 
 
-def _relief(case: Case, load: ClassLoad) -> Relief | None:
-    return relief(case.scenario, load.station, load.lane)
+def _relief(case: Case, load: ClassLoad) -> Upgrade | None:
+    return upgrade_of(case.scenario, load.station, load.lane)
 
 
-def _served_after(case: Case, name: str, more: Relief) -> int:
+def _served_after(case: Case, name: str, more: Upgrade) -> int:
     return _served(case.edited(name, Draft(to_plain(more.scenario))))
 
 

@@ -76,7 +76,7 @@ def a_dead_peer_slows_no_message_to_the_living(case: Case, rng: Rng) -> Claims:
         for to, kind, sent_ns, left_ns in rows.iter_rows():
             if reach.is_down(to, sent_ns):
                 yield left_ns == sent_ns, f"a {kind} for the dead {to} left at {left_ns:,} ns"
-    if reach.down and rng.chance(25):
+    if reach.down and rng.flip(25):
         dead = {"ids": list(range(4, rng.whole(5, 9)))}
         crash = {"kind": "crash", "nodes": dead}
         lost = rng.pick((crash, {"kind": "partition", "groups": [dead]}))

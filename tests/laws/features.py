@@ -123,7 +123,7 @@ def _program(rng: Rng, draft: Draft) -> None:
         "kind": "program",
         "command": ["python", "./node.py"],
         "files": list(files),
-        "ordered": rng.chance(50),
+        "ordered": rng.flip(50),
         "run_twice": False,
     }
 
@@ -380,10 +380,10 @@ def _standby_sites(rng: Rng, draft: Draft) -> None:
     regions = draft.regions
     recovery = rng.fill(RANGES["recovery"])
     recovery["sites"] = dict(zip(regions, [*regions[1:], regions[0]], strict=True))
-    if rng.chance(50):
+    if rng.flip(50):
         recovery["records"] = [rng.fill(RANGES["records"])]
     outage = {"kind": "region_outage", "regions": [regions[0]], "cut_off": False, "at": "400 ms"}
-    if rng.chance(50):
+    if rng.flip(50):
         outage["until"] = "2 s"
         recovery["fail_back"] = rng.fill(RANGES["fail_back"])
     draft.settings["duration"] = "4 s"
@@ -405,7 +405,7 @@ def _compliance(rng: Rng, draft: Draft) -> None:
     compliance["services"] = [
         {"name": "bills", "purpose": "billing", "region": region, "rate": "20 /s"}
     ]
-    if rng.chance(30):
+    if rng.flip(30):
         compliance["insiders"] = [rng.fill(RANGES["insiders"])]
     _short_epochs(draft)  # The head of the log is signed when an epoch starts.
 
@@ -413,7 +413,7 @@ def _compliance(rng: Rng, draft: Draft) -> None:
 @feature("rollout", _lists("faults", "rollout"))
 def _rollout(rng: Rng, draft: Draft) -> None:
     rollout = rng.fill(RANGES["rollout"]) | {"nodes": {"ids": rng.some(draft.validators, 2, 4)}}
-    if rng.chance(40):
+    if rng.flip(40):
         rollout |= rng.fill(RANGES["bad_versions"])
     draft.settings.setdefault("faults", []).append(rollout)
 
@@ -427,7 +427,7 @@ def _stake_operations(rng: Rng, draft: Draft) -> None:
     ]
     # A graph of peers and a file of validators were drawn without the candidate.
     has_room = not (draft.get(f"{_HOW}.graph") or draft.get("validators.file"))
-    if has_room and rng.chance(40):
+    if has_room and rng.flip(40):
         _put(draft, "validators.candidates", {"placement": {rng.pick(draft.regions): 1}})
         joining = {"kind": "register", "validator": len(draft.validators), "amount": fuzz.STAKE}
         operations.append(joining | {"at": "100 ms"})

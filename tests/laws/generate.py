@@ -10,7 +10,7 @@ from __future__ import annotations
 import itertools
 from collections.abc import Collection, Iterator
 
-from sim.scenario.rules.protocol import ON_WORDS
+from sim.scenario.rules.protocol import ON_SIGNED_MESSAGES
 from sim.search.draws import Rng, Settings, milliseconds, time_text
 from sim.search.fuzz import generate as fuzz
 from sim.world.chance import Chance
@@ -47,7 +47,7 @@ def drafts(seed: int, number: int) -> Iterator[Draft]:
         for attempt, percent in enumerate(_EXTRAS_PERCENT):
             rng = rng_of(seed, number, f"pair/{attempt}")
             yield with_features(rng, [*pair, *_extras(rng, pair, percent)]).having(**names)
-    is_saturated = rng_of(seed, number, "saturated").chance(8)
+    is_saturated = rng_of(seed, number, "saturated").flip(8)
     parts = (_chain, _places, _saturation, _format) if is_saturated else _PARTS
     for attempt in itertools.count():
         draft = Draft(dict(names))
@@ -59,7 +59,7 @@ def drafts(seed: int, number: int) -> Iterator[Draft]:
 def _extras(rng: Rng, names: Collection[str], percent: int) -> list[str]:
     """Draw further features, of which none excludes another or one of `names`."""
     taken = {features.FEATURES[name].group for name in names}
-    drawn = {each.group: name for name, each in features.FEATURES.items() if rng.chance(percent)}
+    drawn = {each.group: name for name, each in features.FEATURES.items() if rng.flip(percent)}
     return [name for group, name in drawn.items() if group not in taken]
 
 
@@ -79,14 +79,14 @@ def _rare_features(rng: Rng, draft: Draft) -> None:
     has_graph = draft.get("consensus.dissemination.graph") is not None
     for name in _RARE:
         is_allowed = _is_main(draft) and not (has_graph and name == "fair queueing")
-        if rng.chance(6) and (is_allowed or name.startswith("sending")):
+        if rng.flip(6) and (is_allowed or name.startswith("sending")):
             features.FEATURES[name].add(rng, draft)
 
 
 def _repairs(rng: Rng, draft: Draft) -> None:
     """Add some of the repaired design's rules for leaders and for downtime."""
     for name in _REPAIRS:
-        if _is_main(draft) and rng.chance(15):
+        if _is_main(draft) and rng.flip(15):
             features.FEATURES[name].add(rng, draft)
 
 
@@ -101,12 +101,12 @@ def _chain(rng: Rng, draft: Draft) -> None:
     settings["record"] = {"detail": "messages", "sample": "100 %"}
     settings["signatures"] = {"kind": rng.pick(("ed25519", "ed25519", "bls", "ml-dsa-87"))}
     settings["consensus"] = consensus = rng.fill(RANGES["consensus"])
-    if rng.chance(60):
+    if rng.flip(60):
         settings["protocol"] = rng.fill(RANGES["protocol"])
     else:
         consensus["epoch_blocks"] = rng.pick((8, 14, 100))
-        settings["quorum"] = {"adaptive": rng.chance(50)}
-        if rng.chance(50):
+        settings["quorum"] = {"adaptive": rng.flip(50)}
+        if rng.flip(50):
             by_stake = {"stake": "100 %", "reputation": "0 %", "uptime": "0 %", "cap": "100 %"}
             settings["weights"] = by_stake
     if draft.get("protocol.kind") == "streamlet":
@@ -115,12 +115,12 @@ def _chain(rng: Rng, draft: Draft) -> None:
         # Every validator broadcasts in every round, so a round costs as much as n blocks.
         count, consensus["min_block_interval"] = min(count, 5), "200 ms"
     settings["validators"] = {"count": count}
-    if rng.chance(35):
+    if rng.flip(35):
         features.unequal_stakes(rng, draft)
 
 
 def _published_rules(rng: Rng, draft: Draft) -> None:
-    if _is_main(draft) and rng.chance(30):
+    if _is_main(draft) and rng.flip(30):
         features.published_rules(rng, draft)
 
 
@@ -141,10 +141,10 @@ def _places(rng: Rng, draft: Draft) -> None:
 def _links(rng: Rng, draft: Draft) -> None:
     settings = draft.settings
     settings["network"] |= rng.fill(RANGES["network"])
-    if rng.chance(20):
+    if rng.flip(20):
         settings["consensus"]["dissemination"] = rng.fill(RANGES["dissemination"])
     providers = {region.partition(":")[0] for region in draft.get("validators.placement")}
-    if _is_main(draft) and providers == {"aws", "az"} and rng.chance(70):
+    if _is_main(draft) and providers == {"aws", "az"} and rng.flip(70):
         settings["clouds"] = {"tunnels": rng.fill(RANGES["tunnels"])}
 
 
@@ -154,30 +154,30 @@ def _load(rng: Rng, draft: Draft) -> None:
     if kind == "clients":
         clients = draft.settings["clients"] = rng.fill(RANGES["clients"]["always"])
         for key, ranges in RANGES["clients"]["sometimes"].items():
-            if rng.chance(50 if key == "batches" else 30):
+            if rng.flip(50 if key == "batches" else 30):
                 clients[key] = rng.fill(ranges)
-        if rng.chance(20):
+        if rng.flip(20):
             most = int(clients.pop("rate").split()[0])
             clients["arrivals"] = features.arrivals_table(rng, draft, most)
     elif kind == "agents":
         draft.settings["agents"] = _agents(rng, draft)
-    if kind != "none" and rng.chance(30):
+    if kind != "none" and rng.flip(30):
         draft.settings["network"]["lanes"] = "shared"
 
 
 def _agents(rng: Rng, draft: Draft) -> Settings:
     regions = draft.get("validators.placement")
-    flows = {key: rng.fill(ranges) for key, ranges in RANGES["workload"].items() if rng.chance(65)}
+    flows = {key: rng.fill(ranges) for key, ranges in RANGES["workload"].items() if rng.flip(65)}
     agents = {"count": rng.whole(12, 40), "placement": regions, "workload": flows}
-    agents |= {key: rng.fill(ranges) for key, ranges in RANGES["agents"].items() if rng.chance(30)}
-    if "messages" in flows and rng.chance(20):
+    agents |= {key: rng.fill(ranges) for key, ranges in RANGES["agents"].items() if rng.flip(30)}
+    if "messages" in flows and rng.flip(20):
         flows["messages"]["arrivals"] = features.arrivals_table(rng, draft, 100)
-    if "messages" in flows and rng.chance(20):
+    if "messages" in flows and rng.flip(20):
         agents["next_hop"] = {"kind": "entry_gateway"}
-    if "transactions" in flows and rng.chance(40):
+    if "transactions" in flows and rng.flip(40):
         agents |= rng.fill(RANGES["batch_paths"])
-    directory = agents["directory"] = {"replicas": rng.whole(1, 2), "re_home": rng.chance(15)}
-    if rng.chance(25):
+    directory = agents["directory"] = {"replicas": rng.whole(1, 2), "re_home": rng.flip(15)}
+    if rng.flip(25):
         directory["routing"] = rng.fill(RANGES["routing"])
     return agents
 
@@ -187,12 +187,12 @@ def _machines(rng: Rng, draft: Draft) -> None:
     validators = draft.settings["validators"]
     names = [each["name"] for each in features.MACHINE_TYPES]
     validators["workers"] = rng.fill(RANGES["workers"])
-    if rng.chance(35):
+    if rng.flip(35):
         draft.files["machines.csv"] = features.MACHINE_TYPES
         validators |= {"machine": rng.pick(names), "machine_types": {"file": "machines.csv"}}
-    if rng.chance(15):
+    if rng.flip(15):
         features.machine_limits(rng, draft)
-    if rng.chance(20):
+    if rng.flip(20):
         features.validator_file(rng, draft)
 
 
@@ -204,9 +204,9 @@ def _long_fault(rng: Rng, draft: Draft) -> Settings:
     nodes, region = {"ids": rng.some(everyone, 1, 2)}, [rng.pick(draft.regions)]
     kinds = (
         {"kind": "partition", "groups": [nodes]},
-        {"kind": "partition", "groups": [{"regions": region}], "one_way": rng.chance(30)},
+        {"kind": "partition", "groups": [{"regions": region}], "one_way": rng.flip(30)},
         {"kind": "crash", "nodes": nodes},
-        {"kind": "region_outage", "regions": region, "cut_off": rng.chance(50)},
+        {"kind": "region_outage", "regions": region, "cut_off": rng.flip(50)},
         {"kind": "throttle", "nodes": nodes, "bandwidth_left": rng.pick(("0.01 %", "5 %"))},
         rng.fill(RANGES["link_faults"]) | {rng.pick(("from", "to")): nodes},
     )
@@ -215,20 +215,20 @@ def _long_fault(rng: Rng, draft: Draft) -> Settings:
 
 def _faults(rng: Rng, draft: Draft) -> None:
     everyone, end_ms = draft.validators, milliseconds(draft.get("duration"))
-    faults = [_long_fault(rng, draft)] if rng.chance(55) else []
-    if rng.chance(30):
+    faults = [_long_fault(rng, draft)] if rng.flip(55) else []
+    if rng.flip(30):
         drawn = fuzz.faults(rng, everyone, end_ms)
         faults += [each for each in drawn if _is_main(draft) or each["kind"] not in _OF_DISKS]
-    if "agents" in draft.settings and rng.chance(20):
+    if "agents" in draft.settings and rng.flip(20):
         window = dict(zip(("at", "until"), map(time_text, rng.window_ms(end_ms)), strict=True))
         faults.append(rng.fill(RANGES["agent_faults"]) | window)
-    if rng.chance(50):
+    if rng.flip(50):
         faults = [fault | {"name": f"fault_{index}"} for index, fault in enumerate(faults)]
-    if rng.chance(12):
+    if rng.flip(12):
         draft.files["incidents.csv"] = [_incident(rng, everyone, end_ms) for _ in range(3)]
         faults.append({"kind": "incidents", "file": "incidents.csv", "start": "2025-03-03 09:00"})
     draft.settings["faults"] = faults
-    if rng.chance(12):
+    if rng.flip(12):
         draft.settings["network"]["rules"] = fuzz.rules(rng, everyone, end_ms)
 
 
@@ -243,13 +243,13 @@ def _incident(rng: Rng, everyone: list[int], end_ms: int) -> Settings:
 
 
 def _coded_or_graph(rng: Rng, draft: Draft) -> None:
-    if rng.chance(8):
+    if rng.flip(8):
         draft.settings["consensus"]["dissemination"] = rng.fill(RANGES["overlays"])
 
 
 def _edges(rng: Rng, draft: Draft) -> None:
     """Draw a sparse graph of peers with narrow edges, for whole blocks or for coded ones."""
-    if rng.chance(10):
+    if rng.flip(10):
         graph = features.drawn_graph(rng, draft)
         how = rng.fill(RANGES["over_a_graph"])
         draft.settings["consensus"]["dissemination"] = how | {"graph": graph}
@@ -258,15 +258,15 @@ def _edges(rng: Rng, draft: Draft) -> None:
 def _attacks(rng: Rng, draft: Draft) -> None:
     everyone, end_ms = draft.validators, milliseconds(draft.get("duration"))
     attacks = []
-    if rng.chance(4):
+    if rng.flip(4):
         attacks = fuzz.split(rng, everyone[: len(everyone) // 2], everyone, end_ms)
-    elif rng.chance(28):
+    elif rng.flip(28):
         kinds = sorted({*fuzz.ATTACKS, *fuzz.RANGES["attacks"]} - {"flood_blocks", "any_message"})
-        kinds = [kind for kind in kinds if _is_main(draft) or kind in ON_WORDS]
+        kinds = [kind for kind in kinds if _is_main(draft) or kind in ON_SIGNED_MESSAGES]
         attacks = fuzz.attacks(rng, rng.some(everyone, 1, 2), everyone, end_ms, kinds)
-        if rng.chance(50):
+        if rng.flip(50):
             del attacks[0]["end"]
-    if "agents" in draft.settings and rng.chance(40):
+    if "agents" in draft.settings and rng.flip(40):
         options = list(RANGES["agent_attacks"])
         options += RANGES["routing_attacks"] if draft.get("agents.directory.routing") else []
         if draft.get("agents.transaction_relays"):
@@ -290,7 +290,7 @@ def _saturation(rng: Rng, draft: Draft) -> None:
 
 def _batch_certificates(rng: Rng, draft: Draft) -> None:
     """Draw certificates of availability for the batches of agents or clients."""
-    if not _is_main(draft) or draft.get("consensus.dissemination.graph") or not rng.chance(35):
+    if not _is_main(draft) or draft.get("consensus.dissemination.graph") or not rng.flip(35):
         return
     certificates = rng.fill(RANGES["batch_certificates"])
     if draft.get("agents.workload.transactions"):
@@ -305,12 +305,12 @@ def _operating(rng: Rng, draft: Draft) -> None:
         return
     is_in_clouds = draft.regions[0] in CLOUD_REGIONS
     can_move = is_in_clouds and not (draft.get("agents") or draft.get("adversaries"))
-    names = ["rollout"] if rng.chance(12) else []
-    if can_move and rng.chance(40):
+    names = ["rollout"] if rng.flip(12) else []
+    if can_move and rng.flip(40):
         names.append("standby sites")
-    elif rng.chance(12):
+    elif rng.flip(12):
         names.append("compliance")
-    if rng.chance(12):
+    if rng.flip(12):
         names.append("stake operations")
     for name in names:
         features.FEATURES[name].add(rng, draft)
@@ -327,30 +327,30 @@ def _failing_machines(rng: Rng, draft: Draft) -> None:
         "rollout": not _is_main(draft),  # `_operating` draws it for the main protocol.
     }
     for name, allowed in is_allowed.items():
-        if rng.chance(8 if name == "freeze" else 3) and allowed:
+        if rng.flip(8 if name == "freeze" else 3) and allowed:
             features.FEATURES[name].add(rng, draft)
 
 
 def _blocks(rng: Rng, draft: Draft) -> None:
     """Draw the options of PBFT, and a limit on the size of blocks."""
-    if draft.get("protocol.kind") == "pbft" and rng.chance(60):
+    if draft.get("protocol.kind") == "pbft" and rng.flip(60):
         draft.settings["protocol"] = rng.fill(RANGES["pbft_options"])
-    if (draft.get("clients") or draft.get("agents.workload.transactions")) and rng.chance(6):
+    if (draft.get("clients") or draft.get("agents.workload.transactions")) and rng.flip(6):
         features.block_size(rng, draft)
 
 
 def _connections(rng: Rng, draft: Draft) -> None:
     """Draw what TCP does in trouble."""
-    if rng.chance(15):
+    if rng.flip(15):
         for name in rng.some(CONNECTIONS, 1, len(CONNECTIONS)):
             features.FEATURES[name].add(rng, draft)
 
 
 def _format(rng: Rng, draft: Draft) -> None:
     """Draw the second format, and then often leave the registry to its defaults."""
-    if rng.chance(30):
+    if rng.flip(30):
         draft.settings["schema"] = "creto-sim/2"
-        if rng.chance(60):
+        if rng.flip(60):
             for key in ("replicas", "re_home"):
                 draft.get("agents.directory", {}).pop(key, None)
 

@@ -50,7 +50,7 @@ def a_fault_that_does_nothing_changes_nothing(case: Case, rng: Rng) -> Claims:
     # A fault without a name draws its random numbers by its position in the order of `at`.
     unnamed = [milliseconds(f.get("at", "0 s")) for f in draft.get("faults", ()) if "name" not in f]
     at_ms = rng.time_ms(max(unnamed, default=0) + 1, end_ms)
-    if at_ms < end_ms and rng.chance(70):
+    if at_ms < end_ms and rng.flip(70):
         idle = (
             {"kind": "slow_node", "nodes": nodes, "factor": 1},
             {"kind": "throttle", "nodes": nodes, "bandwidth_left": "100 %"},
@@ -75,7 +75,7 @@ def an_attack_that_does_nothing_changes_nothing(case: Case, rng: Rng) -> Claims:
     draft = case.draft
     if not draft.allows_attacks:
         return
-    if "agents" in draft.settings and rng.chance(50):
+    if "agents" in draft.settings and rng.flip(50):
         spam = {"kind": "agent_spam", "agents": {"random": 2}, "rate": "50 /s"}
         other = case.edited("idle_attack", _with_late(draft, "adversaries", spam))
         yield from _same_metrics(case, other)

@@ -90,7 +90,7 @@ def examine(seed: int, number: int, folder: Path, only: Collection[str] = ()) ->
         found.counts["runs in which work waited for a machine"] += 1
     for name, each in laws().items():
         rng = rng_of(seed, number, name)
-        is_drawn = rng.chance(each.percent)
+        is_drawn = rng.flip(each.percent)
         if not (name in only if only else is_drawn):
             continue
         try:

@@ -105,12 +105,12 @@ def _real(rng: Rng, shape: str, *, has_graph: bool) -> list[list[Settings]]:
 
 def _decoy(rng: Rng, heavy: int, *, has_agents: bool) -> Settings:
     at_ms = rng.time_ms(0, 900)
-    if has_agents and rng.chance(30):
+    if has_agents and rng.flip(30):
         spam = {"what": rng.pick(["messages", "transactions"]), "rate": "2 /s"}
         return {"kind": "agent_spam", "agents": {"ids": [rng.whole(0, 9)]}, **spam}
     kind = rng.pick(list(_KINDS))
     severe, slight = _KINDS[kind]
-    if slight is None or rng.chance(30):
+    if slight is None or rng.flip(30):
         return _entry(kind, [heavy], at_ms, severe)
     return _entry(kind, rng.some(range(heavy - 1), 1, 2), at_ms, slight)
 
@@ -119,7 +119,7 @@ def _network(rng: Rng, shape: str, heavy: int, folder: Path) -> Settings:
     """Return the settings of a healthy network. Its graph survives the loss of any but a hub."""
     consensus = {"timer_base": "100 ms", "timer_max": "150 ms", "min_block_interval": "50 ms"}
     consensus |= {"epoch_blocks": 6} if shape == "jailed" else {}
-    if shape == "hub" or rng.chance(25):
+    if shape == "hub" or rng.flip(25):
         edges = [(n, 0 if shape == "hub" else n - 1) for n in range(1, heavy)]
         edges += [(heavy, heavy - 1)] if shape == "hub" else [(heavy, heavy - 1), (0, heavy - 1)]
         (folder / "peers.txt").write_text("".join(f"{a} {b} 2ms\n" for a, b in edges))
@@ -137,7 +137,7 @@ def _network(rng: Rng, shape: str, heavy: int, folder: Path) -> Settings:
         "quorum": {"adaptive": False},
         "consensus": consensus,
     }
-    if rng.chance(15):
+    if rng.flip(15):
         workload = {"transactions": {"arrivals": {"kind": "poisson", "rate": "1 /s"}}}
         settings["agents"] = {"count": 20, "placement": ["aws:us-east-1"], "workload": workload}
     return settings

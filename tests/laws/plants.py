@@ -88,7 +88,7 @@ def crashed_validators_keep_running(patch: Patch) -> None:
 @caught_by("no_bytes_cross_a_cut", 643)
 @caught_by("no_request_of_an_agent_crosses_a_cut", 18)
 def agents_ignore_link_rules(patch: Patch) -> None:
-    patch.setattr(AgentModelFaults, "rules_changed", lambda self, now_ns: None)
+    patch.setattr(AgentModelFaults, "apply_link_rules", lambda self, now_ns: None)
 
 
 @caught_by("no_block_exceeds_its_size", 52)
@@ -204,7 +204,7 @@ def the_bytes_of_clients_load_no_link(patch: Patch) -> None:
 
 @caught_by("a_machine_over_its_capacity_is_overloaded", 71)
 def no_machine_is_ever_overloaded(patch: Patch) -> None:
-    patch.setattr(MachineAccount, "_behind", lambda *period, **which: [])
+    patch.setattr(MachineAccount, "_overload", lambda *period, **which: [])
 
 
 @caught_by("a_machine_within_its_capacity_is_not_overloaded", 1)
@@ -241,7 +241,7 @@ def every_relief_of_hardware_doubles_all_of_it(patch: Patch) -> None:
 
 @caught_by("no_transaction_of_a_client_crosses_a_cut", 55)
 def leaders_hear_every_client(patch: Patch) -> None:
-    patch.setattr(ClientPayload, "obey", lambda self, links, is_up, key: None)
+    patch.setattr(ClientPayload, "apply_faults", lambda self, links, is_up, key: None)
 
 
 def _blame(patch: Patch, chosen: Callable[[list[Cause], tuple[Cause, ...]], list[Cause]]) -> None:
@@ -315,9 +315,11 @@ def the_secondary_ignores_zones(patch: Patch) -> None:
 
 @caught_by("a_fault_treats_every_carrier_alike", 22)
 def plain_clients_pass_every_link(patch: Patch) -> None:
-    sound = NetworkPaths.held_ns
+    sound = NetworkPaths.added_delay_ns
     patch.setattr(
-        NetworkPaths, "held_ns", lambda self, kind, *rest: sound(self, kind, *rest) if kind else 0
+        NetworkPaths,
+        "added_delay_ns",
+        lambda self, kind, *rest: sound(self, kind, *rest) if kind else 0,
     )
 
 

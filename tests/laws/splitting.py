@@ -99,7 +99,7 @@ def splitting_a_stake_keeps_its_fork_or_halt(case: Case, rng: Rng) -> Claims:
     is_silent = attack["kind"] == "silent"
     # Under Twins, newcomers would begin at another time if more of them had to register.
     may_register = is_silent and "protocol" not in case.draft.settings
-    is_seated = not may_register or rng.chance(50)
+    is_seated = not may_register or rng.flip(50)
     stake = f"{rng.pick((35, 36, 40))} %"
 
     def by(identities: int, duration: str) -> Draft:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import sim
-from sim.engine.judging.halts import standing
+from sim.engine.judging.halts import chain_state
 from sim.engine.probe import Probe
 from sim.experiments.fewest_losses import lose_groups
 from sim.experiments.recovery import simulate_losses
@@ -47,7 +47,7 @@ def the_commands_agree_with_a_long_run_about_a_loss(case: Case, rng: Rng) -> Cla
     if said != "may halt":
         # A halt is promised for a loss at the start, and a chain that goes on for any time.
         at_ms = rng.whole(0, 4_000) if said == "goes on" else 0
-        is_cut_off = said == "goes on" and rng.chance(50)
+        is_cut_off = said == "goes on" and rng.flip(50)
         fault = {"regions": [region], "at": f"{at_ms} ms", "cut_off": is_cut_off}
         goes_on = _goes_on(scenario.with_fault("region_outage", **fault), at_ms * 10**6)
         yield goes_on == (said == "goes on"), f"the chain {said}, but not in a run with {fault}"
@@ -83,7 +83,7 @@ def _goes_on(scenario: sim.Scenario, at_ns: int) -> bool:
     )
 
     def has_ended(world: Any) -> bool:
-        return rows.height >= goal or standing(world).halted_since_ns is not None
+        return rows.height >= goal or chain_state(world).halted_since_ns is not None
 
     probe.run(has_ended, every_ns=_SECOND_NS)
     return rows.height >= goal

@@ -83,7 +83,7 @@ def test_sides_that_hear_each_other_must_convict_even_if_they_notice_nothing(
     watch.observe(1, 200, commit(chain.add(1, 9, ROOT, QC(0, 0, ROOT, 0))))
     for second in range(1, seconds + 1):
         for node, sender in pairs:
-            watch.heard(node, sender, second * SECOND_NS)
+            watch.on_heard(node, sender, second * SECOND_NS)
     broken = {each.monitor for each in watch.finish(10 * SECOND_NS)}
     assert ("accountability" in broken) == is_due
     assert bool(watch.accountability.untested) != is_due

@@ -61,7 +61,7 @@ def test_in_commits_however_old(monkeypatch: pytest.MonkeyPatch) -> None:
     watch = chain.watch(block_of=None, epoch_of=None, commit_within_ns=None)
     for block in chain.line:
         watch.observe(0, block.height, commit(block))
-    watch.restarted(1, amnesia=True)
+    watch.on_restart(1, amnesia=True)
     watch.observe(1, 50, commit(rival))
     (found,) = watch.finish(60)
     assert (found.monitor, found.node) == ("agreement", 1)
@@ -100,11 +100,11 @@ def test_in_what_one_comes_back_with(split: tuple[Network, Network, Network]) ->
     watch = watching(LEFT, RIGHT)
     for seen in left.chains[LEFT]:
         watch.observe(LEFT, 5, seen)
-    watch.restarted(LEFT)
-    watch.held(LEFT, 6, chain_of(left, LEFT))
+    watch.on_restart(LEFT)
+    watch.on_held(LEFT, 6, chain_of(left, LEFT))
     assert watch.finish(7) == ()
-    watch.restarted(RIGHT, amnesia=True)
-    watch.held(RIGHT, 8, chain_of(right, RIGHT))
+    watch.on_restart(RIGHT, amnesia=True)
+    watch.on_held(RIGHT, 8, chain_of(right, RIGHT))
     (found,) = watch.finish(9)
     assert (found.monitor, found.node, found.time_ns) == ("agreement", RIGHT, 8)
     assert (found.proof["height"], found.window_from_ns) == (1, 5)
@@ -164,7 +164,7 @@ def test_what_an_adversary_holds_or_reports_breaks_nothing(
     left, right, _ = split
     watch = watching(LEFT)
     watch.observe(RIGHT, 5, Forked("finality", ROOT, (b"\x01" * 32, b"\x02" * 32)))
-    watch.held(RIGHT, 5, chain_of(right, RIGHT))
+    watch.on_held(RIGHT, 5, chain_of(right, RIGHT))
     watch.each_second(6, {LEFT: chain_of(left, LEFT), RIGHT: chain_of(right, RIGHT)})
     assert watch.finish(6) == ()
 

@@ -35,8 +35,8 @@ def first_breach(monitor, views, commits=()):
     """Enter one view every 100 ms, and return the view whose entry breaks the invariant."""
     for view in views:
         if view in commits:
-            monitor._committed(0, view * 100 * MS, Committed(b"", 1, view, view, b""))
-        monitor._view_changed(0, view * 100 * MS, ViewChanged(1, view, "timeout"))
+            monitor._on_committed(0, view * 100 * MS, Committed(b"", 1, view, view, b""))
+        monitor._on_view_changed(0, view * 100 * MS, ViewChanged(1, view, "timeout"))
         if monitor.violation is not None:
             return view
     return None

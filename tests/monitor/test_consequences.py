@@ -121,7 +121,7 @@ def collected(watched: Monitors, **other: Any) -> None:
     watched.observe(0, 1, ViewChanged(0, 1, "epoch"))
     for block in (b"\x01", b"\x02"):
         vote = Vote(0, 1, block * 32, 3)._replace(**other)
-        watched.received(0, 2, VoteMessage(vote))
+        watched.on_received(0, 2, VoteMessage(vote))
     watched.observe(0, 3, Certified(qc, 30))
 
 
@@ -148,17 +148,17 @@ def test_what_a_collector_cannot_have_noticed_is_excused() -> None:
         watched = watch(chain)
         if excuse == "late":
             watched.observe(0, 1, ViewChanged(0, 30, "sync"))
-            watched.received(0, 2, VoteMessage(Vote(0, 1, b"\x01" * 32, 3)))
-            watched.received(0, 2, VoteMessage(Vote(0, 1, b"\x02" * 32, 3)))
+            watched.on_received(0, 2, VoteMessage(Vote(0, 1, b"\x01" * 32, 3)))
+            watched.on_received(0, 2, VoteMessage(Vote(0, 1, b"\x02" * 32, 3)))
         elif excuse == "restart":
             watched.observe(0, 1, ViewChanged(0, 1, "epoch"))
-            watched.received(0, 1, VoteMessage(Vote(0, 1, b"\x01" * 32, 3)))
-            watched.restarted(0)
-            watched.received(0, 1, VoteMessage(Vote(0, 1, b"\x02" * 32, 3)))
+            watched.on_received(0, 1, VoteMessage(Vote(0, 1, b"\x01" * 32, 3)))
+            watched.on_restart(0)
+            watched.on_received(0, 1, VoteMessage(Vote(0, 1, b"\x02" * 32, 3)))
         elif excuse == "no_collector":
             watched.observe(1, 1, ViewChanged(0, 1, "epoch"))
-            watched.received(1, 2, VoteMessage(Vote(0, 1, b"\x01" * 32, 3)))
-            watched.received(1, 2, VoteMessage(Vote(0, 1, b"\x02" * 32, 3)))
+            watched.on_received(1, 2, VoteMessage(Vote(0, 1, b"\x01" * 32, 3)))
+            watched.on_received(1, 2, VoteMessage(Vote(0, 1, b"\x02" * 32, 3)))
         else:
             collected(watched)
         if excuse == "full":
@@ -172,7 +172,7 @@ def proposal(chain: Chain, *, evidence: tuple[Evidence, ...] = ()) -> Block:
 
 
 def committed(chain: Chain, watched: Monitors, block: Block) -> tuple[Violation, ...]:
-    watched.proposed(block, 10)
+    watched.on_proposed(block, 10)
     watched.observe(1, 20, commit(block))
     return watched.finish(30)
 
@@ -192,7 +192,7 @@ def test_evidence_that_is_proposed_or_lost_in_a_restart() -> None:
         watched = watch(chain)
         watched.observe(0, 5, accuse(3))
         if restart:
-            watched.restarted(0)
+            watched.on_restart(0)
         block = proposal(chain, evidence=() if restart else (EVIDENCE,))
         assert committed(chain, watched, block) == ()
 
@@ -201,7 +201,7 @@ def test_who_accused_later_than_it_proposed_is_excused() -> None:
     chain = Chain()
     watched = watch(chain)
     block = proposal(chain)
-    watched.proposed(block, 4)
+    watched.on_proposed(block, 4)
     watched.observe(0, 5, accuse(3))
     watched.observe(1, 20, commit(block))
     assert watched.finish(30) == ()
@@ -211,7 +211,7 @@ def test_who_accused_while_its_block_was_held_back_is_excused() -> None:
     chain = Chain()
     watched = watch(chain)
     block = proposal(chain)
-    watched.proposed(block, 4)
+    watched.on_proposed(block, 4)
     watched.observe(0, 5, accuse(3))
     assert committed(chain, watched, block) == ()
 

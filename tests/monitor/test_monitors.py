@@ -149,7 +149,7 @@ def test_who_is_corrupted_is_believed_no_longer() -> None:
     watch = chain.watch(block_of=None, epoch_of=None, commit_within_ns=None)
     two = chain.add(1, 9, ROOT, QC(0, 0, ROOT, 0))
     watch.observe(0, 100, commit(chain.line[0]))
-    watch.corrupted(1)
+    watch.on_corrupted(1)
     watch.observe(1, 200, commit(two))
     watch.observe(0, 200, accuse(1))
     assert watch.finish(300) == ()
@@ -190,7 +190,7 @@ def test_commits_may_start_again(how: str) -> None:
     for block in chain.line:
         watch.observe(0, block.height, commit(block))
     if how == "restart":
-        watch.restarted(0)
+        watch.on_restart(0)
     else:
         watch.observe(0, 7, Reconciled(4, (), ()))
     watch.observe(0, 8, commit(chain.line[1]))
@@ -335,14 +335,14 @@ def test_no_honest_validator_is_convicted() -> None:
 def test_an_amnesiac_may_be_convicted_yet_its_commits_count() -> None:
     chain = Chain()
     watch = chain.watch(block_of=None, epoch_of=None, commit_within_ns=None)
-    watch.restarted(1, amnesia=True)
+    watch.on_restart(1, amnesia=True)
     watch.observe(0, 6, accuse(1))
     assert watch.finish(6) == ()
     watch.observe(0, 7, commit(chain.line[0]))
     watch.observe(1, 8, commit(chain.add(1, 9, ROOT, QC(0, 0, ROOT, 0))))
     assert only(watch).monitor == "agreement"
     watch = chain.watch(commit_within_ns=None)
-    watch.restarted(1)
+    watch.on_restart(1)
     watch.observe(0, 6, accuse(1))
     assert only(watch).monitor == "accountability"
 
@@ -388,7 +388,7 @@ def test_no_heal_restarts_the_clock_of_liveness() -> None:
         # A laggard's commit of an old height is no progress.
         watch.observe(1, 450, commit(chain.line[0]))
         if heal_ns is not None:
-            watch.healed(heal_ns)
+            watch.on_healed(heal_ns)
         watch.observe(0, 500, commit(chain.line[1]))
         proof = only(watch, 500).proof
         assert (proof["waited_ns"], proof.get("healed_ns")) == (400, heal_ns)

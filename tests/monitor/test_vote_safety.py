@@ -267,13 +267,13 @@ def test_who_is_not_honest_or_lost_its_memory_is_exempt() -> None:
     for node, turn in ((MIND, None), (0, "corrupted"), (0, "amnesia")):
         tree = Tree()
         if turn == "corrupted":
-            tree.watch.corrupted(node)
+            tree.watch.on_corrupted(node)
         elif turn == "amnesia":
-            tree.watch.restarted(node, amnesia=True)
+            tree.watch.on_restart(node, amnesia=True)
         tempt(tree, VotesTwice(node, 1), node)
         assert tree.found() is None
     tree = Tree()
-    tree.watch.restarted(0)
+    tree.watch.on_restart(0)
     tempt(tree, VotesTwice(0, 1))
     assert tree.found() is not None
 

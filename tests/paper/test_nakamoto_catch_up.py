@@ -16,7 +16,7 @@ from math import sqrt
 import pytest
 
 from sim.analysis.stats.theory import nakamoto, rosenfeld
-from sim.experiments.validation.components import caught_up
+from sim.experiments.validation.components import catch_up_share
 from tests.tiers import slow_after
 
 TABLE = {(0.1, 1): 0.2045873, (0.1, 2): 0.0509779, (0.3, 5): 0.1773523, (0.3, 10): 0.0416605}
@@ -37,13 +37,13 @@ def test_the_table_follows_from_its_formula(q: float, z: int) -> None:
 @pytest.mark.integration
 @pytest.mark.parametrize(("q", "z"), slow_after(1, TABLE))
 def test_a_steady_honest_chain_is_caught_as_in_the_table(q: float, z: int) -> None:
-    assert within(caught_up(q, z, TRIALS, poisson=True), TABLE[q, z])
+    assert within(catch_up_share(q, z, TRIALS, poisson=True), TABLE[q, z])
 
 
 @pytest.mark.integration
 @pytest.mark.parametrize(("q", "z"), slow_after(1, [(0.1, 2), (0.3, 5)]))
 def test_two_poisson_processes_race_as_rosenfeld_says(q: float, z: int) -> None:
-    assert within(caught_up(q, z, TRIALS, poisson=False), rosenfeld(q, z))
+    assert within(catch_up_share(q, z, TRIALS, poisson=False), rosenfeld(q, z))
 
 
 @pytest.mark.parametrize(("q", "z"), [(0.1, 1), (0.1, 2), (0.3, 5)])

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from sim import ScenarioErrors, load_scenario
 from sim.protocol.adaptive_quorum import EpochSignals, LevelState, QuorumParameters, next_level
 from sim.protocol.ledger import GenesisAccount
-from sim.protocol.membership import limit_churn, seated
+from sim.protocol.membership import limit_churn, seated_stakes
 from sim.protocol.types import Operation
 from sim.protocol.units import PPM
 from sim.protocol.weighted_voting import WeightParameters, capped_table
@@ -29,8 +29,12 @@ def test_a_fixed_quorum_ignores_every_signal(level):
 
 
 def test_seats_go_to_the_largest_stakes_and_members_win_ties():
-    assert seated([5, 9, 5, 5, 0, 7], [0, 0, 1, 0, 0, 1], 3) == (0, 9, 5, 0, 0, 7)
-    assert seated([5, 0, 1], [1, 0, 1], 3) == seated([5, 0, 1], [1, 0, 1], None) == (5, 0, 1)
+    assert seated_stakes([5, 9, 5, 5, 0, 7], [0, 0, 1, 0, 0, 1], 3) == (0, 9, 5, 0, 0, 7)
+    assert (
+        seated_stakes([5, 0, 1], [1, 0, 1], 3)
+        == seated_stakes([5, 0, 1], [1, 0, 1], None)
+        == (5, 0, 1)
+    )
 
 
 def joined(parameters, amounts: list[int], epochs: int) -> list[list[float]]:

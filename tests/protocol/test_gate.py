@@ -21,7 +21,7 @@ from sim.protocol.messages import (
     Proposal,
     signed_statements,
 )
-from sim.protocol.sync import answer
+from sim.protocol.sync import serve_blocks
 from sim.protocol.types import QC, TC, Block, Operation, Timeout
 from sim.protocol.validator import Validator
 from tests.protocol.harness import MS, Network, rules, sign
@@ -169,7 +169,7 @@ def test_what_a_sync_peer_garbles_is_not_served_on() -> None:
     assert restarted in lies
     refused = [r for r in network.seen(Rejected, restarted) if r.reason == "invalid_signature"]
     assert refused
-    response = answer(back.chain, BlocksRequest(b"", 4, 1), 4)
+    response = serve_blocks(back.chain, BlocksRequest(b"", 4, 1), 4)
     statements = signed_statements(response)
     assert len(statements) > 4
     assert all(mark == sign(who, said) for who, said, mark in statements)

@@ -10,8 +10,8 @@ import pytest
 from sim.engine.availability.certificates import CertificateTable
 from sim.engine.availability.fetching import BatchFetches
 from sim.engine.clients.work import Intake
-from sim.engine.programs.core import ProgramCore
-from sim.engine.transport.overlay import Floods
+from sim.engine.programs.core import ProgramValidator
+from sim.engine.transport.overlay import FloodPeers
 from sim.engine.transport.relays import CodedBlock
 from sim.protocol.events import Restarted
 from sim.world.cloud.tunnels import Tunnel
@@ -60,9 +60,9 @@ def a_tunnel_drains_one_percent_too_fast(patch: pytest.MonkeyPatch) -> None:
 
 
 def a_flood_returns_to_its_sender(patch: pytest.MonkeyPatch) -> None:
-    shuffled = Floods.shuffled_peers
+    shuffled = FloodPeers.shuffled_peers
     patch.setattr(
-        Floods, "shuffled_peers", lambda self, node, without: shuffled(self, node, node.id)
+        FloodPeers, "shuffled_peers", lambda self, node, without: shuffled(self, node, node.id)
     )
 
 
@@ -74,14 +74,14 @@ def one_full_slice_rebuilds_a_block(patch: pytest.MonkeyPatch) -> None:
 
 
 def a_restart_loses_the_disk(patch: pytest.MonkeyPatch) -> None:
-    handle = ProgramCore.handle
+    handle = ProgramValidator.handle
 
     def forgetful(self, event, now_ns):
         if isinstance(event, Restarted):
             self._disk.clear()
         return handle(self, event, now_ns)
 
-    patch.setattr(ProgramCore, "handle", forgetful)
+    patch.setattr(ProgramValidator, "handle", forgetful)
 
 
 PLANTS: list[tuple[str, Callable[[pytest.MonkeyPatch], None]]] = [

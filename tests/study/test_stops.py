@@ -15,7 +15,7 @@ from typer.testing import CliRunner
 from sim.cli.main import app
 from sim.engine.build import Replicate
 from sim.engine.lifecycle import checkpoints
-from sim.engine.lifecycle.stopping import graceful
+from sim.engine.lifecycle.stopping import graceful_stop
 from sim.engine.run import run
 from sim.record.folder.runs import open_run
 from sim.study import units
@@ -108,7 +108,7 @@ def test_sigterm_ends_a_script_unless_it_has_its_own_handler(tmp_path, at):
 
 
 def test_only_a_second_ctrl_c_stops_at_once():
-    with graceful() as stop:
+    with graceful_stop() as stop:
         sigterm()
         sigterm()
         assert stop.requested
@@ -117,7 +117,7 @@ def test_only_a_second_ctrl_c_stops_at_once():
 
 
 def test_a_time_limit_without_a_checkpoint_is_no_pause(tmp_path, monkeypatch):
-    monkeypatch.setattr(checkpoints, "obstacle", lambda _: "ruled out")
+    monkeypatch.setattr(checkpoints, "why_unsupported", lambda _: "ruled out")
     pool = WorkerPool(count=0, time_limit_s=1e-6)
     outcome = run_study(study(tmp_path), tmp_path, workers=pool)
     assert outcome.state == "failed"

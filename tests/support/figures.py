@@ -3,12 +3,12 @@
 import pytest
 
 from notebooks.evidence.fingerprints import TOLERANCE
-from notebooks.evidence.measurement import outdated
+from notebooks.evidence.measurement import outdated_names
 
 
 def unless_outdated(*measurements):
     """Skip a test while the pages mark one of these measurements as outdated."""
-    marked = sorted(outdated() & set(measurements))
+    marked = sorted(outdated_names() & set(measurements))
     return pytest.mark.skipif(bool(marked), reason=f"marked as outdated: {', '.join(marked)}")
 
 

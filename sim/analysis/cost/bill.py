@@ -17,7 +17,7 @@ from sim.analysis.cost.prices import COLUMNS, HOURS_PER_MONTH, Prices, price_tab
 from sim.analysis.cost.prices import PriceSource as PriceSource
 from sim.analysis.cost.usage import Usage, complete_replicates, usage_of
 from sim.analysis.diagnosis.limits import RunLimits, with_effect
-from sim.analysis.formatting import capitalised, plural, rounded
+from sim.analysis.formatting import capitalise, number_text, plural
 from sim.analysis.frames import check_place
 from sim.analysis.load.judge import judge_if_readable
 from sim.analysis.load.judgement import LoadJudgement, worst_of
@@ -154,7 +154,7 @@ class MonthlyCosts(Displayed):
             return "unknown, because no line has a price"
         text = f"{least}{dollars(self.total_usd)} per month"
         if (each := self.per_million_transactions_usd) is not None:
-            rate = rounded(self.usage.transactions_per_s, 3)
+            rate = number_text(self.usage.transactions_per_s, 3)
             text += f", {least}{dollars(each)} per million transactions at {rate} per second"
         return text
 
@@ -169,7 +169,7 @@ class MonthlyCosts(Displayed):
         )
         if sizing.edge_fleet(self.scenario):
             notes.append(sizing.EDGES_ASSUMED)
-        if peak := next(demand.peak_words(self.scenario), ""):
+        if peak := next(demand.peak_texts(self.scenario), ""):
             notes.append(
                 "The load changes with time, and the bill is for its mean. The machines must carry "
                 f"the peak of {peak}."
@@ -248,7 +248,9 @@ def _quantity(lines: Sequence[BillLine]) -> str:
     total = sum(line.quantity for line in lines)
     if lines[0].unit == "hour":
         return f"{total / HOURS_PER_MONTH:,.0f}"
-    return f"{rounded(total / 1024, 3)} TiB" if total >= 1024 else f"{rounded(total, 3)} GiB"
+    return (
+        f"{number_text(total / 1024, 3)} TiB" if total >= 1024 else f"{number_text(total, 3)} GiB"
+    )
 
 
 def price_usage(scenario: Scenario, usage: Usage, prices: PriceSource = None) -> MonthlyCosts:
@@ -323,7 +325,7 @@ def _unused_prices(prices: Prices, scenario: Scenario, lines: Sequence[BillLine]
 def _beyond_limits(scenario: Scenario, usage: Usage) -> list[str]:
     """Report the busiest region that exceeds each of its provider's limits."""
     uses = sizing.provider_uses(scenario, usage.connections, usage.peak_rates())
-    found = [f"This deployment cannot be bought: {each}." for each in sizing.exceeded(uses)]
+    found = [f"This deployment cannot be bought: {each}." for each in sizing.exceeded_limits(uses)]
     if scenario.clouds is None or scenario.clouds.tunnels is None:
         found += beyond_quota(tunnel_units(usage.tunnel_rates()))
     return found
@@ -343,7 +345,7 @@ def too_few_cores(
         if node < len(regions) and 0 < cores[regions[node]] < busy
     ]
     return [
-        f"{capitalised(Names(scenario).validator(node))} keeps {busy_cores[node]:.1f} cores busy "
+        f"{capitalise(Names(scenario).validator(node))} keeps {busy_cores[node]:.1f} cores busy "
         f"with consensus and its gateway, but its machine has {cores[regions[node]]}."
         for _, node in sorted(over)[-1:]
     ]
@@ -372,7 +374,7 @@ def _unserved_load(judgements: list[LoadJudgement]) -> list[str]:
         return [f"This deployment is overloaded: {overload}."]
     load = worst_of(judgements or [LoadJudgement()])
     if load.state == "overloaded":
-        trouble = f"does not carry its load. {capitalised(str(load))}"
+        trouble = f"does not carry its load. {capitalise(str(load))}"
     elif load.resource is not None and load.resource.follows_load:
         # A closed loop slows down instead of falling behind, and a short run shows no trend.
         trouble = f"is saturated at the {load.resource.description}"

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from sim.analysis.cost.lines import backup_lines
 from sim.analysis.cost.prices import Prices, mean_usd
-from sim.analysis.formatting import rounded
+from sim.analysis.formatting import number_text
 from sim.protocol.units import SECOND_NS
 from sim.scenario import sizing
 from sim.scenario.model import Scenario
@@ -23,15 +23,15 @@ _SPANS_BELOW_A_DAY = ((7_200, 3_600, "hours"), (120, 60, "minutes"), (0, 1, "sec
 def span_text(seconds: float) -> str:
     """Format a time with two digits, in a unit from seconds to years: `33 minutes`."""
     _, size, unit = next(each for each in (*_SPANS, *_SPANS_BELOW_A_DAY) if seconds >= each[0])
-    return f"{rounded(seconds / size, 2)} {unit}"
+    return f"{number_text(seconds / size, 2)} {unit}"
 
 
 def size_text(size_bytes: float) -> str:
     """Format a size in the binary units in which providers sell disks: `4.3 TiB`."""
     for unit, size in (("TiB", 1024 * GIB), ("GiB", GIB)):
         if size_bytes >= size:
-            return f"{rounded(size_bytes / size, 3)} {unit}"
-    return f"{rounded(size_bytes / 2**20, 3)} MiB"
+            return f"{number_text(size_bytes / size, 3)} {unit}"
+    return f"{number_text(size_bytes / 2**20, 3)} MiB"
 
 
 def _dollars(usd: float) -> str:

@@ -11,7 +11,7 @@ from sim.analysis.diagnosis.account import Absence, Account, FailedView, Failure
 from sim.analysis.diagnosis.causes import Cause
 from sim.analysis.diagnosis.wording import (
     instant_text,
-    listed,
+    list_text,
     named_validators,
     sentence,
     validators_text,
@@ -110,7 +110,7 @@ def _reason(views: Sequence[FailedView], causes: Sequence[Cause], names: Names) 
     if failure == FailureKind.NO_QUORUM:
         return "because no quorum could sign"
     if failure == FailureKind.CUT_SHORT:
-        during = f" during {listed(each.name for each in causes)}" if causes else ""
+        during = f" during {list_text(each.name for each in causes)}" if causes else ""
         return f"because validators timed out early{during}"
     if failure == FailureKind.FEW_VOTES:
         return f"because {their} block{'s' if views[1:] else ''} got too few votes in time"
@@ -124,7 +124,7 @@ def predicate(failure: FailureKind, causes: Sequence[Cause], validators: int) ->
     """Return how validators failed a view, as a predicate such as `were down due to ...`."""
     phrase, link = _PHRASES[failure]
     deed = phrase.format("were" if validators > 1 else "was")
-    return f"{deed} {link} {listed(each.name for each in causes)}" if causes else deed
+    return f"{deed} {link} {list_text(each.name for each in causes)}" if causes else deed
 
 
 def _quorum_text(account: Account, names: Names) -> str:
@@ -145,7 +145,7 @@ def _absences_text(absences: Sequence[Absence], names: Names) -> str:
         for failure, causes, nodes, share in absences[:_MOST_REASONS]
     ]
     clauses += ["others were hindered too"] if absences[_MOST_REASONS:] else []
-    return listed(clauses, len(clauses))
+    return list_text(clauses, len(clauses))
 
 
 def _remainder(account: Account) -> str:

@@ -30,7 +30,7 @@ from sim.analysis.diagnosis.wording import (
     ReasonForm,
     instant_text,
     keys_text,
-    listed,
+    list_text,
     relation_text,
     sentence,
 )
@@ -154,7 +154,7 @@ class Conclusion:
         doubt = "probably " if self.answer.doubt else ""
         if not self.causes:
             return f"{doubt}{INHERENT}" if self.entries else UNKNOWN
-        text = listed(_cause_clause(c, clause(c)) for c in self.causes if c != ADAPTIVE_QUORUM)
+        text = list_text(_cause_clause(c, clause(c)) for c in self.causes if c != ADAPTIVE_QUORUM)
         if ADAPTIVE_QUORUM in self.causes:
             text += f"{', after' if text else ''} the quorum had risen ({ADAPTIVE_QUORUM})"
         text = text.strip() + (f", so {so}" if so else "")
@@ -169,7 +169,7 @@ class Conclusion:
         text = "no fault or attack is a suspect"
         tested = "the causes"
         if names:
-            named = listed(names, most=1 if names[_IN_A_REASON:] else _IN_A_REASON)
+            named = list_text(names, most=1 if names[_IN_A_REASON:] else _IN_A_REASON)
             text = f"the {'suspects are' if names[1:] else 'suspect is'} {named}"
             tested = "them" if names[1:] else "it"
         if obstacle in _ON_REQUEST:
@@ -188,7 +188,7 @@ class Conclusion:
         finding = self.answer
         if isinstance(finding, str):
             if self.suspects:
-                names = listed((each.name for each in self.suspects), _NAMED)
+                names = list_text((each.name for each in self.suspects), _NAMED)
                 yield f"The {'suspects are' if self.suspects[1:] else 'suspect is'} {names}."
             yield from filter(None, [self._caveat])
             return
@@ -205,10 +205,10 @@ class Conclusion:
             )
         yield from self._results(finding)
         if finding.settings:
-            changes = listed(map(_change_text, finding.settings), len(finding.settings))
+            changes = list_text(map(_change_text, finding.settings), len(finding.settings))
             yield f"It does not happen with {changes}."
         if finding.bystanders:
-            names = listed(each.name for each in finding.bystanders)
+            names = list_text(each.name for each in finding.bystanders)
             yield f"With other seeds, it happens about as often without {names}."
         if finding.doubt:
             yield _DOUBTS[finding.doubt]

@@ -23,7 +23,7 @@ from sim.analysis.diagnosis.causes import ADAPTIVE_QUORUM, Cause, entries_of
 from sim.analysis.diagnosis.effects import Effect, Gap, Halt, Shortfall
 from sim.analysis.diagnosis.recorded import Recorded
 from sim.analysis.diagnosis.removal import Entries, Finding, RemovalSearch, in_order
-from sim.analysis.diagnosis.wording import instant_text, listed
+from sim.analysis.diagnosis.wording import instant_text, list_text
 from sim.protocol.units import SECOND_NS
 from sim.record.folder.runs import ReplicateResult, RunError
 from sim.record.folder.store import write_json
@@ -408,7 +408,7 @@ class Experiments:
         if not self._test and self._repetitions.count > before:
             self._spent_s += self._cost_s(effect)
         if self._progress is not None:
-            names = listed((each.key for each in in_order(kept)), most=_MOST_RUNS)
+            names = list_text((each.key for each in in_order(kept)), most=_MOST_RUNS)
             text = f"with only {names}" if kept else "without any fault or attack"
             text += f" from {instant_text(from_ns)} on" if from_ns else ""
             text += "".join(f", and a change of {each.kind}" for each in changed)

@@ -16,7 +16,7 @@ from sim.analysis.diagnosis.limits import RunLimits
 from sim.analysis.diagnosis.recorded import Recorded, shortest_pause_ns, stop_of
 from sim.analysis.diagnosis.service import ServiceEvidence
 from sim.analysis.diagnosis.wording import Incident, ReasonForm, instant_text, sentence
-from sim.analysis.formatting import DIGITS, capitalised, plural, time_text
+from sim.analysis.formatting import DIGITS, capitalise, plural, time_text
 from sim.analysis.load.judgement import LoadJudgement
 from sim.analysis.replicate import RunData
 from sim.analysis.story.agent_outages import has_stranded, stranded_text
@@ -183,7 +183,7 @@ class Diagnosis:
         if height is None and "other_height" in proof:
             # A validator reported two final chains, but nobody honest had committed the other.
             what = "an honest validator saw two conflicting final chains"
-            opening = capitalised(what)
+            opening = capitalise(what)
         opening += "" if height is None else f" from height {height:,} on"
         if lost.height:
             opening += f"; the branch that is not counted has {plural(lost.height, 'block')}"

@@ -11,7 +11,7 @@ from functools import cached_property, partial
 
 import numpy as np
 
-from sim.analysis.formatting import DIGITS, moment_text, plural, rounded, time_text
+from sim.analysis.formatting import DIGITS, moment_text, number_text, plural, time_text
 from sim.analysis.utilisation import (
     MEMPOOL,
     SATURATED_PPM,
@@ -286,7 +286,7 @@ class RunLimits:
             return ""
         sent, received = (BANDWIDTH.approximate(round(rate), DIGITS) for rate in use[:2])
         written = SIZE.approximate(round(use.written_bytes_per_s), DIGITS)
-        cores = f"{rounded(use.cores, 2)} busy cores" if use.cores >= 0.1 else "1 core"
+        cores = f"{number_text(use.cores, 2)} busy cores" if use.cores >= 0.1 else "1 core"
         leads = any(load.name == f"uplink, {LEADER}" for load in self.loads)
         work = f"{cores}, {written} per second to disk"
         if self.account.scenario.protocol.kind == "program":

@@ -30,7 +30,6 @@ from sim.scenario.notes.data_notes import parts_text
 from sim.settings.quantities import BANDWIDTH, SIZE
 from sim.world.cloud.tunnels import tunnels_between
 from sim.world.network.stations import serialisation_ns
-from sim.world.network.tcp import Connection, lossy_window_bytes
 
 _STEPS_PER_VIEW = 4
 """A path is slow if this many crossings outlast the view timer. A view needs two or three."""
@@ -103,14 +102,11 @@ def _behind_windows(course: RunCourse, size_bytes: int) -> Iterator[tuple[int, C
         return
     trip_ns = int((course.delays_ns + course.delays_ns.T).max())
     if stated.slow_start is not None:
-        new = Connection(stated.slow_start.initial_window, nagle=False)
+        new = stated.new_connection()
         yield new.send(0, size_bytes, trip_ns, 0), SLOW_START, "on a connection that starts slowly"
-    if stated.congestion_control is not None:
-        loss_ppb = int(course.tables.loss_ppb.max())
-        is_cubic = stated.congestion_control == "cubic"
-        if window_bytes := lossy_window_bytes(loss_ppb, trip_ns, is_cubic=is_cubic):
-            time_ns = size_bytes // window_bytes * trip_ns
-            yield time_ns, CONGESTION_CONTROL, "on a connection whose rate is limited by loss"
+    if window_bytes := stated.max_window_bytes(int(course.tables.loss_ppb.max()), trip_ns):
+        time_ns = size_bytes // window_bytes * trip_ns
+        yield time_ns, CONGESTION_CONTROL, "on a connection whose rate is limited by loss"
 
 
 def _across_graph_ns(course: RunCourse, size_bytes: int) -> int:

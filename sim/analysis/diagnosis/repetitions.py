@@ -26,7 +26,7 @@ from sim.analysis.diagnosis.removal import Entries
 from sim.analysis.diagnosis.wording import UPGRADE_FACTOR
 from sim.attacks.base import ValidatorAttack
 from sim.engine.build import Replicate
-from sim.engine.judging.halts import may_be_silenced_for_good, standing
+from sim.engine.judging.halts import chain_state, may_be_silenced_for_good
 from sim.engine.lifecycle.own_code import restored_modules
 from sim.engine.probe import Probe
 from sim.engine.variation import Variation
@@ -138,7 +138,7 @@ class _RepetitionWatch:
         is_idle = replicate.chain_rows.is_idle
         if isinstance(self._effect, Halt) and (is_idle or self._is_check_due(self._effect)):
             self._checked_ns = seen.now_ns
-            seen.has_halted = standing(replicate).halted_since_ns is not None
+            seen.has_halted = chain_state(replicate).halted_since_ns is not None
             seen.may_be_silenced = may_be_silenced_for_good(replicate)
         if is_idle and not seen.has_halted:
             seen.commits_ns.append(seen.now_ns)  # No commit is due, so this ends a gap too.

@@ -14,7 +14,7 @@ from sim.analysis.diagnosis.recorded import Recorded
 from sim.analysis.diagnosis.service import Metrics
 from sim.analysis.diagnosis.unserved import absence_text, absent_at_the_end, worst_served
 from sim.analysis.diagnosis.wording import Incident
-from sim.analysis.formatting import capitalised, in_words, plural
+from sim.analysis.formatting import capitalise, in_words, plural
 from sim.analysis.replicate import RunData
 from sim.record.folder.runs import RunError, read_result
 from sim.scenario.sections.checks import Check, LivenessCheck, MetricCheck, Safety
@@ -53,7 +53,7 @@ def unserved_users(course: RunCourse, metrics: Metrics, conclude: Conclude) -> I
         reason=found.reason(
             lambda cause: absence_text(*absent[cause], names) if cause in absent else ""
         ),
-        evidence=[f"{capitalised(what)} at the end."],
+        evidence=[f"{capitalise(what)} at the end."],
         form="name" if found.causes and found.causes[0] not in absent else None,
     )
 
@@ -72,7 +72,7 @@ def missed_expectations(
         what = f"the run {outcome} “{in_words(expectation)}”"
         yield found.incident(
             *("missed", 0, end_ns, end_ns),
-            title=f"{capitalised(outcome)} expectation",
+            title=f"{capitalise(outcome)} expectation",
             when="over the whole run",
             what=what,
             event=what,

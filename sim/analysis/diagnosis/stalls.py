@@ -30,7 +30,7 @@ from sim.analysis.diagnosis.network_limits import network_suspects
 from sim.analysis.diagnosis.situation import ROUNDING, Observation, Situation
 from sim.analysis.diagnosis.wording import (
     instant_text,
-    listed,
+    list_text,
     named_validators,
     sentence,
     shares_text,
@@ -298,7 +298,7 @@ class StallEvidence:
 
     def clause(self, cause: Cause) -> str:
         """Say how a cause held up the chain, and from when if commits had stopped before."""
-        text = listed(each.clause for each in self.observations(cause))
+        text = list_text(each.clause for each in self.observations(cause))
         began_ns = self._began_ns(cause)
         return f"{text} from {instant_text(began_ns)}" if self._is_late(began_ns) else text
 
@@ -357,7 +357,7 @@ class StallEvidence:
         if not seen and not account.is_complete:
             yield self._blocks_text()
         if not part.lacks_quorum and self._full:
-            full = listed(f"the {load.located}" for load in self._full)
+            full = list_text(f"the {load.located}" for load in self._full)
             yield f"In this time, {full} {'were' if self._full[1:] else 'was'} saturated."
 
     def _are_named(self, causes: Sequence[Cause]) -> bool:
@@ -393,13 +393,13 @@ class StallEvidence:
         if len(nodes) == 1:
             return f"This validator is in {counts[0][0]}."
         if not counts[_REGIONS_NAMED:] and all(n == everyone[region] for region, n in counts):
-            return f"These are all the validators of {listed(region for region, _ in counts)}."
+            return f"These are all the validators of {list_text(region for region, _ in counts)}."
         if len(counts) == 1:
             return f"These validators are in {counts[0][0]}."
         places = [(f"in {region}", n) for region, n in counts[:_REGIONS_NAMED]]
         places.append(("elsewhere", sum(n for _, n in counts[_REGIONS_NAMED:])))
         parts = [f"{n:,} {'is' if n == 1 else 'are'} {place}" for place, n in places if n]
-        return f"Of these validators, {listed(parts, len(parts))}."
+        return f"Of these validators, {list_text(parts, len(parts))}."
 
     def _consequence(self, part: Situation, causes: Sequence[Cause]) -> Iterator[str]:
         if part.has_fallen_apart and GRAPH not in causes:
@@ -433,7 +433,7 @@ class StallEvidence:
         others = [e.behind(each.clause) for e, each in absent.items() if e not in causes]
         if others and part.weights[taken].sum() <= 1 - part.quorum + ROUNDING:
             yield (
-                f"The quorum was lost only because, in addition, {listed(others)}. Even without "
+                f"The quorum was lost only because, in addition, {list_text(others)}. Even without "
                 "that, failed leaders stop the chain."
             )
 
@@ -455,7 +455,7 @@ class StallEvidence:
         clauses = [other.behind(e.clause) for other in others for e in part.observations(other)]
         if clauses:
             began = instant_text(began_ns)
-            yield f"Commits had stopped before {began}, while {listed(clauses)}."
+            yield f"Commits had stopped before {began}, while {list_text(clauses)}."
 
     def _backoff_note(self) -> Iterator[str]:
         """Yield when the links healed, if connections may have backed off during the stall."""

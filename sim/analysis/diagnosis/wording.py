@@ -89,7 +89,7 @@ class Incident:
     @property
     def because_of(self) -> str:
         """The entries that caused it by their names alone, for a short sentence."""
-        entries = listed(each.name for each in self.causes if each.section in ENTRY_NOUNS)
+        entries = list_text(each.name for each in self.causes if each.section in ENTRY_NOUNS)
         doubt = "probably " if self.certainty == "probable" else ""
         relation = relation_text(self.sufficient)
         return f"{doubt}because of {entries}" + (f"; {relation}" if relation else "")
@@ -107,7 +107,7 @@ class Incident:
 
 def keys_text(entries: Sequence[Cause]) -> str:
     """List entries by their places in the scenario."""
-    return listed((f"`{each.key}`" for each in entries), most=len(entries))
+    return list_text((f"`{each.key}`" for each in entries), most=len(entries))
 
 
 def relation_text(sets: Sequence[Sequence[Cause]]) -> str:
@@ -144,11 +144,11 @@ def validators_text(nodes: Sequence[int], share: float, names: Names) -> str:
 
 def named_validators(nodes: Sequence[int], names: Names) -> str:
     """Name a few validators one by one."""
-    each = listed(map(names.cited, nodes), _VALIDATORS_NAMED)
+    each = list_text(map(names.cited, nodes), _VALIDATORS_NAMED)
     return f"validator{'s' if nodes[1:] else ''} {each}"
 
 
-def listed(parts: Iterable[str], most: int = 3) -> str:
+def list_text(parts: Iterable[str], most: int = 3) -> str:
     """Join the first few different parts with commas and a final `and`."""
     kept = list(dict.fromkeys(parts))
     if len(kept) > most:

@@ -10,7 +10,7 @@ import polars as pl
 from sim.analysis.diagnosis.limits import RunLimits
 from sim.analysis.load.bursts import last_third
 from sim.analysis.load.service_levels import is_service_level
-from sim.analysis.load.trend import CALM
+from sim.analysis.load.trend import LIGHT_LOAD
 from sim.analysis.utilisation import ClassLoad
 from sim.engine.judging.machine_use import MachineAccount
 from sim.protocol.units import PPM, SECOND_NS
@@ -33,7 +33,7 @@ _FEWER_QUERIES = 0.95
 
 def is_busy_directory(load: ClassLoad) -> bool:
     """Return whether a load is that of a directory which may hold requests back."""
-    return load.station == _DIRECTORY and load.sustained_ppm >= CALM * PPM
+    return load.station == _DIRECTORY and load.sustained_ppm >= LIGHT_LOAD * PPM
 
 
 def are_cold(account: MachineAccount, at_ns: int) -> bool:

@@ -17,7 +17,7 @@ from sim.analysis.load.judgement import CACHE_TTL, LoadFinding, LoadJudgement, w
 from sim.analysis.load.requests import LostRequests, out_of_reach
 from sim.analysis.load.service_levels import missed_levels
 from sim.analysis.load.stale import stale_reasons
-from sim.analysis.load.trend import CALM, FEW_WAITING, GROWTH, QUEUE_GROWTH, ROOMY, growth
+from sim.analysis.load.trend import FEW_WAITING, GROWTH, LIGHT_LOAD, QUEUE_GROWTH, ROOMY, growth
 from sim.analysis.results import results_of
 from sim.analysis.utilisation import MEMPOOL, NEVER_IDLE_PPM, ClassLoad, never_idle
 from sim.engine.validators.servers import LEADER
@@ -147,7 +147,7 @@ class _LoadJudge:
 
     @property
     def _has_headroom(self) -> bool:
-        return self._busiest < CALM
+        return self._busiest < LIGHT_LOAD
 
     def _judge_losses(self, lost: LostRequests) -> None:
         """Count requests that are refused or fail in the period's last two thirds, to its end."""

@@ -17,7 +17,7 @@ FEW_WAITING = 10
 """A backlog may grow by this many messages in a whole trial: with little traffic that is noise."""
 _LEAST_SECONDS = 6
 """The fewest seconds after the warm-up from which a trend is estimated."""
-CALM = 0.8
+LIGHT_LOAD = 0.8
 """Below this utilisation, even a period that is too short for a trend needs no longer trial."""
 ROOMY = 0.95
 """Below this utilisation, a resource is idle too often for a backlog to grow there."""
@@ -46,7 +46,7 @@ def growth(
     n = len(settled)
     line = line_through(list(enumerate(settled)))
     if line is None or n < _LEAST_SECONDS:
-        return 0 if calm and waiting and waiting[-1] <= (1 - CALM) * submitted else None
+        return 0 if calm and waiting and waiting[-1] <= (1 - LIGHT_LOAD) * submitted else None
     rate = submitted / len(waiting)
     limit = max(tolerance * rate, FEW_WAITING / n)
     if line.slope <= limit and (calm or has_room or is_long):

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from textwrap import wrap
 
 from sim.analysis.card import TextTable
-from sim.analysis.formatting import capitalised
+from sim.analysis.formatting import capitalise
 from sim.analysis.markup.latex_text import code_of, latex_text, unprintable
 
 _HEAD_COLUMNS = 13
@@ -49,7 +49,7 @@ def markdown_table(table: TextTable) -> str:
 
 
 def _caption(table: TextTable) -> str:
-    notes = [capitalised(note) for note in table.notes]
+    notes = [capitalise(note) for note in table.notes]
     sentences = filter(None, [table.title, *notes])
     return " ".join(text if text.endswith((".", "?", "!")) else f"{text}." for text in sentences)
 

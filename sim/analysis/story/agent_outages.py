@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from functools import partial
 
-from sim.analysis.formatting import DIGITS, join, plural, rounded, time_text
+from sim.analysis.formatting import DIGITS, join, number_text, plural, time_text
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.folder.runs import ReplicateResult, Run, RunError
 from sim.record.metrics.availability import LEFT_BEHIND, Availability, by_region, overall
@@ -103,7 +103,7 @@ def _agent_time(lost_ns: int) -> str:
     """Format a time that is summed over agents: `2.8 agent-seconds`, `1,197 agent-minutes`."""
     seconds = lost_ns / SECOND_NS
     value, unit = (seconds, "second") if seconds < _MINUTE_S else (seconds / _MINUTE_S, "minute")
-    number = rounded(value, DIGITS)
+    number = number_text(value, DIGITS)
     return f"{number} agent-{unit}{'' if number == '1' else 's'}"
 
 

@@ -11,7 +11,7 @@ from contextlib import suppress
 from sim.analysis.diagnosis.account_text import views_text
 from sim.analysis.diagnosis.causes import fault_text
 from sim.analysis.diagnosis.wording import INHERENT, Incident, instant_text
-from sim.analysis.formatting import capitalised, deadline_text, in_words, join, plural, time_text
+from sim.analysis.formatting import capitalise, deadline_text, in_words, join, plural, time_text
 from sim.analysis.results import point_label, readable_scenario, shown_replicate, stored_results
 from sim.analysis.story.agent_outages import limit_on_failover
 from sim.analysis.story.headlines import Headlines
@@ -88,12 +88,12 @@ def answer_of(lines: Headlines, stored: StoredResult) -> list[str]:
         shown = _sentences(verdict, happened)
         shown = f"{_place(run, stored)}, {shown[0].lower()}{shown[1:]}"
         passages = [join(_tally(run), reservation_of(run), by=", "), shown, limit]
-    return [f"{capitalised(text)}.".replace("`", "") for text in passages if text]
+    return [f"{capitalise(text)}.".replace("`", "") for text in passages if text]
 
 
 def _sentences(*clauses: str) -> str:
     """Join clauses as sentences. The last one gets no full stop."""
-    return ". ".join(capitalised(each) for each in clauses if each)
+    return ". ".join(capitalise(each) for each in clauses if each)
 
 
 def _how(incident: Incident, names: Names) -> list[str]:

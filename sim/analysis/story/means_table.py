@@ -12,8 +12,8 @@ from sim.analysis.formatting import (
     both_ends,
     brief,
     multiple,
+    number_text,
     plus_minus,
-    rounded,
     spread,
 )
 from sim.analysis.results import PointRow, Results, readable_scenario, results_of
@@ -60,7 +60,8 @@ def _cell(row: PointRow, name: str, size: float, mark: str) -> str:
         return mark or "-"
     count = f" [{mean.n}]" if row.unmeasured[name] else ""
     if not mean.reach > 0:
-        return f"{mark}{rounded(mean.estimate / size, _DIGITS)}{spread(mean, mean.estimate)}{count}"
+        value = number_text(mean.estimate / size, _DIGITS)
+        return f"{mark}{value}{spread(mean, mean.estimate)}{count}"
     decimals = max(0, REACH_DIGITS - 1 - floor(log10(mean.reach / size)))
     lower, upper = mean.lower / size, mean.upper / size
     in_unit = replace(mean, estimate=mean.estimate / size, lower=lower, upper=upper)

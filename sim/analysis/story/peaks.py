@@ -8,7 +8,7 @@ from dataclasses import replace
 import numpy as np
 
 from sim.analysis.diagnosis.service import honest_outcomes
-from sim.analysis.formatting import rounded
+from sim.analysis.formatting import number_text
 from sim.protocol.units import SECOND_NS
 from sim.readers.load.tables import LoadTable, read_load
 from sim.record.folder.runs import ReplicateResult, Run
@@ -48,7 +48,7 @@ def missed_peak(run: Run, scenario: Scenario, result: ReplicateResult) -> str:
     lowest = min(shares, key=shares.__getitem__, default=None)
     if lowest is None or shares[lowest] >= _REACHED:
         return ""
-    peak = f"{rounded(peaks[lowest], 3)} {_REQUESTS[lowest]} per second"
+    peak = f"{number_text(peaks[lowest], 3)} {_REQUESTS[lowest]} per second"
     return (
         f"the run reached only {100 * shares[lowest]:.0f} % of the load's peak of {peak}; "
         "`creto-sim capacity` tests the peak"

@@ -16,7 +16,7 @@ from sim.attacks.sybils import Newcomers
 from sim.attacks.triggers import Trigger
 from sim.engine.attacks.impact import AttackImpact
 from sim.engine.attacks.strikes import AttackActivity
-from sim.engine.transport.node import Core
+from sim.engine.transport.node import StateMachine
 from sim.faults.rollout import RolloutProgress
 from sim.protocol.chain import Chain
 from sim.protocol.events import Event, OperationSubmitted, Restarted
@@ -60,7 +60,7 @@ class AttackToken(NamedTuple):
     token: Any
 
 
-class AttackedCore:
+class AttackedValidator:
     """A validator's state machine whose events and effects pass through attacks in order.
 
     It wraps the validator, so `handle` returns the effects that really leave the node. A trigger
@@ -70,7 +70,7 @@ class AttackedCore:
 
     def __init__(self, validator: Validator, attacks: tuple[TimedAttack, ...]) -> None:
         self.core = validator
-        self.host: Core = validator
+        self.host: StateMachine = validator
         """The object that handles events: the state machine, or the faulty machine around it."""
         self._me = validator.me
         self._attacks = attacks

@@ -14,7 +14,7 @@ from sim.attacks.message_kinds import BATCH, CODED_CHUNK, REPAIR_REQUEST
 from sim.attacks.message_rules import Hop, MessageRules, RuleAttack
 from sim.attacks.rule_settings import MessageRule
 from sim.attacks.twins import Twins
-from sim.engine.attacks.attach import AttackedCore, TimedAttack
+from sim.engine.attacks.attach import AttackedValidator, TimedAttack
 from sim.engine.faults.on_agents import AgentModelFaults
 from sim.engine.transport.node import Node
 from sim.engine.transport.transmission import Transmission
@@ -47,7 +47,9 @@ def turning_points(scenario: Scenario) -> list[int]:
     return [at for each in attacks for at in (each.start_ns, each.end_ns) if at is not None]
 
 
-def tamper(scenario: Scenario, driver: Driver, agent_model: AgentModelFaults | None) -> None:
+def install_tampering(
+    scenario: Scenario, driver: Driver, agent_model: AgentModelFaults | None
+) -> None:
     """Apply attackers' rules to the batches and relayed messages that the engine sends for them."""
     has_rules = any(isinstance(each, MessageRules) for each in scenario.adversaries)
     has_relays = scenario.consensus.dissemination.kind != "star"
@@ -61,7 +63,7 @@ def tamper(scenario: Scenario, driver: Driver, agent_model: AgentModelFaults | N
         driver.env.at(GRID_NS, traffic.update_each_step, agent_model)
 
 
-def surround(attacks: Iterable[list[TimedAttack]], driver: Driver) -> None:
+def set_surroundings(attacks: Iterable[list[TimedAttack]], driver: Driver) -> None:
     """Give each rule-based attack access to its validators' peers and transaction source."""
     for of_validator in attacks:
         for timed in of_validator:
@@ -93,7 +95,11 @@ class CarriedTraffic:
 
     def _active_attacks(self, node: int) -> Sequence[ValidatorAttack]:
         attacked = self._transport.nodes[node].attacked
-        return attacked.acting_at(self._queue.now_ns) if isinstance(attacked, AttackedCore) else ()
+        return (
+            attacked.acting_at(self._queue.now_ns)
+            if isinstance(attacked, AttackedValidator)
+            else ()
+        )
 
     def _rule_attacks(self, node: int) -> list[MessageRules]:
         return [attack for attack in self._active_attacks(node) if isinstance(attack, MessageRules)]
@@ -118,7 +124,7 @@ class CarriedTraffic:
                     verdict = _with_rule(verdict or LinkVerdict(), rule)
         return verdict
 
-    def relayed_now(self, node: Node, sent: Transmission, targets: list[int]) -> list[int]:
+    def filter_relay_targets(self, node: Node, sent: Transmission, targets: list[int]) -> list[int]:
         """Return the targets that get a relayed message now; delay or drop it for the others."""
         if node.attacked is None:
             return targets
@@ -147,7 +153,7 @@ class CarriedTraffic:
                     targets = [to for to in targets if to not in other]
         return targets
 
-    def received(self, node: Node, sent: Transmission, peer: int) -> LinkVerdict:
+    def inbound_verdict(self, node: Node, sent: Transmission, peer: int) -> LinkVerdict:
         """Return the verdict of a validator's attack rules on a relayed message from `peer`."""
         return self._hop_verdict(node, Hop(sent.message, _coded_kind(sent), peer, False))
 
@@ -168,7 +174,7 @@ class CarriedTraffic:
         rules = self.link_rules(BATCH)
         if rules != agent_model.attackers_rules:
             agent_model.attackers_rules = rules
-            agent_model.rules_changed(self._queue.now_ns)
+            agent_model.apply_link_rules(self._queue.now_ns)
 
     def link_rules(self, kind: str) -> list[LinkRule]:
         """Return what attackers do to one kind of traffic now, as rules for their links."""

@@ -106,7 +106,7 @@ class AgentAttackSchedule:
 
     def _end_attack(self, rank: int) -> None:
         self._switch_attack(rank, False)
-        self._monitors.healed(self._env.now)
+        self._monitors.on_healed(self._env.now)
 
     def _check_trigger(self, rank: int) -> None:
         """Switch an attack on or off by its trigger, now and after each time step."""

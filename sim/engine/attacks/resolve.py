@@ -13,7 +13,7 @@ from simpy.events import URGENT
 from sim.attacks.base import OwnAttack, ValidatorAttack
 from sim.attacks.sybils import Newcomers
 from sim.attacks.triggers import trigger_of
-from sim.engine.attacks.attach import AttackedCore, TimedAttack
+from sim.engine.attacks.attach import AttackedValidator, TimedAttack
 from sim.engine.attacks.coalitions import join_coalitions, stream_name
 from sim.engine.faults.injector import record_attack
 from sim.engine.faults.resolve import members_of, version_of
@@ -119,7 +119,7 @@ def attach(
     for node, owners in attacks.items():
         # A baseline's replica has all that an attack needs: an id, an epoch and a view.
         validator = cast("Validator", driver.nodes[node].validator)
-        driver.nodes[node].take_over(AttackedCore(validator, tuple(owners)))
+        driver.nodes[node].take_over(AttackedValidator(validator, tuple(owners)))
         for timed in owners:
             if timed.place not in recorded:
                 recorded.add(timed.place)
@@ -127,7 +127,7 @@ def attach(
             driver.env.at(timed.start_ns, _wake_attacker, (driver, node))
             if timed.end_ns <= scenario.duration_ns:
                 driver.env.at(timed.end_ns, _deactivate_attacker, (timed, node), URGENT)
-                driver.env.at(timed.end_ns, monitors.healed, timed.end_ns, URGENT)
+                driver.env.at(timed.end_ns, monitors.on_healed, timed.end_ns, URGENT)
 
 
 def _record_activity(

@@ -10,7 +10,7 @@ from sim.engine.faults.resolve import attack_key
 from sim.engine.transport.paths import NetworkPaths
 
 
-def waiting_twins(attacks: Iterable[list[TimedAttack]]) -> list[TimedAttack]:
+def conditional_twins(attacks: Iterable[list[TimedAttack]]) -> list[TimedAttack]:
     """Return each Twins attack whose partition depends on a trigger or on a rollout."""
     found = {
         timed.place: timed

@@ -67,7 +67,7 @@ def _balanced_sides(scenario: Scenario, census: Census, places: list[int]) -> tu
     if is_capped := bool(held_by_cap(scenario, census.stakes)):
         weights = _weights_after_joining(scenario, census)
     honest = [i for i in range(len(weights)) if i not in owned]
-    first, second = balanced(honest, weights, equal_numbers=not is_capped)
+    first, second = split_by_weight(honest, weights, equal_numbers=not is_capped)
     return IdsEnd(ids=first), IdsEnd(ids=second)
 
 
@@ -84,7 +84,7 @@ def _weights_after_joining(scenario: Scenario, census: Census) -> list[int]:
     return list(voting_weights(joined, amounts))
 
 
-def balanced(
+def split_by_weight(
     validators: Sequence[int], weights: Sequence[int], *, equal_numbers: bool = True
 ) -> tuple[tuple[int, ...], tuple[int, ...]]:
     """Split validators into two halves of nearly equal weight.

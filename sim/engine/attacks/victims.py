@@ -38,7 +38,7 @@ def weight_ppm(epoch: EpochParameters, validators: Iterable[int]) -> int:
     return sum(epoch.weights.weights[who] for who in validators) * PPM // epoch.weights.total
 
 
-def burned(ledger: Ledger, tip: BlockId, validators: Collection[int]) -> int:
+def burned_stake(ledger: Ledger, tip: BlockId, validators: Collection[int]) -> int:
     """Return the stake that some validators have lost on the chain that ends at `tip`."""
 
     before = holdings(ledger.state(ledger.genesis_block.id).books.stake)
@@ -130,7 +130,7 @@ class Victims:
         found: Metrics = {}
         for name, group in (("attacker", attackers), ("victim", victims)):
             if group:
-                found[f"{name}_stake_slashed"] = burned(ledger, tip, group) if ledger else 0
+                found[f"{name}_stake_slashed"] = burned_stake(ledger, tip, group) if ledger else 0
         if victims:
             found["victim_weight_ppm"] = weight_ppm(epoch, victims)
             found["victim_blocks_behind"] = self._chain.height - min(map(self._height, victims))

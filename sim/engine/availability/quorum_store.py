@@ -42,7 +42,7 @@ class QuorumStore:
         self._room = max(1, scenario.consensus.mempool_refs // len(nodes))
         """The most batches of one gateway that a mempool takes."""
         self._commits = FirstCommits(len(nodes))
-        key = resolved.chance.key("batches/certificates")
+        key = resolved.streams.key("batches/certificates")
         weights = np.array(resolved.first.weights.weights, np.int64)
         self._table = CertificateTable(store, transport, list(resolved.regions), weights, key)
         after_ns = scenario.agents.pull_after_ns if scenario.agents else None

@@ -66,8 +66,8 @@ class BatchedPayload(QueuedPayload):
         self._next_close_ns[node.id] = when_ns
         self._env.at(when_ns, self._close_batches, node)
 
-    def crashed(self, node: Node) -> None:
-        self._copies.crashed(node)
+    def on_crash(self, node: Node) -> None:
+        self._copies.on_crash(node)
 
     def _close_batches(self, node: Node) -> None:
         """Batch and send the transactions that a validator has received since its last batch."""

@@ -106,12 +106,14 @@ class ClientPayload:
         self._genuine = Recent(_GENUINE_KEPT)
         """The payloads that are known to consist of real batches. All voters ask the same."""
         self._faults: tuple[NetworkPaths, Callable[[int, int], bool], int] | None = None
-        """The arguments of `obey`; None if every leader hears every gateway."""
+        """The arguments of `apply_faults`; None if every leader hears every gateway."""
         self._outages: ConnectionOutages | None = None
         self._paces: dict[int, _Pace] = {}
         """The validators whose transactions wait for the downlink."""
 
-    def obey(self, paths: NetworkPaths, is_up: Callable[[int, int], bool], key: int) -> None:
+    def apply_faults(
+        self, paths: NetworkPaths, is_up: Callable[[int, int], bool], key: int
+    ) -> None:
         """Make link rules and crashes delay or block transactions on their way to a leader.
 
         `is_up` says whether a validator runs at a time. `key` seeds the draws of the rules.
@@ -120,10 +122,10 @@ class ClientPayload:
 
     def connect(self, transport: Transport, key: int) -> None:
         """Make the transactions cross a simulated network. `key` seeds their random draws."""
-        self.obey(transport.paths, partial(_is_running, transport.nodes), key)
+        self.apply_faults(transport.paths, partial(_is_running, transport.nodes), key)
         self._outages = transport.connections.outages
 
-    def crashed(self, node: Node) -> None:
+    def on_crash(self, node: Node) -> None:
         """Drop the transactions that a validator is sending or receiving when it crashes."""
 
     def _gateways_of(self, proposer: int) -> Sequence[int]:
@@ -142,7 +144,9 @@ class ClientPayload:
         elif paths.has_rules or paths.tunnels is not None:
             others = [gateway for gateway in running if gateway != proposer]
             delays_ns = dict.fromkeys(running, 0)
-            delays_ns |= {by: paths.held_ns(None, by, proposer, key, now_ns) for by in others}
+            delays_ns |= {
+                by: paths.added_delay_ns(None, by, proposer, key, now_ns) for by in others
+            }
         else:
             return [(gateway, now_ns) for gateway in running]
         unreachable = [gateway for gateway in running if delays_ns.get(gateway, NEVER) >= NEVER]
@@ -161,10 +165,10 @@ class ClientPayload:
             if self._ready_at_gateway_ns(gateway, self._next_tx[gateway], now_ns) <= now_ns
         ]
         if paths.overlay is None:
-            self._outages.use([(gateway, proposer) for gateway in waiting])
+            self._outages.detect_outages([(gateway, proposer) for gateway in waiting])
         elif waiting:
             # In a graph of peers, a transaction is passed on over every edge.
-            self._outages.use(paths.overlay.graph.edges)
+            self._outages.detect_outages(paths.overlay.graph.edges)
 
     def _total_submitted(self, now_ns: int) -> int:
         return self._profile.integral(now_ns) // NS_NHZ

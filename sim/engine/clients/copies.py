@@ -342,7 +342,7 @@ class BatchCopies:
 
     def _usual_ns(self, route: Route) -> int:
         """Return the usual delay of a route."""
-        return self._paths.usual_ns(route.source.id, route.target.id)
+        return self._paths.base_delay_ns(route.source.id, route.target.id)
 
     def _set_due(self, batch: ClientBatch, to: int, due_ns: int) -> None:
         """Record the time of the next event of a batch's copy on its way to validator `to`."""
@@ -453,7 +453,9 @@ class BatchCopies:
 
     def _lose(self, copy: BatchCopy, reason: str) -> None:
         """Count a lost copy, and queue it for retransmission unless it was pulled."""
-        self._transport.traffic.lost_batch(reason, copy.flow, copy.pair, copy.batch.size_bytes)
+        self._transport.traffic.count_batch_loss(
+            reason, copy.flow, copy.pair, copy.batch.size_bytes
+        )
         flow = copy.flow if copy.flow is self._pulled else self._resent
         self._requeue(copy.route, copy.batch, flow)
 
@@ -502,7 +504,7 @@ class BatchCopies:
     def _pull(self, batch: ClientBatch, asker: Node) -> None:
         """Request a batch from the nearest holder that can be reached in both directions."""
         now = self._queue.now_ns
-        usual_ns = self._paths.usual_ns
+        usual_ns = self._paths.base_delay_ns
         holders = [node for node in self._nodes if batch.held_ns[node.id] <= now]
         holders.sort(key=lambda node: (usual_ns(asker.id, node.id), proceed(batch.key, node.id)))
         for holder in holders:
@@ -527,7 +529,7 @@ class BatchCopies:
         else:
             batch.due_ns.pop(route.target.id, None)
 
-    def crashed(self, node: Node) -> None:
+    def on_crash(self, node: Node) -> None:
         """Empty the lanes of a validator that crashes now, and close its connections."""
         now = self._queue.now_ns
         me = node.id

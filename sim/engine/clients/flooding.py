@@ -115,7 +115,7 @@ class FloodedCopies(BatchCopies):
         """
         now = self._queue.now_ns
         senders = self._overlay.graph.predecessors(validator)
-        hops_ns = [self._paths.usual_ns(peer, validator) for peer in senders]
+        hops_ns = [self._paths.base_delay_ns(peer, validator) for peer in senders]
         later_ns = now + max(min(hops_ns, default=0), self._min_poll_interval_ns(batch))
         due_ns = batch.due_ns.get(validator, NEVER)
         if due_ns == NEVER and validator in batch.due_ns:

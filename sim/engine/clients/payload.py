@@ -108,7 +108,7 @@ class AgentPayload:
             return ()
         gateways = zip(self._committed, final_tx, strict=True)
         refs = [ref for committed, first in gateways for ref in committed.since(first, most)]
-        return self._agent_model.made(tuple(refs))
+        return self._agent_model.genuine_refs(tuple(refs))
 
     def ready_ns(self, validator: int, refs: tuple[PayloadRef, ...], now_ns: int) -> int:
         self._advance_agents(now_ns)
@@ -151,7 +151,7 @@ class AgentPayload:
             self._held.clear()
         found = self._held.get(id(refs))
         if found is None or found[0] is not refs:
-            made = len(self._agent_model.made(refs)) == len(refs)
+            made = len(self._agent_model.genuine_refs(refs)) == len(refs)
             found = (refs, self._agent_model.held_by_all(refs).tolist() if made else None)
             self._held[id(refs)] = found
         return found[1]
@@ -173,7 +173,7 @@ class AgentPayload:
         return min(unknown_ns, int(self._agent_model.held_ns(wanted)[:, validator].min()))
 
     def give_back(self, validator: int, refs: tuple[PayloadRef, ...]) -> None:
-        self._returned.setdefault(validator, []).extend(self._agent_model.made(refs))
+        self._returned.setdefault(validator, []).extend(self._agent_model.genuine_refs(refs))
 
     def commit(self, block: Block, now_ns: int) -> None:
         """Mark a block's transactions as committed, except those that a rival block committed.
@@ -182,7 +182,7 @@ class AgentPayload:
         committed, which violates safety, each transaction counts once, at its first commit.
         """
         committed = self._committed
-        made = self._agent_model.made(block.payload)
+        made = self._agent_model.genuine_refs(block.payload)
         refs = tuple([ref for ref in made if ref.first >= committed[ref.gateway].end])
         if refs:
             for ref in refs:

@@ -44,7 +44,7 @@ class QueuedPayload(ClientPayload):
         self._largest = 1
         self._env = resolved.env
         self._nodes = nodes
-        _, crypto, _ = schemes.applied(scenario.signatures, resolved.costs)
+        _, crypto, _ = schemes.sizes_and_costs(scenario.signatures, resolved.costs)
         self._costs = costs = TransactionCosts.of(clients, crypto)
         hardware = Servers(scenario).hardware
         own_ns = sum(costs[:2])

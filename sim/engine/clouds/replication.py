@@ -36,7 +36,7 @@ from sim.world.chance import begin, proceed
 from sim.world.cloud.recovery import Stages
 from sim.world.cloud.replication import ReplicatedRecord, Stream
 from sim.world.crypto.suites import SIGNATURE_BYTES
-from sim.world.network.links import added_ns, stopped
+from sim.world.network.links import added_ns, is_lost
 from sim.world.network.stations import NS, serialisation_ns
 
 if TYPE_CHECKING:
@@ -115,7 +115,7 @@ class Replication:
         self._transport = transport
         self._tables = transport.tables
         self._paths = transport.paths
-        self._key = resolved.chance.key("clouds/replication")
+        self._key = resolved.streams.key("clouds/replication")
         self._rates = stages.recovery.records
         self.bits_per_s = stages.recovery.stream_bits_per_s
         from_backups = stages.recovery.standby == "backup"
@@ -230,7 +230,7 @@ class Replication:
     def _send_next_piece(self, pair: Pair) -> None:
         """Send the next part of a record to the standby site, unless one is being sent."""
         sender = self._first_live_member(pair)
-        size = pair.stream.take()
+        size = pair.stream.next_piece_bytes()
         if pair.busy or pair.away or not size or sender is None:
             return
         size = min(size, piece_bytes(self._bits_per_s(sender, pair)))
@@ -238,8 +238,8 @@ class Replication:
         pair.draws += 1
         now = self._env.now
         bits = proceed(begin(self._key, pair.number), pair.draws)
-        verdict = self._paths.ruled(sender.id, pair.host, now, bits)
-        if stopped(verdict):
+        verdict = self._paths.link_verdict(sender.id, pair.host, now, bits)
+        if is_lost(verdict):
             self._env.at(now + RETRY_NS, self._retry_send, pair)
             return
         piece = _Piece(pair, sender, sender.life, size, bits, added_ns(verdict), now)
@@ -275,7 +275,7 @@ class Replication:
             link = piece.sender.id, pair.host
             delay = self._paths.wire_ns(link, (source, target), size, delay, piece.bits, now)
             pair.last_ns = arrives = max(now + delay + piece.extra_ns, pair.last_ns)
-            due = (pair, size, pair.stream.left(size))
+            due = (pair, size, pair.stream.on_sent(size))
             self._env.at(arrives, self._enter_downlink, (due, now - piece.begun_ns))
         self._send_next_piece(pair)
 
@@ -287,7 +287,7 @@ class Replication:
 
     def _on_piece_arrived(self, due: tuple[Pair, int, bool], _has_passed: bool) -> None:
         pair, size, last = due
-        pair.stream.arrived(size, last=last)
+        pair.stream.on_arrival(size, last=last)
 
 
 def piece_bytes(stream_bits_per_s: int) -> int:

@@ -224,7 +224,7 @@ class CloudServices:
         for region, acts in Counter(self._regions[node] for node in injection.nodes).items():
             self.record(region, now_ns, "machines", action, acts)
 
-    def audited(self, keeper: int, columns: Mapping[str, Any]) -> None:
+    def copy_audit_records(self, keeper: int, columns: Mapping[str, Any]) -> None:
         """Copy new audit log records to the cloud audit trail of validator `keeper`'s region."""
         rows = zip(columns["time_ns"], columns["action"], columns["acts"], strict=True)
         for time_ns, action, acts in rows:

@@ -33,14 +33,14 @@ from sim.protocol.chain import Chain
 from sim.protocol.effects import PersistentState
 from sim.protocol.events import BlocksReceived
 from sim.protocol.messages import BlocksRequest, BlocksResponse, wire_size_bytes
-from sim.protocol.sync import ANYTHING, answer
+from sim.protocol.sync import ANYTHING, serve_blocks
 from sim.protocol.types import Block
 from sim.protocol.validator import Validator
 from sim.record.tables.recorder import Sink
 from sim.world.chance import mix
 from sim.world.cloud.recovery import Stages
 from sim.world.crypto.suites import SIGNATURE_BYTES
-from sim.world.network.links import stopped
+from sim.world.network.links import is_lost
 from sim.world.network.regions import provider_of
 from sim.world.network.stations import serialisation_ns
 
@@ -89,7 +89,7 @@ class Standby:
         sink: Sink,
     ) -> None:
         self._env = resolved.env
-        self._new_state_machine = resolved.core
+        self._new_state_machine = resolved.new_state_machine
         self._replication = replication
         self._stages = stages
         self._recovery = stages.recovery
@@ -99,8 +99,8 @@ class Standby:
         self._observer = observer
         self._healed = healed
         self._row = sink.append_row
-        self._rng = resolved.chance.stream("clouds/recovery")
-        self._checks_key = resolved.chance.key("clouds/health_checks")
+        self._rng = resolved.streams.stream("clouds/recovery")
+        self._checks_key = resolved.streams.key("clouds/health_checks")
         self._regions = [RegionState(pair) for pair in replication.pairs.values()]
         self._nodes = injector.nodes
         self._homes = [node.region for node in self._nodes]
@@ -204,10 +204,10 @@ class Standby:
             if not self._nodes[node].up:
                 continue
             verdicts = [
-                self._paths.ruled(a, b, now, mix(self._checks_key, now, a << 32 | b))
+                self._paths.link_verdict(a, b, now, mix(self._checks_key, now, a << 32 | b))
                 for a, b in ((host, node), (node, host))
             ]
-            if not any(map(stopped, verdicts)):
+            if not any(map(is_lost, verdicts)):
                 return True
         return False
 
@@ -436,7 +436,7 @@ def load_blocks(validator: Validator, chain: Chain, height: int | None) -> int:
     fetched = 0
     while height is None or above < height:
         epoch = validator.chain.epoch.epoch
-        response = answer(chain, BlocksRequest(ANYTHING, above, epoch), _LOADED_BLOCKS)
+        response = serve_blocks(chain, BlocksRequest(ANYTHING, above, epoch), _LOADED_BLOCKS)
         known = [b for b in response.blocks if height is None or b.height <= height]
         if len(known) < len(response.blocks):
             following = response.blocks[len(known)]

@@ -24,7 +24,7 @@ from sim.world.compliance.access_controller import AccessController
 from sim.world.compliance.audit_logger import AuditLogger, LogUnwritable, Outcome
 from sim.world.compliance.settings import Compliance, Transit
 from sim.world.crypto.costs import CostModel
-from sim.world.network.links import added_ns, stopped
+from sim.world.network.links import added_ns, is_lost
 
 # The results of an action. A refused action did not happen, because it could not be logged.
 ALLOWED = ""
@@ -47,7 +47,7 @@ class ComplianceNetwork:
         self._paths = transport.paths
         self._traffic = transport.traffic
         self._transit = transit
-        self._key = resolved.chance.key("compliance/messages")
+        self._key = resolved.streams.key("compliance/messages")
         self._sent = 0
         self._hosts: dict[str, list[Node]] = {}
         for node, region in zip(self.nodes, self.regions, strict=True):
@@ -77,8 +77,8 @@ class ComplianceNetwork:
         ends = source.region, target.region
         self._traffic.offer_other("services", "compliance", *ends, size_bytes)
         bits = mix(self._key, self._sent)
-        verdict = self._paths.ruled(source.id, target.id, now, bits)
-        if stopped(verdict):
+        verdict = self._paths.link_verdict(source.id, target.id, now, bits)
+        if is_lost(verdict):
             return None
         opened = target.cpu.serve(now, work_ns) - now
         delay = self._tables.delay_ns(*ends, bits)

@@ -77,7 +77,7 @@ def _build_context(
         settings=settings,
         network=ComplianceNetwork(resolved, transport, settings.transit),
         costs=resolved.costs,
-        streams=resolved.chance,
+        streams=resolved.streams,
         recorder=rows,
         log=log,
         access=AccessController(settings.access, log),
@@ -174,7 +174,7 @@ class ComplianceRuntime(CompliancePart):
 
     # Actions of validators and agents
 
-    def heard(self, table: str, values: Mapping[str, Any]) -> None:
+    def audit_row(self, table: str, values: Mapping[str, Any]) -> None:
         """Write an audit record for a row of the validators' tables, if it calls for one."""
         record = self._context.record
         if table == "epochs":
@@ -194,7 +194,7 @@ class ComplianceRuntime(CompliancePart):
             else:
                 record("protocol", "slash", about, detail=f"{values['slashed']} for {kind}")
 
-    def admitted(self, traffic: Mapping[str, I64]) -> None:
+    def audit_agent_traffic(self, traffic: Mapping[str, I64]) -> None:
         """Log the agents' traffic of the last second, as counts rather than single messages.
 
         Each offered message counts as a cached access decision for its class at its gateway.
@@ -230,7 +230,7 @@ class ComplianceRuntime(CompliancePart):
                 "erasure_evasion" if orphans else "tampering", what if orphans else "audit_log"
             )
 
-    def alerted(self, firing: Sequence[tuple[str, str]]) -> None:
+    def on_alerts(self, firing: Sequence[tuple[str, str]]) -> None:
         """Open an incident for each critical alert that began to fire in the last second."""
         for rule, series in firing:
             if (rule, series) not in self._alerts:

@@ -109,7 +109,7 @@ class Staff(CompliancePart):
                 # The request is still made, so that the attempt is recorded.
                 approved = False
             approver = self.second_person(name) if approved else ""
-            decision = self._access.acting(
+            decision = self._access.authorise(
                 name, action, resource, now, attributes=attributes, mfa=mfa, approver=approver
             )
         except LogUnwritable:
@@ -127,7 +127,7 @@ class Staff(CompliancePart):
     def _log_on(self, name: str) -> bool:
         """Log a person on if needed, and return whether that person has a session."""
         now = self._env.now
-        if not self._access.lapsed(name, now):
+        if not self._access.session_error(name, now):
             return True
         if name not in self.people or not self._access.principals[name].roles:
             return False

@@ -42,7 +42,7 @@ def change_times(injections: list[Injection], duration_ns: int) -> list[int]:
     ]
 
 
-def fault_rows(recorder: Sink, env: Loop) -> Callable[[Injection, str], None]:
+def fault_recorder(recorder: Sink, env: Loop) -> Callable[[Injection, str], None]:
     """Return the function that writes to the table `faults` when a fault begins or ends."""
 
     def record(injection: Injection, event: str) -> None:
@@ -84,7 +84,7 @@ class FaultInjector:
         self,
         *,
         driver: Driver,
-        chance: Chance,
+        streams: Chance,
         agent_faults: AgentModelFaults | None,
         revive: Callable[[Node, bool], None],
         record: Callable[[Injection, str], None],
@@ -94,7 +94,7 @@ class FaultInjector:
         self.env = driver.env
         self.nodes = driver.nodes
         self._driver = driver
-        self._streams = chance
+        self._streams = streams
         self._agent_faults = agent_faults
         self._revive = revive
         self._record = record
@@ -263,12 +263,12 @@ class FaultInjector:
         victim.timers.clear()
         victim.relayed.clear()
         now = self.env.now
-        self._driver.transport.forget(victim)
+        self._driver.transport.on_crash(victim)
         victim.cpu.clear(now)
         victim.uplink.clear("sender_down")
         victim.downlink.clear("receiver_down")
         if isinstance(self._driver.payload, ClientPayload):
-            self._driver.payload.crashed(victim)
+            self._driver.payload.on_crash(victim)
         # What a freeze has postponed belongs to the previous life, and so is counted as lost.
         victim.catch_up()
         if self._agent_faults is not None:

@@ -61,10 +61,10 @@ class AgentModelFaults:
 
     def _apply_changed_rules(self, now_ns: int) -> None:
         if self._active_link_rules(now_ns) != self._applied:
-            self.rules_changed(now_ns)
+            self.apply_link_rules(now_ns)
 
     def _active_link_rules(self, now_ns: int) -> list[LinkRule]:
-        return [*self._network.in_force(now_ns), *self.attackers_rules]
+        return [*self._network.active_rules(now_ns), *self.attackers_rules]
 
     def follow(self, paths: GatewayPaths, env: Loop, *, is_attacked: bool) -> None:
         """Let the links follow the paths of a graph of peers from the start of the run.
@@ -73,13 +73,13 @@ class AgentModelFaults:
         are also reviewed in every time step.
         """
         self.paths = paths
-        env.at(0, self.rules_changed, 0, URGENT)
+        env.at(0, self.apply_link_rules, 0, URGENT)
         if is_attacked:
             env.at(GRID_NS, self._poll_path_changes, env, URGENT)
 
     def _poll_path_changes(self, env: Loop) -> None:
         if self.paths is not None and self.paths.have_changed():
-            self.rules_changed(env.now)
+            self.apply_link_rules(env.now)
         env.at(env.now + GRID_NS, self._poll_path_changes, env, URGENT)
 
     def apply(self, change: Change, now_ns: int) -> None:
@@ -87,13 +87,13 @@ class AgentModelFaults:
         self._agent_model.advance(now_ns)
         self._agent_model.apply(change)
         if self.paths is not None and isinstance(change, NodeDown | NodeUp):
-            self.rules_changed(now_ns)
+            self.apply_link_rules(now_ns)
 
     def switch_attack(self, place: int, on: bool, now_ns: int) -> None:
         """Begin or end the attack with the index `place` in the agent model's parameters."""
         self.apply(Attack(place, on), now_ns)
 
-    def rules_changed(self, now_ns: int) -> None:
+    def apply_link_rules(self, now_ns: int) -> None:
         """Give every link the joint effect of the rules in force.
 
         A link goes straight from its old state to its new one. If it were open for an instant in
@@ -111,7 +111,7 @@ class AgentModelFaults:
                     LinkChange(sources=sources, targets=targets, **effect._asdict())
                 )
 
-    def changes(self, duration_ns: int) -> list[int]:
+    def change_times(self, duration_ns: int) -> list[int]:
         """Return the times within the run at which a rule comes into force or lapses."""
         times: dict[int, None] = {}
         for rule in self._network.rules:

@@ -173,7 +173,7 @@ class Rollouts:
         state.back_ns = self._driver.env.now
         for node in self._byzantine_nodes(state):
             if node in state.course.reached:
-                self._monitors.released(node)
+                self._monitors.on_released(node)
                 self._chain.on_released(node)
         self._inject_steps(state, state.course.back())
 
@@ -194,7 +194,7 @@ class Rollouts:
                 if attack.version is not state.course:
                     continue
                 if begins and not attack.attack.corrupts:
-                    self._driver.corrupted(node)
+                    self._driver.mark_corrupted(node)
                 if not begins:
                     attack.strikes.set_active(node, False, self._driver.env.now)
 

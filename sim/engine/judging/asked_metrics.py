@@ -10,7 +10,7 @@ from sim.engine.validators.servers import LEADER
 from sim.record.metrics.asked import asked_metric
 from sim.record.metrics.summary import Metrics
 from sim.scenario.sections.checks import UTILISATIONS, MetricCheck, ShareCheck, summary_name
-from sim.settings.labels import labelled
+from sim.settings.labels import ids_with_labels
 
 _NO_SERVERS = (*BUCKETS, "shared core")
 """Classes of the account that `utilisation` leaves out: it covers a machine's own hardware."""
@@ -39,7 +39,7 @@ def utilisation_ppm(
     classes = UTILISATIONS[check.metric][1]
     nodes = {node for node, region in enumerate(account.regions) if check.region in (None, region)}
     if isinstance(check, ShareCheck) and check.label:
-        nodes = set(labelled(check.label, account.scenario.validators.labels))
+        nodes = set(ids_with_labels(check.label, account.scenario.validators.labels))
     shares = (
         use.sustained_ppm
         for use in account.uses(first)

@@ -8,8 +8,8 @@ from sim.attacks.message_rules import MessageRules
 from sim.attacks.patience import LevelThenSilence
 from sim.engine.build import Replicate
 from sim.engine.judging.untested import idle_rules, rules_outside, timed_attacks
-from sim.engine.transport.node import core_of
-from sim.engine.validators.lockstep import LockstepCore
+from sim.engine.transport.node import state_machine_of
+from sim.engine.validators.lockstep import LockstepValidator
 from sim.monitor.base import Violation
 from sim.monitor.progress import Liveness
 from sim.monitor.stall import explain_stall
@@ -39,7 +39,7 @@ def _describe_stall(replicate: Replicate, violations: Sequence[Violation]) -> st
     running = [
         node for node in replicate.nodes if node.up and replicate.monitors.is_honest(node.id)
     ]
-    state_machines = {node.id: core_of(node) for node in running}
+    state_machines = {node.id: state_machine_of(node) for node in running}
     return "; ".join(explain_stall(state_machines, cite=Names(replicate.scenario).cited))
 
 
@@ -58,7 +58,7 @@ def _unused_rules(replicate: Replicate) -> list[str]:
     unused = set(range(len(lockstep.script or ()))) if lockstep else set()
     for node in replicate.nodes if unused else ():
         wrapper = node.validator
-        while not isinstance(wrapper, LockstepCore):
+        while not isinstance(wrapper, LockstepValidator):
             wrapper = wrapper.core  # type: ignore[attr-defined]
         unused -= wrapper.script_runner.used
     return [f"lockstep.script.{index}" for index in sorted(unused)]

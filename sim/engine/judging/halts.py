@@ -18,7 +18,7 @@ from sim.attacks.triggers import ByProbability, ByReputation, ByViews, Trigger
 from sim.engine.attacks.attach import TimedAttack
 from sim.engine.build import Replicate
 from sim.engine.faults.rollouts import RolloutState
-from sim.engine.transport.node import Node, core_of
+from sim.engine.transport.node import Node, state_machine_of
 from sim.faults.effects import NOT_RUNNING, NOT_SIGNING, FaultEffects
 from sim.protocol.hosting.replica import Replica
 from sim.protocol.types import EpochParameters
@@ -41,7 +41,7 @@ _BLOCKS_IN_FLIGHT = 3
 """Votes that were sent before a quorum was lost can still commit at most this many blocks."""
 
 
-def standing(replicate: Replicate) -> ChainState:
+def chain_state(replicate: Replicate) -> ChainState:
     """Return how much weight can still sign together, and whether the chain has halted."""
     losses = _Losses(replicate)
     groups = _connected_groups(replicate, losses)
@@ -99,7 +99,7 @@ class _Losses:
                 stopped.update(effects.nodes_with(*NOT_RUNNING))
                 unable.update(effects.nodes_with(*NOT_SIGNING))
                 self.last_ns = max(self.last_ns, each.at_ns)
-        for state in replicate.resolved.releases:
+        for state in replicate.resolved.rollouts:
             for wave in state.course.dead if _is_irrevocable(state, replicate.now_ns) else ():
                 stopped.update(wave.nodes)
                 self.last_ns = max(self.last_ns, wave.at_ns)
@@ -140,7 +140,7 @@ class _Losses:
         """Return whether an attack is active in a validator, and cannot end or be rolled back."""
         now_ns = self._replicate.now_ns
         rollouts = (
-            each for each in self._replicate.resolved.releases if each.course is timed.version
+            each for each in self._replicate.resolved.rollouts if each.course is timed.version
         )
         stays = all(_is_irrevocable(each, now_ns) for each in rollouts)
         return timed.end_ns == FOREVER_NS and timed.is_on(node, now_ns) and stays
@@ -186,7 +186,7 @@ def _failover_nodes(replicate: Replicate, down: set[int], struck_later: set[int]
 
 def _saw_conflict(node: Node) -> bool:
     """Return whether a validator has halted because it saw two conflicting commits."""
-    return bool(getattr(core_of(node), "halted", False))
+    return bool(getattr(state_machine_of(node), "halted", False))
 
 
 def _is_heard_through_others(timed: TimedAttack, mute: set[int]) -> bool:
@@ -207,7 +207,7 @@ def _keeps_holding(replicate: Replicate, trigger: Trigger, node: int, views_stop
     )
     if changes_by_view and not views_stop:
         return False
-    validators = [cast("Validator", core_of(each)) for each in replicate.nodes]
+    validators = [cast("Validator", state_machine_of(each)) for each in replicate.nodes]
     own = validators[node]
     front = max(validators, key=lambda one: (one.epoch, one.view))
     if isinstance(when, ByReputation) and own.epoch == front.epoch:
@@ -260,7 +260,9 @@ def _epochs(replicate: Replicate) -> Sequence[EpochParameters]:
     """Return the newest epoch, and after a fork also the epochs of the other branches."""
     known = replicate.chain_rows.epochs()
     found = {known[-1].root: known[-1]}
-    validators = [one for one in map(core_of, replicate.nodes) if isinstance(one, Validator)]
+    validators = [
+        one for one in map(state_machine_of, replicate.nodes) if isinstance(one, Validator)
+    ]
     for own in (one.chain.epoch for one in validators):
         recorded = replicate.chain_rows.epoch_of(own.epoch)
         if recorded is not None and recorded.root != own.root:
@@ -272,7 +274,7 @@ def _quorum(replicate: Replicate, epoch: EpochParameters) -> int:
     """Return a certificate's weight; for a user-defined protocol, the lowest of any phase."""
     if not is_own(replicate.scenario.protocol.kind):
         return epoch.quorum
-    replicas = [one for one in map(core_of, replicate.nodes) if isinstance(one, Replica)]
+    replicas = [one for one in map(state_machine_of, replicate.nodes) if isinstance(one, Replica)]
     used = [one.rules.quorum for one in replicas if one.heard.current.height > epoch.root_height]
     for one in replicas:
         for (_, _, height), tally in one.heard.slots.items():

@@ -389,11 +389,11 @@ class MachineAccount:
         A part whose mean demand exceeds its capacity is overloaded however little it lags.
         """
         used = self.series(station, WHOLE, node)
-        bursts = self._behind(station, node, used, _MAX_LAG_NS.get(station, _DEFAULT_MAX_LAG_NS))
+        bursts = self._overload(station, node, used, _MAX_LAG_NS.get(station, _DEFAULT_MAX_LAG_NS))
         if not self._is_sustained(station, used, self._spans_ns):
             return bursts
         would_queue = station in MACHINE_PARTS and not bursts
-        return [e._replace(is_queued=would_queue) for e in self._behind(station, node, used, 0)]
+        return [e._replace(is_queued=would_queue) for e in self._overload(station, node, used, 0)]
 
     def _queued_overload(self, done: pl.LazyFrame, part: str, node: int) -> list[MachineOverload]:
         """Return the overload of a part of a machine at which work waits, if it has one.
@@ -402,7 +402,7 @@ class MachineAccount:
         """
         asked = self.series(part, WHOLE, node)
         used = self._utilisation_series(done, part, WHOLE, node)
-        if unslowed := self._behind(part, node, used, _MAX_QUEUED_LAG_NS):
+        if unslowed := self._overload(part, node, used, _MAX_QUEUED_LAG_NS):
             return unslowed
         capacities = self._spans_ns
         if part != "cpu":
@@ -412,7 +412,7 @@ class MachineAccount:
         if not self._is_sustained(part, asked, capacities):
             return []
         # Bursts that were worked off before do not belong to it.
-        lasting = self._behind(part, node, asked, 0, is_last=True)
+        lasting = self._overload(part, node, asked, 0, is_last=True)
         return [each._replace(is_queued=True) for each in lasting]
 
     @cached_property
@@ -426,7 +426,7 @@ class MachineAccount:
         excess = (np.array(used) - 1) * capacities
         return bool(excess[self._start_of(station, None) // self.step_s :].sum() > 0)
 
-    def _behind(
+    def _overload(
         self, station: str, node: int, used: list[float], max_lag_ns: int, *, is_last: bool = False
     ) -> list[MachineOverload]:
         """Return the first or last period in which a part falls behind by over `max_lag_ns`."""

@@ -29,7 +29,7 @@ _RUNS_FORESEEN = 32
 """The number of a study's runs whose faults are drawn in advance."""
 
 
-def absent(resolved: ResolvedScenario) -> dict[str, str]:
+def absent_entries(resolved: ResolvedScenario) -> dict[str, str]:
     """Return the faults and attacks that never occurred in a replicate, each with the reason."""
     scenario = resolved.scenario
     found = dict.fromkeys(_idle_faults(scenario, resolved.census), "it never occurred")
@@ -95,7 +95,7 @@ def _may_wait(rule: MessageRule) -> bool:
     return not is_drawn and rule.message not in ("votes", BALLOTS)
 
 
-def foreseen(scenario: Scenario) -> list[str]:
+def untested_warnings(scenario: Scenario) -> list[str]:
     """Return a warning for each part of a scenario that is known in advance to go untested."""
     found: dict[str, list[str]] = {}
     points = scenario.points()

@@ -71,7 +71,7 @@ def remove_checkpoint(folder: Path) -> None:
         folder.parent.rmdir()
 
 
-def obstacle(scenario: Scenario) -> str | None:
+def why_unsupported(scenario: Scenario) -> str | None:
     """Return why a scenario can have no checkpoints; None if it can."""
     settings = {
         "compliance": scenario.compliance is not None,
@@ -122,7 +122,7 @@ class CheckpointKeeper:
         early_s = 0.0
         if self._folder is not None and self._possible:
             try:
-                if why := obstacle(replicate.scenario):
+                if why := why_unsupported(replicate.scenario):
                     raise pickle.PicklingError(why)
                 self._write_checkpoint(self._folder, replicate)
             except OSError as error:

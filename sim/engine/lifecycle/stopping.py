@@ -33,7 +33,7 @@ class Terminated(SystemExit):
 
 
 @contextmanager
-def graceful() -> Iterator[StopRequest]:
+def graceful_stop() -> Iterator[StopRequest]:
     """Yield a stop request that the first Ctrl-C, or SIGTERM, sets.
 
     A further Ctrl-C raises KeyboardInterrupt. A further SIGTERM changes nothing, because a job
@@ -69,7 +69,7 @@ def graceful() -> Iterator[StopRequest]:
 
 
 def honour_sigterm(stop: StopRequest, outcome: object) -> None:
-    """Act on a SIGTERM that `graceful` has delayed: call the program's own handler, or exit.
+    """Act on a SIGTERM that `graceful_stop` has delayed: call the program's own handler, or exit.
 
     Without this, a script that loops over runs would start the next one.
     """

@@ -41,7 +41,7 @@ class Backpressure:
         self._due_ns = NEVER
         self._earliest_ns = 0
 
-    def entered(self, incoming: Incoming) -> None:
+    def on_enter(self, incoming: Incoming) -> None:
         """Note that a copy has begun to pass the downlink, or to wait for it."""
         if self._leaving and not _is_leaving(self._leaving[-1]):
             self._leaving.pop()

@@ -99,7 +99,7 @@ class Downlink(Lane):
             incoming.has_entered = True
             self._follow_sender(incoming)
             self.submit(incoming, 0)
-            self._backpressure.entered(incoming)
+            self._backpressure.on_enter(incoming)
 
     def review_limits(self) -> None:
         for transfer in self.transfers():
@@ -127,7 +127,7 @@ class Downlink(Lane):
     def complete(self, incoming: Incoming, first_bit_ns: int) -> None:
         """Take the last bit of a message, which is received as soon as it has passed the lane."""
         if incoming.loss is not None:
-            incoming.lost(incoming.loss)
+            incoming.on_lost(incoming.loss)
             return
         if not incoming.has_entered:
             self.use_idle_time(incoming, first_bit_ns)
@@ -137,7 +137,7 @@ class Downlink(Lane):
         self.catch_up(self.queue.now_ns)
         incoming.is_awaited = True
         if incoming.has_passed:
-            incoming.received()
+            incoming.on_received()
         elif incoming.number:  # Otherwise it still waits in a queue before the lane.
             self.await_one_more()
 

@@ -80,7 +80,7 @@ class Lane(LaneRates):
         self._is_catching_up = False
 
     def service_ns(self, size_bytes: int) -> int:
-        """Return how long so many bytes take at the lane's whole rate."""
+        """Return how long `size_bytes` take at the lane's whole rate."""
         if size_bytes != self._last_bytes:
             self._last_bytes = size_bytes
             self._last_ns = serialisation_ns(size_bytes, self.bits_per_s)
@@ -105,7 +105,7 @@ class Lane(LaneRates):
             self._hold_limited(transfer)
         else:
             if self._only is not None:
-                self._expect_company()
+                self._start_sharing()
             self._waiting.append(transfer)
             if transfer.is_awaited:
                 self._awaited += copies
@@ -158,7 +158,7 @@ class Lane(LaneRates):
         if transfer.is_awaited:
             self._wake_for(transfer)
 
-    def _expect_company(self) -> None:
+    def _start_sharing(self) -> None:
         """Treat the only transfer like any other, since it no longer has the lane to itself."""
         only = self._only
         if only is None:
@@ -228,9 +228,9 @@ class Lane(LaneRates):
             if only.is_awaited:
                 self._wake_for(only)
         elif self._only_limit:
-            self._end_the_limited(only, until_ns)
+            self._end_sole_limited(only, until_ns)
         else:
-            self._end_the_only(only)
+            self._end_sole(only)
 
     def _change_until(self, until_ns: int) -> None:
         self._is_catching_up = True
@@ -240,14 +240,14 @@ class Lane(LaneRates):
         if self._awaited:
             self._wake_at(change_ns)
 
-    def _end_the_only(self, only: Transfer) -> None:
+    def _end_sole(self, only: Transfer) -> None:
         self._only = None
         self.idle_from_ns = end_ns = self._only_end_ns
         self._busy_ns += end_ns - only.ready_ns
         only.started_ns = only.ready_ns
         self._end(only, end_ns)
 
-    def _end_the_limited(self, only: Transfer, until_ns: int) -> None:
+    def _end_sole_limited(self, only: Transfer, until_ns: int) -> None:
         """End a limited copy. What is submitted in response waits until that is done."""
         self._only = None
         end_ns = self._only_end_ns
@@ -272,7 +272,7 @@ class Lane(LaneRates):
             self._enter(self._waiting.popleft())
         if self._has_stale_limits or self._has_busy_receivers:
             self._has_stale_limits = False
-            running = self._shares.unfinished(change_ns)
+            running = self._shares.remaining_work(change_ns)
             self._shares.clear()
             self._resume(running)
         self._shares.divide(self.bits_per_s)
@@ -298,19 +298,19 @@ class Lane(LaneRates):
             for peer in transfer.connections:
                 part = self._part(transfer, [peer])
                 part.connections = [_ONE_AFTER_ANOTHER]
-                self._line_up(part, self._latest.get(_ONE_AFTER_ANOTHER, 0))
+                self._enqueue(part, self._latest.get(_ONE_AFTER_ANOTHER, 0))
             return
         if len(transfer.connections) == 1 or not (self._latest or self.flow_limits):
             first = transfer.connections[0]
             if (limit := self.flow_limit(first)) < transfer.most_bits_per_s:
                 transfer.most_bits_per_s = limit
-            self._line_up(transfer, self._latest.get(first, 0))
+            self._enqueue(transfer, self._latest.get(first, 0))
             return
         alike: dict[tuple[int, int], list[int]] = {}
         for peer in transfer.connections:
             alike.setdefault((self._latest.get(peer, 0), self.flow_limit(peer)), []).append(peer)
         for state, peers in alike.items():
-            self._line_up(self._part(transfer, peers), state[0])
+            self._enqueue(self._part(transfer, peers), state[0])
 
     def _part(self, transfer: Transfer, peers: list[int]) -> Transfer:
         """Return the copies of a transfer for some peers that have the same limit."""
@@ -319,7 +319,7 @@ class Lane(LaneRates):
         part.most_bits_per_s = min(part.most_bits_per_s, self.flow_limit(peers[0]))
         return part
 
-    def _line_up(self, transfer: Transfer, ahead: int) -> None:
+    def _enqueue(self, transfer: Transfer, ahead: int) -> None:
         """Start a transfer, or let it follow the one with the number `ahead` if that is not 0."""
         self._numbers += 1
         transfer.number = self._numbers
@@ -436,7 +436,7 @@ class Lane(LaneRates):
             return
         now = self.queue.now_ns
         running = self._take_running()
-        queued = [(each, each.size_bytes * NANOBITS) for each in self._queued()]
+        queued = [(each, each.size_bytes * NANOBITS) for each in self._queued_transfers()]
         kept = [(each, self._leave_out(each, left, reasons_for)) for each, left in running]
         for transfer, left in queued:
             self._leave_out(transfer, left, reasons_for)
@@ -488,10 +488,10 @@ class Lane(LaneRates):
     def _take_running(self) -> list[tuple[Transfer, int]]:
         """Remove the running transfers, and return them with what a copy still has to carry."""
         now = self.queue.now_ns
-        self._expect_company()
+        self._start_sharing()
         self.catch_up(now)
         self._run_until(now)
-        running = self._shares.unfinished(now)
+        running = self._shares.remaining_work(now)
         self._shares.clear()
         return running
 
@@ -499,7 +499,7 @@ class Lane(LaneRates):
         """Abandon all unfinished transfers in a crash."""
         now = self.queue.now_ns
         passed_bytes = self.passed_bytes(now)
-        dropped = [each[0] for each in self._take_running()] + self._queued()
+        dropped = [each[0] for each in self._take_running()] + self._queued_transfers()
         self._cut_bytes = max(self._cut_bytes, passed_bytes - self.sent_bytes)
         self._followers = {}
         self._latest = {}
@@ -511,7 +511,7 @@ class Lane(LaneRates):
             transfer.has_ended = True
             transfer.abandon(reason)
 
-    def _queued(self) -> list[Transfer]:
+    def _queued_transfers(self) -> list[Transfer]:
         followers = [each for group in self._followers.values() for each in group]
         return [*followers, *self._waiting]
 
@@ -521,7 +521,9 @@ class Lane(LaneRates):
         """Return all transfers that have not ended."""
         if self._only is not None:
             return [self._only]
-        return [each[0] for each in self._shares.unfinished(self._shares.at_ns)] + self._queued()
+        return [
+            each[0] for each in self._shares.remaining_work(self._shares.at_ns)
+        ] + self._queued_transfers()
 
     def progress_of(self, transfer: Transfer) -> tuple[int, int] | None:
         """Return the remaining work and the rate of a copy, or None if it is not running."""
@@ -546,7 +548,7 @@ class Lane(LaneRates):
     def busy_until(self, now_ns: int) -> int:
         """Return how long the work done so far has taken, counted at the lane's whole rate."""
         if self._only_limit:
-            self._expect_company()
+            self._start_sharing()
         if self._only is not None:
             return self._busy_ns + max(0, min(now_ns, self._free_ns) - self._only.ready_ns)
         if self.idle_from_ns != NEVER:
@@ -558,12 +560,12 @@ class Lane(LaneRates):
         """Return the bytes that have passed so far, including those of unfinished transfers."""
         nanobits = 0
         if self._only_limit:
-            self._expect_company()
+            self._start_sharing()
         if self._only is not None:
             whole = self._only.size_bytes * len(self._only.connections) * NANOBITS
             nanobits = min(whole, max(0, now_ns - self._only.ready_ns) * self.bits_per_s)
         elif self.idle_from_ns == NEVER:
             self.catch_up(now_ns - 1)
-            for transfer, left in self._shares.unfinished(now_ns):
+            for transfer, left in self._shares.remaining_work(now_ns):
                 nanobits += (transfer.size_bytes * NANOBITS - left) * len(transfer.connections)
         return self.sent_bytes + self._cut_bytes + nanobits // NANOBITS

@@ -101,7 +101,7 @@ class Shares:
         self._groups = [group for group in self._groups if group.ends]
         return ended
 
-    def unfinished(self, now_ns: int) -> list[tuple[Transfer, int]]:
+    def remaining_work(self, now_ns: int) -> list[tuple[Transfer, int]]:
         """Return the running transfers, each with the amount that a copy still has to carry."""
         found: list[tuple[Transfer, int]] = []
         for group in self._groups:

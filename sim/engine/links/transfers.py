@@ -1,4 +1,4 @@
-"""What passes a lane of a link: the copies of one message, each on a connection of its own."""
+"""Transfers: the copies of one message that cross a link's lane, each on its own connection."""
 
 from __future__ import annotations
 
@@ -107,13 +107,13 @@ class Transfer:
         return Transfer(self.size_bytes, connections)
 
     def begin(self) -> None:
-        """Act on the first bit. Only an awaited transfer with a `far_lane` can rely on this."""
+        """Handle the first bit. Only an awaited transfer with a `far_lane` can rely on this."""
 
     def end(self) -> None:
-        """Act on the last bit."""
+        """Handle the last bit passing the lane."""
 
     def abandon(self, reason: str) -> None:
-        """Act on the loss of a transfer that has not ended."""
+        """Handle the loss of a transfer that has not ended."""
 
 
 class CallbackTransfer(Transfer):
@@ -204,20 +204,20 @@ class Incoming(Transfer):
         self.has_passed = True
         self.sending = None
         if self.is_awaited and self.loss is None:
-            self.received()
+            self.on_received()
 
     def abandon(self, reason: str) -> None:
         if self.loss is None:
             self.loss = reason
             if self.is_awaited:
-                self.lost(reason)
+                self.on_lost(reason)
 
-    def received(self) -> None:
-        """Act on the whole copy."""
+    def on_received(self) -> None:
+        """Handle a copy that has been received in full."""
         raise NotImplementedError
 
-    def lost(self, reason: str) -> None:
-        """Act on the loss of a copy whose last bit has come."""
+    def on_lost(self, reason: str) -> None:
+        """Handle the loss of a copy whose last bit has come."""
         raise NotImplementedError
 
 
@@ -233,8 +233,8 @@ class Delivery(Incoming):
         self._act = act
         self._value = value
 
-    def received(self) -> None:
+    def on_received(self) -> None:
         self._act(self._value, True)
 
-    def lost(self, reason: str) -> None:
+    def on_lost(self, reason: str) -> None:
         self._act(self._value, False)

@@ -52,7 +52,7 @@ class UnderWay:
             if is_cut(entry.sender, entry.to):
                 self.cut(entry.incoming, entry.downlink, "link_rule")
 
-    def crashed(self, node: int) -> None:
+    def on_crash(self, node: int) -> None:
         """Cut the messages of a validator that crashes now."""
         self._prune()
         for entry in self._entries:

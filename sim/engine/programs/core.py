@@ -46,7 +46,7 @@ class ProgramHost:
         self.settings = (given, given | (twin.settings or {}))
         self.decided: Callable[[Block], None] = lambda block: None
         """Called with each block when it is first committed."""
-        self.listener: Callable[[ProgramCore, Json, list[Json]], None] | None = None
+        self.listener: Callable[[ProgramValidator, Json, list[Json]], None] | None = None
         """Called with each event and the effects that answer it."""
         self.answering: int | None = None
         """The validator whose event is being answered. It remains if the program fails on it."""
@@ -59,8 +59,8 @@ class ProgramHost:
         self._holders: dict[str, list[tuple[int, BlockId]]] = {}
         """The blocks in which a batch counts. There are several only after a fork."""
 
-    def new_validator(self, me: int) -> ProgramCore:
-        return ProgramCore(self, me, 0)
+    def new_validator(self, me: int) -> ProgramValidator:
+        return ProgramValidator(self, me, 0)
 
     def block_after(self, chain: list[BlockId], data: str, names: list[str]) -> BlockId:
         """Return the block that a commit adds to a chain. A batch counts once in each chain."""
@@ -101,7 +101,7 @@ class ProgramHost:
             channel.close()
 
 
-class ProgramCore:
+class ProgramValidator:
     """One validator, or with `copy` 1 the second copy of a twin. `handle` may raise AuthorError."""
 
     halted = False
@@ -121,9 +121,9 @@ class ProgramCore:
         self._chain = [self.electorate.genesis.id]
         self._last_sent = "nothing"
 
-    def twin(self) -> ProgramCore:
+    def twin(self) -> ProgramValidator:
         """Return a second state machine with this validator's identity, with an empty disk."""
-        return ProgramCore(self.host, self.me, 1)
+        return ProgramValidator(self.host, self.me, 1)
 
     def erase(self) -> None:
         """Empty the disk while the validator is down."""
@@ -157,7 +157,7 @@ class ProgramCore:
         self.host.replies.setdefault(self.me, []).append(hashlib.sha256(reply).digest())
         try:
             self.host.loops.count(request, self.me)
-            out = self._translated(effects)
+            out = self._decode_effects(effects)
         except ProgramFault as fault:
             raise self._channel.error(str(fault), request, self.name) from None
         self.host.answering = None
@@ -189,7 +189,7 @@ class ProgramCore:
             }
         return None
 
-    def _translated(self, effects: list[Json]) -> list[Effect]:
+    def _decode_effects(self, effects: list[Json]) -> list[Effect]:
         out: list[Effect] = []
         has_sent = False
         for effect in effects:

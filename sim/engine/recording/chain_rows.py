@@ -205,7 +205,7 @@ class ChainRows:
         self._closed_ns = 0
         """When the last second was closed. After the run, this is its end."""
 
-    def corrupted(self, node: int) -> None:
+    def on_corrupted(self, node: int) -> None:
         """Stop counting the commits of `node`, which an adversary has corrupted."""
         self._honest &= ~(1 << node)
 
@@ -234,7 +234,7 @@ class ChainRows:
         """Return whether a block was seen before. A leader that lost its disk repeats blocks."""
         return block.id in self._blocks or self._settled_ids.has(block.id)
 
-    def proposed(self, block: Block, now_ns: int, size_bytes: int) -> None:
+    def on_proposed(self, block: Block, now_ns: int, size_bytes: int) -> None:
         """Note a proposal as it leaves its proposer."""
         if not self._is_known(block):
             self._blocks[block.id] = _BlockRecord(block, size_bytes, now_ns, len(self._regions))
@@ -242,11 +242,11 @@ class ChainRows:
             for listener in self.first_proposals:
                 listener(block, now_ns)
 
-    def decided(self, block: Block, now_ns: int) -> None:
+    def on_decided(self, block: Block, now_ns: int) -> None:
         """Note a block of an external program, which is not known before its first commit."""
         self._blocks[block.id] = _BlockRecord(block, 0, now_ns, len(self._regions))
 
-    def built(self, block: Block, now_ns: int, size_bytes: int) -> None:
+    def on_built(self, block: Block, now_ns: int, size_bytes: int) -> None:
         """Note a proposal that has not left its proposer, which may hold a quorum alone."""
         if not self._is_known(block) and block.id not in self._unsent:
             record = _BlockRecord(block, size_bytes, now_ns, len(self._regions))
@@ -275,7 +275,7 @@ class ChainRows:
         record = self._blocks.get(block_id)
         return -1 if record is None else record.proposed_ns
 
-    def unwritten(self) -> list[tuple[Block, int, int]]:
+    def unwritten_blocks(self) -> list[tuple[Block, int, int]]:
         """Return (block, proposal time, first commit time or -1) for blocks without a row yet."""
         return [(each.block, each.proposed_ns, each.committed_ns) for each in self._blocks.values()]
 
@@ -321,10 +321,10 @@ class ChainRows:
         if weight >= pinned.quorum:
             return seen
         # Smaller quorums need not overlap, so the certificate is recorded but not monitored.
-        self._certified(node, now_ns, seen)
+        self._on_certified(node, now_ns, seen)
         return None
 
-    def _certified(self, node: int, now_ns: int, seen: Certified) -> None:
+    def _on_certified(self, node: int, now_ns: int, seen: Certified) -> None:
         """Record a quorum certificate and its block's certification time, if they are new."""
         qc = seen.qc
         record = self._record_of(qc.block)
@@ -338,7 +338,7 @@ class ChainRows:
             signers = qc.signers.bit_count()
             self._write_cert("quorum", node, now_ns, qc, qc.block.hex(), signers, seen.weight)
 
-    def _timeout_certified(self, node: int, now_ns: int, seen: TimeoutCertified) -> None:
+    def _on_timeout_certified(self, node: int, now_ns: int, seen: TimeoutCertified) -> None:
         tc = seen.tc
         if self._first_seen("tc", tc.epoch, tc.view):
             self._write_cert("timeout", node, now_ns, tc, NO_ID, len(tc.timeouts), seen.weight)
@@ -363,7 +363,7 @@ class ChainRows:
             size_bytes=self.sizes.of_signers(signers),
         )
 
-    def _committed(self, node: int, now_ns: int, seen: Committed) -> None:
+    def _on_committed(self, node: int, now_ns: int, seen: Committed) -> None:
         """Record a validator's commit, count it towards the block's quorum, and detect forks."""
         if self._keeps_commits:
             self._commits.append(
@@ -390,7 +390,7 @@ class ChainRows:
         if self._split and not self._chained:
             self._commits_since_split[node][seen.height] = seen.block
 
-    def twin_committed(self, node: int, now_ns: int, seen: Committed) -> None:
+    def on_twin_committed(self, node: int, now_ns: int, seen: Committed) -> None:
         """Count an attacker towards the quorum of a block that its second copy has committed."""
         if (record := self._record_of(seen.block)) is not None:
             self._add_holder(record, node, seen.epoch, now_ns)
@@ -430,7 +430,7 @@ class ChainRows:
             self._conduct.record_votes(block, now_ns)
         for each in self._later:
             if each.root_height == block.height:
-                self.epoch(replace(each, root=block.id), now_ns)
+                self.record_epoch(replace(each, root=block.id), now_ns)
         if not self._split:
             self._write_below(block.height - _SETTLED_AFTER)
 
@@ -532,13 +532,13 @@ class ChainRows:
 
     # -- epochs and levels --------------------------------------------------------------------
 
-    def _epoch_changed(self, node: int, now_ns: int, seen: EpochChanged) -> None:
+    def _on_epoch_changed(self, node: int, now_ns: int, seen: EpochChanged) -> None:
         """Record an epoch when the first validator enters it."""
         root = self.block_of(seen.root)
         if seen.epoch not in self._epochs and root is not None and self._ledger is not None:
-            self.epoch(self._ledger.next_epoch(root).parameters, now_ns)
+            self.record_epoch(self._ledger.next_epoch(root).parameters, now_ns)
 
-    def epoch(self, parameters: EpochParameters, now_ns: int) -> None:
+    def record_epoch(self, parameters: EpochParameters, now_ns: int) -> None:
         """Record an epoch's parameters and every validator's account, once per epoch."""
         if parameters.epoch in self._epochs:
             return
@@ -591,14 +591,14 @@ class ChainRows:
         ]
         self._rows.append_rows("validators", table_of("validators").names, rows)
 
-    def _fell_behind(self, node: int, now_ns: int, seen: FellBehind) -> None:
+    def _on_fell_behind(self, node: int, now_ns: int, seen: FellBehind) -> None:
         if self._honest >> node & 1:
             self.rejoins.on_fell_behind(node, now_ns, seen)
 
-    def _snapshot_installed(self, node: int, now_ns: int, seen: SnapshotInstalled) -> None:
+    def _on_snapshot_installed(self, node: int, now_ns: int, seen: SnapshotInstalled) -> None:
         self.rejoins.on_snapshot_installed(node, now_ns, seen)
 
-    def _level_changed(self, node: int, now_ns: int, seen: LevelChanged) -> None:
+    def _on_level_changed(self, node: int, now_ns: int, seen: LevelChanged) -> None:
         if self._first_seen("level", seen.epoch):
             self._row(
                 "levels",
@@ -609,7 +609,7 @@ class ChainRows:
                 reason=seen.reason,
             )
 
-    def _view_changed(self, node: int, now_ns: int, seen: ViewChanged) -> None:
+    def _on_view_changed(self, node: int, now_ns: int, seen: ViewChanged) -> None:
         """Record a validator's entry into a view, for the `rounds` and `views` tables."""
         entered = self._rounds.get(seen)
         if entered is None:
@@ -619,7 +619,7 @@ class ChainRows:
         if self._keeps_views:
             self._views.append((now_ns, node, seen.epoch, seen.view, seen.reason))
 
-    def _timeout(self, node: int, now_ns: int, message: TimeoutMessage) -> None:
+    def _on_timeout(self, node: int, now_ns: int, message: TimeoutMessage) -> None:
         """Track who has timed out in the latest view, which the chain leaves only with a quorum."""
         view = (message.timeout.epoch, message.timeout.view)
         if view > self._timeout_view:
@@ -630,14 +630,14 @@ class ChainRows:
 
     # -- forks, offences, operations ----------------------------------------------------------
 
-    def _forked(self, node: int, now_ns: int, seen: Forked) -> None:
+    def _on_forked(self, node: int, now_ns: int, seen: Forked) -> None:
         branches = sorted(seen.branches)
         if self._first_seen("fork", seen.kind, seen.parent, tuple(branches)):
             self._write_fork(
                 "forked", node, now_ns, branches, kind=seen.kind, parent=seen.parent.hex()
             )
 
-    def _reconciled(self, node: int, now_ns: int, seen: Reconciled) -> None:
+    def _on_reconciled(self, node: int, now_ns: int, seen: Reconciled) -> None:
         returned = sum(ref.tx_count for ref in seen.returned)
         orphaned = sorted(seen.orphaned)
         self._write_fork("reconciled", node, now_ns, orphaned, depth=seen.depth, returned=returned)
@@ -650,7 +650,7 @@ class ChainRows:
         row |= {"first": first, "second": second, "branches": len(blocks)}
         self._row("forks", time_ns=now_ns, node=node, event=event, **row)
 
-    def _accused(self, node: int, now_ns: int, seen: Accused) -> None:
+    def _on_accused(self, node: int, now_ns: int, seen: Accused) -> None:
         if self._first_seen("accused", *seen.evidence.key()):
             self._write_evidence(seen.evidence, node, now_ns, "accused")
 
@@ -677,9 +677,9 @@ class ChainRows:
         for operation in block.operations:
             who = operation.validator
             if after.books.nonces[who] > before.books.nonces[who]:
-                self.operation(operation, now_ns, "applied", block.height)
+                self.record_operation(operation, now_ns, "applied", block.height)
             else:
-                self.operation(operation, now_ns, "refused", block.height, "no_effect")
+                self.record_operation(operation, now_ns, "refused", block.height, "no_effect")
 
     def _write_evidence(
         self,
@@ -704,7 +704,7 @@ class ChainRows:
             slashed=slashed,
         )
 
-    def operation(
+    def record_operation(
         self, operation: Operation, now_ns: int, event: str, height: int = -1, reason: str = ""
     ) -> None:
         """Record what became of a validator operation, in a block at `height` or before."""
@@ -722,17 +722,17 @@ class ChainRows:
 
     # -- observations that are only counted ---------------------------------------------------
 
-    def _no_vote(self, node: int, now_ns: int, seen: NoVote) -> None:
+    def _on_no_vote(self, node: int, now_ns: int, seen: NoVote) -> None:
         self._count_rejection(node, "no_vote", "proposal", seen.reason)
 
-    def _rejected(self, node: int, now_ns: int, seen: Rejected) -> None:
+    def _on_rejected(self, node: int, now_ns: int, seen: Rejected) -> None:
         self._count_rejection(node, "rejected", seen.what, seen.reason)
         if seen.reason in PEER_METRICS:
             self.suspects[PEER_METRICS[seen.reason], str(seen.sender)] += 1
         if seen.reason == "invalid_signature" and self._conduct is not None:
             self._conduct.count_invalid_signature(node, seen.sender)
 
-    def _dropped(self, node: int, now_ns: int, seen: Dropped) -> None:
+    def _on_dropped(self, node: int, now_ns: int, seen: Dropped) -> None:
         self._count_rejection(node, "dropped", seen.queue, seen.reason, seen.dropped)
 
     def _count_rejection(self, node: int, event: str, what: str, reason: str, n: int = 1) -> None:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Any
 
 from sim.engine.events.row_stream import RowStream
-from sim.engine.transport.node import Node, core_of
+from sim.engine.transport.node import Node, state_machine_of
 from sim.monitor.base import NOBODY
 from sim.protocol.types import TC, Block
 from sim.record.tables.definitions import table_of
@@ -37,7 +37,7 @@ class ConductRows:
 
     def record_failed_view(self, node: int, now_ns: int, tc: TC) -> None:
         """Record the leader and next leader of a timed-out view, as known to validator `node`."""
-        validator: Any = core_of(self._nodes[node])
+        validator: Any = state_machine_of(self._nodes[node])
         knows_leaders = validator.epoch == tc.epoch
         self._rows.append_row(
             "failed_views",

@@ -118,7 +118,7 @@ class LeaderRows:
         self._cpus_ns = [0] * len(nodes)
         self._downlinks_ns = [0] * len(nodes)
 
-    def proposed(self, block: Block, now_ns: int) -> None:
+    def on_proposed(self, block: Block, now_ns: int) -> None:
         """End the turn of the last leader, and begin that of the block's proposer."""
         if not 0 <= (node := block.proposer) < len(self._nodes):
             return

@@ -12,7 +12,7 @@ from heapq import heappush, heappushpop
 from typing import Any, Final
 
 from sim.engine.events.row_stream import RowStream
-from sim.engine.transport.node import Node, core_of
+from sim.engine.transport.node import Node, state_machine_of
 from sim.monitor.base import kind_of
 from sim.protocol.baselines.hotstuff import HotStuff
 from sim.protocol.hosting.replica import Replica
@@ -58,28 +58,28 @@ class PauseRows:
         self._newest_view = (-1, -1)
         rows.on_row["faults"].append(self._split_period_at_fault)
 
-    def waited(self, node: int, what: str, wait_ns: int) -> None:
+    def record_wait(self, node: int, what: str, wait_ns: int) -> None:
         """Record a validator's wait for the resource `what`, keeping the longest of each period."""
         if wait_ns > self.shortest_wait_ns:
             key = (node, "waited", what)
             self._values[key] = max(wait_ns, self._values.get(key, 0))
 
-    def awaited_transactions(self, node: int, since_ns: int, until_ns: int) -> None:
+    def record_payload_wait(self, node: int, since_ns: int, until_ns: int) -> None:
         """Note a wait for a block's transactions. Only its part after the last commit counts."""
-        self.waited(node, "transactions", until_ns - max(since_ns, self._commit_ns))
+        self.record_wait(node, "transactions", until_ns - max(since_ns, self._commit_ns))
 
-    def held(self, node: int, what: str, wait_ns: int, now_ns: int) -> None:
+    def record_hold(self, node: int, what: str, wait_ns: int, now_ns: int) -> None:
         """Note that a disk, a key service or an attack holds back a validator's message."""
         if wait_ns > self.shortest_wait_ns:
-            self.waited(node, what, wait_ns)
+            self.record_wait(node, what, wait_ns)
             self._pending[node, "waited", what] = (wait_ns, now_ns)
 
-    def timer_expired(self, node: Node, now_ns: int) -> None:
+    def on_timer(self, node: Node, now_ns: int) -> None:
         """Note a validator's queues and whom it has waited for, if commits are overdue."""
         if 2 * (now_ns - self._commit_ns) < self._timer_ns:
             return
         self._record_backlogs(node, now_ns)
-        self._count_awaited_leaders(core_of(node), node.id)
+        self._count_awaited_leaders(state_machine_of(node), node.id)
 
     def _count_awaited_leaders(self, validator: Any, observer: int) -> None:
         view = (validator.epoch, validator.view)
@@ -124,7 +124,7 @@ class PauseRows:
         """Write the rows of the wait that the end of the run interrupts, if it is unusual."""
         gap_ns = now_ns - self._commit_ns
         if gap_ns > self._timer_ns or gap_ns * max(1, self._gaps) > _OPEN_GAPS * self._commit_ns:
-            if validators := [core_of(node) for node in self._nodes if node.up]:
+            if validators := [state_machine_of(node) for node in self._nodes if node.up]:
                 self._count_awaited_leaders(max(validators, key=lambda v: (v.epoch, v.view)), -1)
             self._write_pause_rows(now_ns)
 
@@ -141,9 +141,9 @@ class PauseRows:
             self._period_ns = now_ns
 
     def _record_backlogs(self, node: Node, now_ns: int) -> None:
-        self.waited(node.id, "uplink", node.uplink.backlog_ns(now_ns))
-        self.waited(node.id, "downlink", node.downlink.backlog_ns(now_ns))
-        self.waited(node.id, "cpu", node.cpu.backlog_ns(now_ns))
+        self.record_wait(node.id, "uplink", node.uplink.backlog_ns(now_ns))
+        self.record_wait(node.id, "downlink", node.downlink.backlog_ns(now_ns))
+        self.record_wait(node.id, "cpu", node.cpu.backlog_ns(now_ns))
 
     def _count_messages(self) -> None:
         labels: dict[type, tuple[str, str]] = {}

@@ -49,7 +49,7 @@ class Rejoins:
         self.absent: dict[int, _Absence] = {}
         """The validators to follow. Callers report no votes or commits of the others."""
 
-    def restarted(self, node: int, now_ns: int) -> None:
+    def on_restart(self, node: int, now_ns: int) -> None:
         """Start the clock, unless the validator crashed while it was rejoining."""
         if node not in self.absent or self.absent[node].from_height < 0:
             self.absent[node] = _Absence(now_ns, self._front())
@@ -69,7 +69,7 @@ class Rejoins:
             absence.proofs += seen.proofs
             absence.size_bytes += seen.size_bytes
 
-    def signed(self, node: int, now_ns: int, message: Message) -> None:
+    def on_signed(self, node: int, now_ns: int, message: Message) -> None:
         """End an absence at a vote for a new block. With `Rules`, a block votes for its parents."""
         absence = self.absent[node]
         if absence.from_height >= 0 > absence.installed_ns:

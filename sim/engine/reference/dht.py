@@ -32,12 +32,12 @@ class DhtReference:
         self.request_bytes = dht.routing.rpc_bytes
         self.gateways_route = dht.nodes == DHT_GATEWAYS
         self.nodes = DhtNodes(model.p, model.network, model.population, model.keys, model.streams)
-        self.paths = Paths(self.nodes.bundle)
+        self.paths = Paths(self.nodes.dht_arrays)
 
     def set_attacks(self, on: Collection[int]) -> None:
         """Make the attackers' nodes misbehave according to the active attacks `on`."""
         self.nodes.attack(on)
-        self.paths = Paths(self.nodes.bundle)
+        self.paths = Paths(self.nodes.dht_arrays)
 
     def find(self, query: Query, gateway: int) -> Steps:
         """Look up the host for a query, and carry the query there."""
@@ -72,7 +72,7 @@ class DhtReference:
 
     def _count_on_links(self, query: Query, found: Lookup, gateway: int, host: int) -> None:
         """Count a lookup's bytes on the links. One drawn gateway stands for all on its way."""
-        arrays = self.nodes.bundle
+        arrays = self.nodes.dht_arrays
         member = mix(self.model.keys["query_loss"], query.ident, query.attempt) % len(
             arrays.node_of
         )
@@ -96,7 +96,7 @@ class DhtReference:
         now = self.env.now
         source = int(nodes.askers.node[gateway])
         if source < 0:
-            source = int(nodes.bundle.node_of[query.source])
+            source = int(nodes.dht_arrays.node_of[query.source])
         if query.kind == kinds.LOOKUP_CAPABILITY:
             key = paths.capability_key(query.key - self.p.agents)
             home = -1
@@ -107,9 +107,9 @@ class DhtReference:
 
     def update_liveness(self, boundary_ns: int) -> None:
         """Update which nodes are up, at the boundary between two time steps."""
-        rows = self.nodes.bundle.node
+        rows = self.nodes.dht_arrays.node
         nodes = self.nodes
-        for member, node in enumerate(nodes.bundle.node_of.tolist()):
+        for member, node in enumerate(nodes.dht_arrays.node_of.tolist()):
             if nodes.agents:
                 up = self.model.online(member)
             else:
@@ -118,5 +118,5 @@ class DhtReference:
                 rows["before_ns"][node] = rows["since_ns"][node]
                 rows["since_ns"][node] = boundary_ns
                 rows["up"][node] = up
-                nodes.bundle.constants["changed"] = 1
+                nodes.dht_arrays.constants["changed"] = 1
                 self.model.ledgers.note("dht_came" if up else "dht_went")

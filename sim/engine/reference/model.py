@@ -66,7 +66,7 @@ from sim.world.agents.changes import (
     Surge,
     TunnelWaits,
 )
-from sim.world.agents.draws import below, jittered, scaled
+from sim.world.agents.draws import below, jittered_ns, scaled
 from sim.world.agents.kinds import GRID_NS, MESSAGE
 from sim.world.agents.parameters import AgentParameters, Traffic, Workers, work_ns
 from sim.world.agents.population import affine, draw_population
@@ -146,10 +146,10 @@ class Reference:
                 self.service.end_second()
             self.payload.request_wanted()
             at_priority(self.env, 0, 1).callbacks.append(self._begin_step)
-            cell = self.workload.cell(self.next_cell)
+            cell = self.workload.draw_arrivals(self.next_cell)
             rows = zip(*(column.tolist() for column in cell), strict=True)
             first = self.next_cell << kinds.ID_INDEX_BITS
-            first_flooded = first + len(cell.time_ns) - self.workload.flooded(self.next_cell)
+            first_flooded = first + len(cell.time_ns) - self.workload.flood_count(self.next_cell)
             for ident, (time_ns, kind, source, target, size) in enumerate(rows, first):
                 message = Message(ident, kind, source, target, size, time_ns)
                 message.is_flooded = ident >= first_flooded
@@ -416,7 +416,7 @@ class Reference:
         bits = mix(self.keys[f"{way}_delay"], m.ident, m.attempt)
         median = last_mile.delay_ns
         spread = last_mile.spread_ns
-        delay_ns = jittered(median, spread, self.links.access_shape, bits)
+        delay_ns = jittered_ns(median, spread, self.links.access_shape, bits)
         detour_ns = self.registry.neighbours.detour_ns[int(self.population.region[agent])][gateway]
         yield self.env.timeout(delay_ns + detour_ns)
 

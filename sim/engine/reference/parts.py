@@ -14,7 +14,7 @@ from sim.engine.reference.lanes import MeteredTransmission, MeterReference
 from sim.protocol.units import PPM, SECOND_NS
 from sim.world.agents import kinds, tables
 from sim.world.agents.changes import LinkChange
-from sim.world.agents.draws import below, jittered, scaled
+from sim.world.agents.draws import below, jittered_ns, scaled
 from sim.world.agents.kinds import DELIVERED, GATEWAY_DOWN, NEVER, PPB
 from sim.world.agents.parameters import AgentParameters
 from sim.world.agents.state.codes import CELLS
@@ -426,7 +426,7 @@ class ReferenceLinks:
         r = self.region[a]
         s = self.region[b]
         extra = self.waits_ns[r][s] + (change.extra_delay_ns if change else 0)
-        return jittered(self.median[r][s], self.spread[r][s], self.shape, bits) + extra
+        return jittered_ns(self.median[r][s], self.spread[r][s], self.shape, bits) + extra
 
 
 def second_of(time_ns: int) -> int:

@@ -16,14 +16,14 @@ from sim.engine.reference.dht import DhtReference
 from sim.engine.reference.parts import Lost, Message, OrderedStage, Query, QueuedJob, Steps
 from sim.world.agents import kinds, tables
 from sim.world.agents.changes import CopiesLost, LinkChange
-from sim.world.agents.draws import jittered, scaled
+from sim.world.agents.draws import jittered_ns, scaled
 from sim.world.agents.kinds import GRID_NS, NEVER, RE_HOME, WRITING
 from sim.world.agents.parameters import DENY, STALE_LIE, work_ns
 from sim.world.agents.population import Neighbours
 from sim.world.agents.state.registry import base_hosts, registration_limits
 from sim.world.chance import mix
 from sim.world.registry.limits import ADMITTED, RegistrationMeter
-from sim.world.registry.placement import Placement, coordinator, hand_over, repaired
+from sim.world.registry.placement import Placement, coordinator, hand_over, repair_placement
 from sim.world.registry.quorum import DOWN_NS, quorum_wait_ns
 
 if TYPE_CHECKING:
@@ -318,7 +318,7 @@ class RegistryReference:
         bits = mix(model.keys["replica_copy"], agent, record.version << 16 | node)
         a, b = self.p.node_region[record.coordinator], self.p.node_region[node]
         links = model.links
-        wire = jittered(links.median[a][b], links.spread[a][b], links.shape, bits)
+        wire = jittered_ns(links.median[a][b], links.spread[a][b], links.shape, bits)
         return self.env.now >= record.written_ns + self.d.replication_lag_ns + wire
 
     # -- boundaries between time steps --------------------------------------------------------
@@ -379,7 +379,7 @@ class RegistryReference:
             return
         down = [node for node, known in enumerate(self.known_down) if known]
         p = self.p
-        after = repaired(self.hosts, self.base, p.gateways, p.node_region, down=down)
+        after = repair_placement(self.hosts, self.base, p.gateways, p.node_region, down=down)
         records = [0] * len(after)
         for agent, lease in enumerate(model.population.lease_until_ns.tolist()):
             records[self.shard_of(agent)] += boundary_ns < lease
@@ -513,7 +513,7 @@ class RegistryReference:
     def on_link_change(self, change: LinkChange) -> None:
         """Replicate the writes that a blocked link has delayed, if that link is open again."""
         if self.dht is not None:
-            self.dht.nodes.cut(change, self.env.now)
+            self.dht.nodes.on_link_change(change, self.env.now)
         for write in self.written:
             write.missed = self._unreachable_replicas(write.missed, write.node, write.query.key)
         for agent, record in enumerate(self.records):

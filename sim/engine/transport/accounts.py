@@ -50,24 +50,24 @@ class MessageAccounts:
         sent.flow.deliver(copy.pair, sent.size_bytes)
         if self.trace is not None:
             outcome = "delivered" if sent.verified else "corrupted"
-            self.trace.ended(copy, self._queue.now_ns, outcome)
+            self.trace.record_end(copy, self._queue.now_ns, outcome)
 
-    def withhold(self, source: Node, to: int, sent: Transmission, reason: str) -> None:
+    def count_unsent(self, source: Node, to: int, sent: Transmission, reason: str) -> None:
         """Count a copy that is dropped before it leaves its sender."""
         pair = self.pair_of(source, self._nodes[to])
         sent.flow.offer(pair, 0)
-        self.traffic.lost(reason, sent.flow, pair, 0)
+        self.traffic.count_loss(reason, sent.flow, pair, 0)
         if reason == OVER_SHARE and self._receiver is not None:
             self._receiver.suspect(source, to if sent.relay is None else sent.sender, reason)
 
-    def lose(self, copy: QueuedCopy, reason: str) -> None:
+    def count_loss(self, copy: QueuedCopy, reason: str) -> None:
         """Count a copy that was sent, but will not reach its receiver's state machine."""
         sent = copy.transmission
         if sent.flow is self.own_flow:
             return
         if self.trace is not None:
-            self.trace.ended(copy, self._queue.now_ns, "dropped", reason)
-        self.traffic.lost(reason, sent.flow, copy.pair, sent.size_bytes)
+            self.trace.record_end(copy, self._queue.now_ns, "dropped", reason)
+        self.traffic.count_loss(reason, sent.flow, copy.pair, sent.size_bytes)
         if reason == OVER_SHARE and self._receiver is not None:
             self._receiver.suspect(copy.receiver, sent.sender, reason)
 
@@ -85,19 +85,19 @@ class MessageTrace:
         self._open: dict[QueuedCopy, tuple[int, int, int]] = {}
         """For each copy in flight: its sender, when it was queued, and when it left."""
 
-    def sent(self, copy: QueuedCopy, source: Node, now_ns: int, departed_ns: int) -> None:
+    def record_send(self, copy: QueuedCopy, source: Node, now_ns: int, departed_ns: int) -> None:
         """Note that a message for one receiver is handed to its sender's uplink."""
         if now_ns <= self._to_ns:
             self._open[copy] = (source.id, now_ns, departed_ns)
 
-    def ended(self, copy: QueuedCopy, now_ns: int, outcome: str, reason: str = "") -> None:
+    def record_end(self, copy: QueuedCopy, now_ns: int, outcome: str, reason: str = "") -> None:
         """Write the row of a message that has reached its receiver, or never will."""
         noted = self._open.pop(copy, None)
         if noted is None or now_ns < self._from_ns:
             return
         source, sent_ns, departed_ns = noted
         message = copy.transmission.message
-        epoch, view = about(message)
+        epoch, view = epoch_and_view(message)
         self._row(
             "messages",
             sent_ns=sent_ns,
@@ -117,10 +117,10 @@ class MessageTrace:
     def finish(self, now_ns: int) -> None:
         """Write the rows of the messages that are still in flight when the run ends."""
         for copy in list(self._open):
-            self.ended(copy, now_ns, "in_flight")
+            self.record_end(copy, now_ns, "in_flight")
 
 
-def about(message: Message) -> tuple[int, int]:
+def epoch_and_view(message: Message) -> tuple[int, int]:
     """Return the epoch and view of a message, with NOWHERE for one that it does not have.
 
     For a message with several votes or blocks, these are taken from the first.

@@ -1,16 +1,16 @@
 """Count votes and timeouts in bulk, without an event or a call of the validator for each.
 
 When all validators vote to all, nearly every ballot changes nothing but a count. A validator's
-state machine (its core) says how much more weight it can count before it must act: its *room*.
+state machine says how much more weight it can count before it must act: its *room*.
 Ballots wait in a `BallotBuffer`, each with the time and turn at which its verification ends, and
 only the first one that exceeds the room is an event. Two rules make the result the same as that of
 one event per ballot:
 
-- Before the core handles any event, and before anything reads its state, it counts the ballots
+- Before the validator handles any event, and before anything reads its state, it counts the ballots
   whose time and turn have passed.
 - After that, the room is asked for again, and the first ballot that exceeds it becomes an event.
 
-Only an unwrapped core has room. One that is under attack, runs on a faulty machine or acts in
+Only an unwrapped validator has room. One that is under attack, runs on a faulty machine or acts in
 rounds sees each ballot as an event, and so does every receiver of a ballot that may be forged.
 """
 
@@ -116,11 +116,11 @@ class BallotBuffer:
         """Return the number of ballots."""
         return (len(self._marks) - self._first) // _MARKS
 
-    def accepts(self, form: int, core: object) -> bool:
-        """Return whether `core` has room for ballots of a form. Ask it only the first time."""
+    def accepts(self, form: int, validator: object) -> bool:
+        """Return whether `validator` has room for ballots of a form. Ask it only the first time."""
         if self.forms & form:
             return True
-        room, weights = _room(core, self.group.examples[form.bit_length() - 1])
+        room, weights = _room(validator, self.group.examples[form.bit_length() - 1])
         if room <= 0 or (self.forms and room < self._room):
             return False
         if not self.forms:
@@ -170,8 +170,8 @@ class BallotBuffer:
         self._first = at
         return ballots
 
-    def review(self, core: object) -> tuple[int, int, int, int]:
-        """Ask `core` for its room again, and find the first ballot that exceeds it.
+    def review(self, validator: object) -> tuple[int, int, int, int]:
+        """Ask `validator` for its room again, and find the first ballot that exceeds it.
 
         Return its signer, region pair, time and turn, for an event that the caller must schedule.
         The signer is -1 if all ballots fit, up to the first one that is an event already.
@@ -179,7 +179,7 @@ class BallotBuffer:
         self._room = UNLIMITED + 1
         for index, example in enumerate(self.group.examples):
             if self.forms >> index & 1:
-                room, weights = _room(core, example)
+                room, weights = _room(validator, example)
                 if room < self._room:
                     self._room = room
                     self._weights = weights
@@ -208,20 +208,20 @@ class BallotBuffer:
         return origin & _SIGNER_MASK, origin >> _SIGNER_BITS, int(marks[at]), int(marks[at + 1])
 
 
-def _room(core: object, ballot: object) -> tuple[int, tuple[int, ...]]:
-    """Return the weight at which ballots like this one make a core act, and each signer's weight.
+def _room(validator: object, ballot: object) -> tuple[int, tuple[int, ...]]:
+    """Return the weight of such ballots that makes a validator act, and each signer's weight.
 
     The room is 0 or less if any of them may.
     """
-    if type(core) is Replica and isinstance(ballot, Ballot) and not core.halted:
-        return core.heard.room_for(ballot), core.electorate.at(ballot.height).weights
-    if type(core) is Validator and isinstance(ballot, TimeoutMessage):
-        return core.room_for(ballot.timeout)
+    if type(validator) is Replica and isinstance(ballot, Ballot) and not validator.halted:
+        return validator.heard.room_for(ballot), validator.electorate.at(ballot.height).weights
+    if type(validator) is Validator and isinstance(ballot, TimeoutMessage):
+        return validator.room_for(ballot.timeout)
     return 0, ()
 
 
 def buffer_for(
-    buffers: list[BallotBuffer], sent: Transmission, core: object, life: int
+    buffers: list[BallotBuffer], sent: Transmission, validator: object, life: int
 ) -> BallotBuffer | None:
     """Return the buffer among a validator's `buffers` that accepts a ballot, or None.
 
@@ -232,15 +232,17 @@ def buffer_for(
         return None
     for buffer in buffers:
         if buffer.group is group:
-            return buffer if buffer.accepts(sent.form, core) else None
-    if len(buffers) == _BUFFERS or (type(core) is not Replica and type(core) is not Validator):
+            return buffer if buffer.accepts(sent.form, validator) else None
+    if len(buffers) == _BUFFERS or (
+        type(validator) is not Replica and type(validator) is not Validator
+    ):
         return None
     for buffer in buffers:
         if buffer.group.slot == group.slot:
             # Two buffers must not share one room.
             return None
     buffer = BallotBuffer(group, life)
-    if not buffer.accepts(sent.form, core):
+    if not buffer.accepts(sent.form, validator):
         return None
     buffers.append(buffer)
     return buffer

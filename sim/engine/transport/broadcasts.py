@@ -20,7 +20,7 @@ from sim.engine.transport.draws import FEW, SenderDraws
 from sim.engine.transport.inbound import Forwarder
 from sim.engine.transport.node import MessageReceiver, Node
 from sim.engine.transport.outbound import NO_HOP, Outbound
-from sim.engine.transport.overlay import Flooding, Floods
+from sim.engine.transport.overlay import Flooding, FloodPeers
 from sim.engine.transport.paths import NetworkPaths
 from sim.engine.transport.transmission import BroadcastRelay, Transmission
 from sim.engine.transport.wire import Wire
@@ -81,7 +81,7 @@ class Broadcasts(Forwarder):
         self._mesh = _random_mesh(dissemination, len(self._nodes), streams)
         if self._mesh is not None:
             key = streams.key("validators/relays")
-            paths.floods = Floods(dissemination, self._mesh.peers(), key)
+            paths.floods = FloodPeers(dissemination, self._mesh.peers(), key)
         self._members = list(range(len(self._nodes)))
         self._order_key = streams.key("validators/broadcast-order")
         self._ballot_groups = BallotGroups(len(self._nodes))
@@ -113,7 +113,7 @@ class Broadcasts(Forwarder):
         if self._paths.floods is not None and not self._is_computed(sent):
             sent.way = Flooding(source.id, {source.id})
             peers = self._paths.floods.shuffled_peers(source, source.id)
-            self._outbound.first_hops(source, sent, peers, ready_ns)
+            self._outbound.send_first_hops(source, sent, peers, ready_ns)
             return
         if isinstance(how, (Star, Mesh, Coded)) or not isinstance(message, _SPREAD):
             self._send_to_all(source, sent, number, ready_ns)
@@ -126,7 +126,7 @@ class Broadcasts(Forwarder):
             sent.relay = BroadcastRelay(number, None, how.fanout)
             source.relayed.add(number)
             targets = gossip_peers(self._members, source.id, how.fanout, self._order_key, number)
-        self._outbound.first_hops(source, sent, targets, ready_ns)
+        self._outbound.send_first_hops(source, sent, targets, ready_ns)
 
     def _is_computed(self, sent: Transmission) -> bool:
         """Return whether a broadcast floods a random mesh, and nothing needs its single hops.
@@ -152,13 +152,13 @@ class Broadcasts(Forwarder):
             flood = CallbackTransfer(0, _MESH, self._flood, (source, sent, number))
             source.uplink.submit(flood, ready_ns)
         elif sent.hop_delays_ns is not None:
-            self._outbound.first_hops(source, sent, self._others(source, number), ready_ns)
+            self._outbound.send_first_hops(source, sent, self._others(source, number), ready_ns)
         elif self._outbound.members_first or self.priorities is not None:
             self._send_by_priority(source, sent, number, ready_ns)
         elif many and IS_PACKED:
             self._outbound.fan_out(source, sent, draws.order(source.sequence), ready_ns)
         elif many or is_statement(sent.message):
-            targets, bits, delays = draws.star(source.sequence)
+            targets, bits, delays = draws.sample_broadcast(source.sequence)
             source.sequence += 1
             self._outbound.submit_drawn(source, sent, targets, ready_ns, bits, delays)
         else:
@@ -198,7 +198,7 @@ class Broadcasts(Forwarder):
         draws = self._draws[source.id]
         ruled = None
         if paths.has_rules:
-            ruled = mesh.ruled(paths.in_force(now), paths, draws.regions, number, now)
+            ruled = mesh.apply_rules(paths.active_rules(now), paths, draws.regions, number, now)
         sending_ns = self._sending_ns(mesh, source, size, ruled)
         hops = mesh.hops_ns(self._paths.tables, draws.regions, number, sending_ns)
         if ruled is not None:

@@ -52,14 +52,14 @@ class BulkCounting:
         copy.life = buffer.life
         self._queue.insert(done_ns, turn, copy)
 
-    def settle(self) -> None:
-        """Bring all validators and the counts of traffic up to date, before anybody reads them."""
+    def flush(self) -> None:
+        """Deliver all verified ballots, so that validators and traffic counts can be read."""
         for node in self._nodes:
             if node.buffers:
                 self.count_ballots(node)
                 self.review_ballots(node)
 
-    def stopped(self, node: Node) -> None:
+    def on_stop(self, node: Node) -> None:
         """Make events of the ballots that a validator was verifying when it crashed or froze."""
         self.count_ballots(node)
         for buffer in node.buffers:

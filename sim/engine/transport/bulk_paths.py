@@ -1,4 +1,4 @@
-"""The answers of `NetworkPaths` for traffic in bulk: a mean delay and a rate of loss."""
+"""Summarise `NetworkPaths` as mean delays and loss rates, for traffic that is computed in bulk."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ class LinkMatrices(NamedTuple):
 def rules_for(paths: NetworkPaths, kind: str, now_ns: int) -> list[LinkRule]:
     """Return the link rules and the rules of attackers that hold for a kind of traffic now."""
     of_attackers = [] if paths.tampering is None else paths.tampering.link_rules(kind)
-    return [*paths.in_force(now_ns), *of_attackers]
+    return [*paths.active_rules(now_ns), *of_attackers]
 
 
 class BulkLinks:
@@ -50,13 +50,13 @@ class BulkLinks:
         regions = [node.region for node in paths.nodes]
         if self._matrices is None or (rules, regions) != self._conditions:
             self._conditions = (rules, regions)
-            self._matrices = self._computed(rules, np.array(regions, np.int64))
+            self._matrices = self._compute_matrices(rules, np.array(regions, np.int64))
         if paths.tunnels is None:
             return self._matrices
         waits_ns = np.array(paths.tunnels.waits_ns(), np.int64)[np.ix_(regions, regions)]
         return self._matrices._replace(extra_ns=self._matrices.extra_ns + waits_ns)
 
-    def _computed(self, rules: list[LinkRule], regions: I64) -> LinkMatrices:
+    def _compute_matrices(self, rules: list[LinkRule], regions: I64) -> LinkMatrices:
         tables = self._paths.tables
         median_ns = tables.median_ns[np.ix_(regions, regions)]
         loss_ppb = tables.loss_ppb[np.ix_(regions, regions)]
@@ -71,10 +71,10 @@ class BulkLinks:
 
 
 class OpenRoutes:
-    """The fastest open route between each pair of validators in a graph of peers, at one time."""
+    """The fastest open route between each pair of validators in a peer graph, at one time."""
 
     def __init__(self, paths: NetworkPaths) -> None:
-        assert paths.overlay is not None, "only a graph of peers has routes"
+        assert paths.overlay is not None, "only a peer graph has routes"
         self._paths = paths
         self._overlay = paths.overlay
         self.hops = [self._overlay.next_hops(node.id) for node in paths.nodes]
@@ -107,7 +107,7 @@ class OpenRoutes:
         sites = self._paths.sites
         direct_ns = int(tables.median_ns[tables.index(sites[source]), tables.index(sites[to])])
         pause_ns = self._overlay.floods.mean_pause_ns
-        route_ns = sum(self._paths.usual_ns(*edge) + pause_ns for edge in edges)
+        route_ns = sum(self._paths.base_delay_ns(*edge) + pause_ns for edge in edges)
         delay_ns = max(0, route_ns - direct_ns) + sum(effect.extra_delay_ns for effect in effects)
         passing_ppb = PPB
         for effect in effects:

@@ -35,7 +35,7 @@ from sim.protocol.messages import FIELD_BYTES, FRAME_BYTES, ID_BYTES, Sizes
 from sim.scenario.sections.dissemination import Coded
 from sim.world.chance import mix
 from sim.world.network.dissemination import star_order
-from sim.world.network.links import stopped
+from sim.world.network.links import is_lost
 
 TOO_FEW_CHUNKS: Final = "too_few_chunks"
 """The reason for giving up a block after the last repair."""
@@ -45,8 +45,7 @@ _DECODER_SETUP_NS: Final = 200_000
 _HEADER_BYTES: Final = FRAME_BYTES + 2 * FIELD_BYTES + ID_BYTES
 """The size of a frame, the place of a block or slice, and a Merkle root."""
 _SINGLE_RELAYS: Final = 64
-"""The most relays that forward each by itself, unless a slice has more chunks. More relays forward
-in about so many groups."""
+"""Beyond this many relays, or the chunks of a slice if more, relays forward in groups."""
 
 
 class Coding:
@@ -121,7 +120,7 @@ class Coding:
         for relay, chunks in dealt.items():
             sent = self._message(leader.id, CodedPart(block, chunks, is_for_relay=True))
             sent.hop_delays_ns = whole.hop_delays_ns
-            self._outbound.first_hops(leader, sent, [relay], ready_ns)
+            self._outbound.send_first_hops(leader, sent, [relay], ready_ns)
 
     def _roots(self, block: CodedBlock) -> int:
         """Return the number of roots that the leader signs for a block."""
@@ -140,7 +139,7 @@ class Coding:
             self._outbound.forward(node, sent, receivers)
 
     def _groups(self, leader: Node, block: CodedBlock) -> list[list[int]]:
-        """Divide relays into groups whose members fare alike, and can stand in for one another.
+        """Divide relays into groups of interchangeable members, by region and by health.
 
         Those that work never share a group with those that do not, whose chunks must be missing.
         """
@@ -153,7 +152,7 @@ class Coding:
         working: list[int] = []
         failing: list[int] = []
         for relay in sorted(relays, key=lambda each: self._nodes[each].region):
-            works = relay not in held and self._works(self._nodes[relay], leader, key)
+            works = relay not in held and self._is_working(self._nodes[relay], leader, key)
             (working if works else failing).append(relay)
         return [
             alike[start : start + size]
@@ -161,16 +160,16 @@ class Coding:
             for start in range(0, len(alike), size)
         ]
 
-    def _works(self, relay: Node, leader: Node, key: int) -> bool:
+    def _is_working(self, relay: Node, leader: Node, key: int) -> bool:
         """Return whether a relay runs, forwards, and can exchange messages with the leader now."""
         now = self._queue.now_ns
         if not (relay.up and relay.relays_to([leader.id], now)):
             return False
         paths = self._paths
         bits = mix(key, relay.id, 3)
-        inward = paths.ruled(leader.id, relay.id, now, bits)
-        outward = paths.ruled(relay.id, leader.id, now, bits)
-        return not (stopped(inward) or stopped(outward))
+        inward = paths.link_verdict(leader.id, relay.id, now, bits)
+        outward = paths.link_verdict(relay.id, leader.id, now, bits)
+        return not (is_lost(inward) or is_lost(outward))
 
     def _message(self, sender: int, part: CodedPart, relays: int = 1) -> Transmission:
         """Return a message with the chunks of some relays and their proofs, or a request."""
@@ -184,13 +183,13 @@ class Coding:
             size_bytes = chunks * block.chunk_bytes + proofs * block.proof_bytes
             flow = self._chunks
         work_ns = self._costs.hash_ns(size_bytes)
-        risk = self._outbound.risk(size_bytes)
+        risk = self._outbound.loss_threshold(size_bytes)
         message = block.whole.message
         sent = Transmission(sender, message, size_bytes, NO_LOAD, work_ns, flow, risk)
         sent.part = part
         return sent
 
-    def further_ns(self, node: Node, part: CodedPart) -> int | None:
+    def verify_roots(self, node: Node, part: CodedPart) -> int | None:
         """Return the CPU time to verify the roots that are new, or None for surplus chunks."""
         if part.is_request:
             return 0
@@ -208,12 +207,12 @@ class Coding:
         found.roots += new_roots
         return new_roots * self._costs.verify_ns
 
-    def take(self, node: Node, sent: Transmission, part: CodedPart) -> None:
+    def on_chunks(self, node: Node, sent: Transmission, part: CodedPart) -> None:
         """Act on a verified message: answer a request, or relay, keep and decode chunks."""
         block = part.block
         now = self._queue.now_ns
         if part.is_request:
-            self._answer(node, sent.sender, part)
+            self._serve_repair(node, sent.sender, part)
             return
         found = block.collected[node.id]
         before = found.held
@@ -225,7 +224,7 @@ class Coding:
         found.due_ns = now + self._code.repair_after_ns
         if not found.is_complete and block.can_rebuild(found.held):
             found.is_complete = True
-            self._inbound.admit(self._inbound.rebuilt(node, block.whole, block.sent_ns))
+            self._inbound.admit(self._inbound.decoded_copy(node, block.whole, block.sent_ns))
         elif not before:
             self._queue.at(found.due_ns, self._repair, (node, block, found))
 
@@ -243,20 +242,20 @@ class Coding:
             found.due_ns = now + self._code.repair_after_ns
         if found.due_ns <= now:
             if found.repairs == self._code.repairs:
-                self._accounts.lose(
-                    self._inbound.rebuilt(node, block.whole, block.sent_ns), TOO_FEW_CHUNKS
+                self._accounts.count_loss(
+                    self._inbound.decoded_copy(node, block.whole, block.sent_ns), TOO_FEW_CHUNKS
                 )
                 return
             step = 1 + mix(block.key, node.id, found.repairs) % (len(self._nodes) - 1)
             peer = (node.id + step) % len(self._nodes) if found.repairs else block.whole.sender
             request = self._message(node.id, CodedPart(block, found.held, is_request=True))
-            peers = self._paths.relayed_now(node, request, [peer])
+            peers = self._paths.filter_relay_targets(node, request, [peer])
             self._outbound.fan_out(node, request, peers, now)
             found.repairs += 1
             found.due_ns = now + self._code.repair_after_ns
         self._queue.at(found.due_ns, self._repair, waiting)
 
-    def _answer(self, node: Node, peer: int, request: CodedPart) -> None:
+    def _serve_repair(self, node: Node, peer: int, request: CodedPart) -> None:
         """Send as many chunks as a peer still needs, if this validator holds the whole block."""
         block = request.block
         found = block.collected.get(node.id)
@@ -267,5 +266,5 @@ class Coding:
             return
         if block.whole.refusal is None and node.relays_to([peer], self._queue.now_ns):
             sent = self._message(node.id, CodedPart(block, block.missing_chunks(request.chunks)))
-            if self._paths.relayed_now(node, sent, [peer]):
+            if self._paths.filter_relay_targets(node, sent, [peer]):
                 self._outbound.reply(node, peer, sent, self._queue.now_ns)

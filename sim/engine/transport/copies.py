@@ -38,11 +38,11 @@ class DepartureHandler:
 class ArrivalHandler:
     """The stage that the event queue and a downlink notify about the progress of a `QueuedCopy`."""
 
-    def arrive(self, copy: QueuedCopy) -> None:
+    def on_arrival(self, copy: QueuedCopy) -> None:
         """Handle a copy whose last bit reaches the downlink."""
         raise NotImplementedError
 
-    def take_in(self, copy: QueuedCopy) -> None:
+    def on_received(self, copy: QueuedCopy) -> None:
         """Handle a copy that has passed the downlink."""
         raise NotImplementedError
 
@@ -50,7 +50,7 @@ class ArrivalHandler:
         """Handle a copy that was lost on the downlink."""
         raise NotImplementedError
 
-    def hand_over(self, copy: QueuedCopy) -> None:
+    def on_verified(self, copy: QueuedCopy) -> None:
         """Handle a copy whose signatures have been verified."""
         raise NotImplementedError
 
@@ -174,12 +174,12 @@ class Reception(Incoming):
         self.copy: QueuedCopy | None = None
         self.received_ns = NEVER
 
-    def received(self) -> None:
+    def on_received(self) -> None:
         assert self.copy is not None
         self.received_ns = self.node.downlink.queue.now_ns
-        self._handler.take_in(self.copy)
+        self._handler.on_received(self.copy)
 
-    def lost(self, reason: str) -> None:
+    def on_lost(self, reason: str) -> None:
         assert self.copy is not None
         self._handler.on_lost(self.copy, reason)
 
@@ -222,6 +222,6 @@ class QueuedCopy(QueuedEvent):
 
     def run(self) -> None:
         if self.stage == VERIFIED:
-            self._handler.hand_over(self)
+            self._handler.on_verified(self)
         else:
-            self._handler.arrive(self)
+            self._handler.on_arrival(self)

@@ -13,21 +13,21 @@ from sim.compiled.arrays import i64, vec
 from sim.world.chance import (
     MASK,
     Chance,
-    as_word,
+    as_i64,
     begin_array,
     mix_array,
-    mix_word,
+    mix_i64,
     proceed,
 )
 from sim.world.crypto.costs import CostModel, attempt_thresholds
 from sim.world.network.tables import QUANTILE_MASK, QUANTILE_SHIFT, NetworkTables
 
 _AHEAD: Final = 256
-"""How many sequence numbers `star` draws for at once among `FEW` validators."""
+"""How many sequence numbers `sample_broadcast` draws for at once among `FEW` validators."""
 _COPIES_AHEAD: Final = 3_000
-"""Among more validators, it draws for this many copies, to spread NumPy's cost per call."""
+"""Among more validators, it draws this many copies, to spread NumPy's cost per call."""
 FEW: Final = 24
-"""With up to this many validators, the draws for broadcast votes are made ahead by `star`."""
+"""Up to this many validators, each copy of a broadcast is an event of its own."""
 LOSS_BITS: Final = 30
 LOSS_MASK: Final = (1 << LOSS_BITS) - 1
 """The bits of a copy's draw that decide whether it loses a packet."""
@@ -48,9 +48,9 @@ class SenderDraws:
         self._keys = [
             streams.key(f"validators/{name}") for name in ("sign", "delay", "broadcast-order")
         ]
-        self._sign_key: i64 = as_word(self._keys[0])
-        self._delay_key: i64 = as_word(self._keys[1])
-        self._order_key: i64 = as_word(self._keys[2])
+        self._sign_key: i64 = as_i64(self._keys[0])
+        self._delay_key: i64 = as_i64(self._keys[1])
+        self._order_key: i64 = as_i64(self._keys[2])
         self._ahead = _AHEAD if len(regions) <= FEW else max(1, _COPIES_AHEAD // len(regions))
         self._fixed_ns = costs.sign_fixed_ns
         self._attempt_ns = costs.sign_attempt_ns
@@ -60,25 +60,27 @@ class SenderDraws:
 
     def signing_ns(self, number: int) -> int:
         """Return how long a signature takes."""
-        word = mix_word(self._sign_key, self._me, number)
-        top = int(word >> _TOP_SHIFT & _TOP_MASK)
+        bits = mix_i64(self._sign_key, self._me, number)
+        top = int(bits >> _TOP_SHIFT & _TOP_MASK)
         passed = 0
         while _TOPS[passed] < top:
             passed += 1
         if _TOPS[passed] == top:
-            return self._costs.sign_ns(int(word) & MASK)
+            return self._costs.sign_ns(int(bits) & MASK)
         return self._fixed_ns + self._attempt_ns * (passed + 1)
 
     def bits(self, to: int, number: int) -> int:
         """Return the 64 random bits that decide the delay and loss of a message to one receiver."""
         return proceed(self._pairs[to], number)
 
-    def copy(self, to: int, here: int, there: int, number: int, whole: bool) -> tuple[int, int]:
+    def sample_copy(
+        self, to: int, here: int, there: int, number: int, whole: bool
+    ) -> tuple[int, int]:
         """Return a message's random bits (only `LOSS_BITS` unless `whole`) and its delay."""
         me: i64 = self._me
-        word = mix_word(self._delay_key, me << 32 | to, number)
-        delay_ns = self._tables.delay_at_ns(here, there, word >> QUANTILE_SHIFT & QUANTILE_MASK)
-        return int(word) & MASK if whole else int(word & LOSS_MASK), delay_ns
+        bits = mix_i64(self._delay_key, me << 32 | to, number)
+        delay_ns = self._tables.delay_at_ns(here, there, bits >> QUANTILE_SHIFT & QUANTILE_MASK)
+        return int(bits) & MASK if whole else int(bits & LOSS_MASK), delay_ns
 
     def order(self, number: int) -> list[int]:
         """Return the receivers of broadcast `number` in order, by a loop for compiled code."""
@@ -87,13 +89,13 @@ class SenderDraws:
         ranks = vec[i64]([0] * count)
         message = me << 32 | number
         for to in range(count):
-            ranks[to] = mix_word(self._order_key, to, message)
+            ranks[to] = mix_i64(self._order_key, to, message)
         boxed: Any = ranks
         order: list[int] = np.frombuffer(boxed, np.uint64).argsort().tolist()
         order.remove(self._me)
         return order
 
-    def star(self, number: int) -> list[list[int]]:
+    def sample_broadcast(self, number: int) -> list[list[int]]:
         """Return the receivers of broadcast `number` in order, with random bits and delays."""
         if number >= self._star_from + self._ahead:
             me = self._me
@@ -109,7 +111,7 @@ class SenderDraws:
         drawn: list[list[int]] = self._stars[number - self._star_from].tolist()
         return drawn
 
-    def moved(self) -> None:
+    def discard_ahead(self) -> None:
         """Forget delays that were drawn ahead: a validator has changed its region."""
         self._star_from = -_AHEAD
 

@@ -1,4 +1,4 @@
-"""Record what is asked of the edges of a graph of peers that have a bandwidth.
+"""Record the demand on the bandwidth-limited edges of a peer graph.
 
 Consensus and clients' batches are each limited to an edge's bandwidth, and the agents' traffic is
 not limited by it. Together they can therefore ask for more than it has.
@@ -18,7 +18,7 @@ Edge = tuple[int, int]
 
 
 class EdgeUse:
-    """The time for which each direction of an edge is asked for, by second and lane."""
+    """The transmission time demanded of each directed edge, by second and lane."""
 
     def __init__(self, graph: LinkGraph) -> None:
         self.bits_per_s: dict[Edge, int] = {

@@ -12,7 +12,7 @@ from typing import Any, Final
 from sim.engine.links.lanes import Lane
 from sim.engine.links.transfers import UNLIMITED, Transfer
 from sim.engine.transport.copies import ArrivalHandler, QueuedCopy, Reception
-from sim.engine.transport.node import Node, core_of
+from sim.engine.transport.node import Node, state_machine_of
 from sim.engine.transport.transmission import Transmission
 from sim.protocol.limits import OVER_SHARE, Limits
 from sim.protocol.peer_defences import SHUT_OUT, FairOrder, PeerRanks, ranks_of
@@ -77,7 +77,7 @@ class FairQueue:
 
     def ranks(self) -> PeerRanks:
         """Return the standing of the peers in the validator's own epoch."""
-        ranks = ranks_of(core_of(self.node).chain, self._stakeless_ppm, self._ranks)
+        ranks = ranks_of(state_machine_of(self.node).chain, self._stakeless_ppm, self._ranks)
         self._ranks = ranks
         return ranks
 

@@ -96,7 +96,7 @@ class CopiesInFlight(QueuedEvent):
     def run(self) -> None:
         copy = self._take_next()
         self._schedule_next()
-        self._handler.arrive(copy)
+        self._handler.on_arrival(copy)
 
     def take_due(self) -> list[QueuedCopy]:
         """Return the copies that arrive now, with their turns, and schedule the others again."""

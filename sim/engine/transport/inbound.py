@@ -53,9 +53,9 @@ class Forwarder:
 class ChunkCollector(Protocol):
     """Rebuilds erasure-coded blocks from their chunks."""
 
-    def further_ns(self, node: Node, part: CodedPart) -> int | None: ...
+    def verify_roots(self, node: Node, part: CodedPart) -> int | None: ...
 
-    def take(self, node: Node, sent: Transmission, part: CodedPart) -> None: ...
+    def on_chunks(self, node: Node, sent: Transmission, part: CodedPart) -> None: ...
 
 
 class Inbound(Verifier):
@@ -103,17 +103,17 @@ class Inbound(Verifier):
         sent = Transmission(node.id, message, 0, NO_LOAD, 0, self._accounts.own_flow)
         return QueuedCopy(self, node, 0, sent, VERIFIED)
 
-    def rebuilt(self, node: Node, whole: Transmission, sent_ns: int) -> QueuedCopy:
+    def decoded_copy(self, node: Node, whole: Transmission, sent_ns: int) -> QueuedCopy:
         """Return the copy of a message that `node` makes from its chunks. It has no bytes."""
         source = self._nodes[whole.sender]
         pair = self._accounts.pair_of(source, node)
         whole.flow.offer(pair, 0)
         copy = QueuedCopy(self, node, pair, whole, VERIFIED)
         if self._accounts.trace is not None:
-            self._accounts.trace.sent(copy, source, sent_ns, sent_ns)
+            self._accounts.trace.record_send(copy, source, sent_ns, sent_ns)
         return copy
 
-    def announce(self, reception: Reception) -> None:
+    def on_first_bit(self, reception: Reception) -> None:
         """Begin to receive a long message, whose first bit is here now."""
         node = reception.node
         if reception.has_entered or reception.loss is not None:
@@ -127,7 +127,7 @@ class Inbound(Verifier):
         else:
             self._fair_downlinks[node.id].take(reception)
 
-    def arrive(self, copy: QueuedCopy) -> None:
+    def on_arrival(self, copy: QueuedCopy) -> None:
         """Take the last bit of a message, which is admitted once it has passed the downlink."""
         if self._queue.has_simultaneous():
             copy = self.ties.first_of_ties(copy)
@@ -135,18 +135,18 @@ class Inbound(Verifier):
         reception = copy.reception
         life = copy.life if reception is None else reception.life
         if life != node.life or not node.up:
-            self._accounts.lose(copy, "receiver_down")
+            self._accounts.count_loss(copy, "receiver_down")
             return
         sent = copy.transmission
         if self._shut_outs and self.is_shut_out(node, sent):
             if reception is not None:
                 reception.abandon(SHUT_OUT)
-            self._accounts.lose(copy, SHUT_OUT)
+            self._accounts.count_loss(copy, SHUT_OUT)
             return
         first_bit_ns = self._queue.now_ns - copy.span_ns
         if reception is None:
             if node.downlink.passes(sent.size_bytes, first_bit_ns):
-                self.take_in(copy)
+                self.on_received(copy)
                 return
             reception = Reception(self, node, sent, copy.hop)
         reception.copy = copy
@@ -172,7 +172,7 @@ class Inbound(Verifier):
         if is_direct and self._shut_outs[node.id].blame(sent.sender, self._queue.now_ns):
             self._receiver.suspect(node, sent.sender, SHUT_OUT)
 
-    def take_in(self, copy: QueuedCopy) -> None:
+    def on_received(self, copy: QueuedCopy) -> None:
         """Admit a message that has passed the downlink, unless an attacker drops or delays it.
 
         The rules for a message that peers relay apply here, before the attacker forwards it.
@@ -182,7 +182,7 @@ class Inbound(Verifier):
         if tampering is None or not self.forwarder.is_relayed(sent.message):
             self.admit(copy)
             return
-        verdict = tampering.received(copy.receiver, sent, copy.hop)
+        verdict = tampering.inbound_verdict(copy.receiver, sent, copy.hop)
         if verdict.dropped:
             self._accounts.count_delivery(copy)
         elif verdict.extra_ns:
@@ -201,22 +201,22 @@ class Inbound(Verifier):
         sender = sent.sender
         now = self._queue.now_ns
         if sent.relay is not None and node.relayed.has(sent.relay.message):
-            self._accounts.lose(copy, "duplicate")
+            self._accounts.count_loss(copy, "duplicate")
             return
         if sent.way is not None and not self._is_wanted(copy):
             return
         if self._shut_outs and self.is_shut_out(node, sent):
-            self._accounts.lose(copy, SHUT_OUT)
+            self._accounts.count_loss(copy, SHUT_OUT)
             return
         if shares.ready_ns(node.id, sender) > now:
             if not shares.hold(node.id, sender, sent.size_bytes, copy):
-                self._accounts.lose(copy, OVER_SHARE)
+                self._accounts.count_loss(copy, OVER_SHARE)
             return
-        fresh = self._fresh_ns(node, sent) if sent.certificates else 0
+        fresh = self._new_certificates_ns(node, sent) if sent.certificates else 0
         if sent.part is not None and self.collector is not None:
-            further = self.collector.further_ns(node, sent.part)
+            further = self.collector.verify_roots(node, sent.part)
             if further is None:
-                self._accounts.lose(copy, "duplicate")
+                self._accounts.count_loss(copy, "duplicate")
                 return
             fresh = further
         work = sent.work_ns + fresh
@@ -233,7 +233,7 @@ class Inbound(Verifier):
         if self._fair_cpus:
             self._fair_cpus[node.id].submit(sender, sent, sent.work_ns + fresh, copy)
         elif sent.refusal is None:
-            self.receive(copy, fresh)
+            self.verify(copy, fresh)
         else:
             self.check(copy, fresh)
 
@@ -244,7 +244,7 @@ class Inbound(Verifier):
         if isinstance(sent.way, Flooding):
             if node.id not in sent.way.reached:
                 return True
-            self._accounts.lose(copy, "duplicate")
+            self._accounts.count_loss(copy, "duplicate")
         elif not is_under_way(sent, node):
             return True
         else:
@@ -253,7 +253,7 @@ class Inbound(Verifier):
         return False
 
     def on_lost(self, copy: QueuedCopy, reason: str) -> None:
-        self._accounts.lose(copy, reason)
+        self._accounts.count_loss(copy, reason)
 
     def check(self, copy: QueuedCopy, more_ns: int, is_split: bool = False) -> None:
         """Refuse or verify a message, in `more_ns` more CPU time than its `work_ns`.
@@ -263,22 +263,22 @@ class Inbound(Verifier):
         node = copy.receiver
         sent = copy.transmission
         if sent.refusal is None:
-            self.receive(copy, more_ns, is_split)
+            self.verify(copy, more_ns, is_split)
         else:
             serve = node.cpu.serve_split if is_split else node.cpu.serve
             done_ns = serve(self._queue.now_ns, sent.work_ns + more_ns)
-            self._accounts.lose(copy, sent.refusal)
+            self._accounts.count_loss(copy, sent.refusal)
             self.blame(node, sent)
             if sent.refusal == BAD_CODING:
-                self._receiver.miscoded(node, sent, done_ns)
+                self._receiver.on_miscoded(node, sent, done_ns)
 
     def _resume_received(self, copy: QueuedCopy) -> None:
         if copy.life == copy.receiver.life and copy.receiver.up:
             self.admit(copy)
         else:
-            self._accounts.lose(copy, "receiver_down")
+            self._accounts.count_loss(copy, "receiver_down")
 
-    def _fresh_ns(self, node: Node, sent: Transmission) -> int:
+    def _new_certificates_ns(self, node: Node, sent: Transmission) -> int:
         """Return the CPU time to verify the certificates of a message that are new to `node`."""
         work = 0
         for key, signatures in sent.certificates:
@@ -290,7 +290,7 @@ class Inbound(Verifier):
                 work += self._verify_ns + signatures * self._aggregate_ns
         return work
 
-    def receive(self, copy: QueuedCopy, fresh_ns: int = 0, is_split: bool = False) -> None:
+    def verify(self, copy: QueuedCopy, fresh_ns: int = 0, is_split: bool = False) -> None:
         """Decode and verify a message. `fresh_ns` is the cost of its new certificates."""
         node = copy.receiver
         sent = copy.transmission
@@ -318,29 +318,29 @@ class Inbound(Verifier):
         copy.stage = VERIFIED
         queue.schedule(done, copy)
 
-    def hand_over(self, copy: QueuedCopy) -> None:
+    def on_verified(self, copy: QueuedCopy) -> None:
         """Hand a message to its receiver's state machine, now that it is verified."""
         node = copy.receiver
         sent = copy.transmission
         if copy.life != node.life or not node.up:
-            self._accounts.lose(copy, "receiver_down")
+            self._accounts.count_loss(copy, "receiver_down")
             return
         if node.is_frozen:
-            node.postpone(self.hand_over, copy)
+            node.postpone(self.on_verified, copy)
             return
         if sent.certificates and sent.verified:
-            self.remember(node, sent.certificates)
+            self.cache_certificates(node, sent.certificates)
         self._accounts.count_delivery(copy)
         if sent.part is None:
             self._receiver.deliver(node, sent)
         elif self.collector is not None and sent.verified:
-            self.collector.take(node, sent, sent.part)
+            self.collector.on_chunks(node, sent, sent.part)
 
-    def remember(self, node: Node, certificates: tuple[tuple[bytes, int], ...]) -> None:
+    def cache_certificates(self, node: Node, certificates: tuple[tuple[bytes, int], ...]) -> None:
         """Note certificates that `node` has verified or made: it will not verify them again."""
         for certificate in certificates:
             self._verified.add(node.id, certificate[0])
 
-    def forget(self, node: Node) -> None:
+    def on_crash(self, node: Node) -> None:
         """Forget the certificates that a node which has just crashed has verified."""
         self._verified.clear(node.id)

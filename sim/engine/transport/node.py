@@ -1,4 +1,4 @@
-"""One validator of a run: its state machine ("core"), CPU, links and persisted state."""
+"""One validator of a run: its state machine, CPU, links and persisted state."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from sim.world.recent import Recent
 _RELAYED_KEPT = 1024
 
 
-class Core(Protocol):
+class StateMachine(Protocol):
     """A validator's protocol state machine, attacked or not, which turns events into effects."""
 
     def handle(self, event: Event, now_ns: int) -> list[Effect]: ...
@@ -32,11 +32,11 @@ class Chained(Protocol):
     def chain(self) -> Chain: ...
 
 
-class CoreUnderAttack(Core, Protocol):
+class AttackedStateMachine(StateMachine, Protocol):
     """A validator's state machine whose events and effects pass through attacks."""
 
-    host: Core
-    """What runs the core: itself, or the faulty machine under it."""
+    host: StateMachine
+    """The state machine, or the faulty machine that wraps it."""
 
     def on_alarm(self, alarm: Any, now_ns: int) -> list[Any]: ...
 
@@ -88,11 +88,16 @@ class Node:
     )
 
     def __init__(
-        self, id_: int, region: int, validator: Core, cpu: Cpu, links: tuple[AccessLink, AccessLink]
+        self,
+        id_: int,
+        region: int,
+        validator: StateMachine,
+        cpu: Cpu,
+        links: tuple[AccessLink, AccessLink],
     ) -> None:
         self.id = id_
         self.region = region
-        self.validator: Core = validator
+        self.validator: StateMachine = validator
         self.cpu = cpu
         self.links = links
         """Uplink and downlink, each with a share for consensus and one for agents."""
@@ -114,7 +119,7 @@ class Node:
         """The ballots that it has received, and that its state machine has not seen yet."""
         self.buffer: BallotBuffer | None = None
         """The one of `buffers` that took the last ballot."""
-        self.attacked: CoreUnderAttack | None = None
+        self.attacked: AttackedStateMachine | None = None
         self.copies: list[Validator] = []
         """Further state machines with this identity, which an adversary runs."""
 
@@ -131,19 +136,19 @@ class Node:
         self.postponed.append((act, item))
 
     def catch_up(self) -> None:
-        """Do what a freeze has postponed, now that it has ended."""
+        """Run the calls that were postponed while the validator was frozen."""
         postponed = self.postponed
         self.postponed = []
         for act, item in postponed:
             act(item)
 
     def relays_to(self, peers: list[int], now_ns: int) -> list[int]:
-        """Return those of some peers to which it passes on what others have sent."""
+        """Return the subset of `peers` to which this validator forwards others' messages now."""
         if self.is_frozen:
             return []
         return peers if self.attacked is None else self.attacked.relays_to(peers, now_ns)
 
-    def take_over(self, attacked: CoreUnderAttack) -> None:
+    def take_over(self, attacked: AttackedStateMachine) -> None:
         """Replace the validator's state machine by one that is wrapped in attacks."""
         self.attacked = self.validator = attacked
 
@@ -159,7 +164,7 @@ class MessageReceiver:
         """Hand validator `node` ballots that stay below its next threshold."""
         raise NotImplementedError
 
-    def miscoded(self, node: Node, sent: Transmission, known_ns: int) -> None:
+    def on_miscoded(self, node: Node, sent: Transmission, known_ns: int) -> None:
         """Tell validator `node` at `known_ns` that the chunks of `sent` are inconsistent."""
         raise NotImplementedError
 
@@ -172,9 +177,9 @@ class MessageReceiver:
         raise NotImplementedError
 
 
-def core_of(node: Node) -> Any:
+def state_machine_of(node: Node) -> Any:
     """Return a validator's protocol state machine, whatever the engine has wrapped it in."""
-    core: Any = node.validator
-    while hasattr(core, "core"):
-        core = core.core
-    return core
+    inner: Any = node.validator
+    while hasattr(inner, "core"):
+        inner = inner.core
+    return inner

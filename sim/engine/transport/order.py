@@ -62,7 +62,7 @@ class MessageOrder:
                 self._verified_ns.pop((sender, to), None)
 
 
-def drawn_order(ends: list[tuple[int, int]], key: int, now_ns: int) -> list[int]:
+def shuffle_ties(ends: list[tuple[int, int]], key: int, now_ns: int) -> list[int]:
     """Return a new order of simultaneous messages, given as (sender, receiver), by their indices.
 
     A message changes places only with those of other senders to the same receiver, so the order
@@ -107,7 +107,7 @@ class Ties:
         turns = sorted([copy.turn for copy in others])
         copies = [due, *sorted(others, key=_turn_of)]
         ends = [(copy.hop, copy.receiver.id) for copy in copies]
-        order = drawn_order(ends, self.key, now)
+        order = shuffle_ties(ends, self.key, now)
         for place, turn in enumerate(turns):
             queue.insert(now, turn, copies[order[place + 1]])
         return copies[order[0]]

@@ -39,7 +39,7 @@ NO_HOP: Final = -1
 
 
 class Outbound:
-    """What all validators do to a message until it waits on their uplink."""
+    """Signs and rate-limits the validators' messages, and hands their copies to `connections`."""
 
     def __init__(
         self,
@@ -95,7 +95,7 @@ class Outbound:
         load = load_of(message, self._aggregates) if refusal is None else NO_LOAD
         work = load.loose * self.costs.verify_ns + self.costs.decode_ns(size_bytes)
         flow = self._accounts.traffic.flow(message)
-        risk = self.risk(size_bytes)
+        risk = self.loss_threshold(size_bytes)
         if refusal is None and is_statement(message):
             self._statements[type(message)] = (work, flow, risk)
         sent = Transmission(sender, message, size_bytes, load, work, flow, risk)
@@ -105,8 +105,8 @@ class Outbound:
             sent.connection = message.value.connection * len(self._nodes)
         return sent
 
-    def risk(self, size_bytes: int) -> int:
-        """Return the `Transmission.risk` of a message of this size."""
+    def loss_threshold(self, size_bytes: int) -> int:
+        """Return the random value below which a message of this size may lose a packet."""
         risk_ppb = self._worst_loss * packets_of(size_bytes)
         return -(-(risk_ppb << LOSS_BITS) // 1_000_000_000)
 
@@ -121,9 +121,9 @@ class Outbound:
                 source, to, self.transmission_of(source.id, message, size_bytes), ready_ns
             )
             return
-        may_shorten = not self._attacks(source)
+        may_shorten = not self._is_attacking(source)
         if may_shorten and isinstance(message, Again) and size_bytes > self._limits.of(Again):
-            message = self._limits.shortened(message)
+            message = self._limits.truncate_reply(message)
             size_bytes = wire_size_bytes(message, self._limits.sizes)
         sent = self._latest[source.id] = self.transmission_of(source.id, message, size_bytes)
         self.reply(source, to, sent, ready_ns)
@@ -139,18 +139,18 @@ class Outbound:
         self.reply(source, to, sent, self._queue.now_ns)
         return True
 
-    def _attacks(self, node: Node) -> bool:
+    def _is_attacking(self, node: Node) -> bool:
         return node.attacked is not None and node.attacked.is_attacking(self._queue.now_ns)
 
     def reply(self, source: Node, to: int, sent: Transmission, ready_ns: int) -> None:
         """Send one copy within the share of the uplink that its receiver may use."""
         reply = (source, source.life, to, sent, ready_ns)
-        if self._attacks(source):
+        if self._is_attacking(source):
             self._send_copy(source, to, sent, ready_ns)
         elif self._replies.ready_ns(source.id, to) <= self._queue.now_ns:
             self._resume_reply(reply)
         elif not self._replies.hold(source.id, to, sent.size_bytes, reply):
-            self._accounts.withhold(source, to, sent, OVER_SHARE)
+            self._accounts.count_unsent(source, to, sent, OVER_SHARE)
 
     def _resume_reply(self, reply: tuple[Node, int, int, Transmission, int]) -> None:
         source, life, to, sent, ready_ns = reply
@@ -178,21 +178,21 @@ class Outbound:
             to = hop
         if to != NO_HOP:
             source.sequence += 1
-            self.connections.submit(self.connections.departure(source, sent, to), ready_ns)
+            self.connections.submit(self.connections.new_departure(source, sent, to), ready_ns)
 
     def next_hop(self, node: Node, sent: Transmission, to: int) -> int:
         """Return the next validator on the way to `to`. If it is NO_HOP, the message is lost."""
         overlay = self._paths.overlay
-        assert overlay is not None, "only a graph of peers has routes"
+        assert overlay is not None, "only a peer graph has routes"
         hop = overlay.next_hop(node, to)
         if hop is None:
-            self._accounts.withhold(node, to, sent, NO_ROUTE)
+            self._accounts.count_unsent(node, to, sent, NO_ROUTE)
         return NO_HOP if hop is None else hop
 
     def fan_out(self, source: Node, sent: Transmission, targets: list[int], ready_ns: int) -> None:
         """Send one copy to each of `targets`. A sender that serves them in turn takes this order.
 
-        In a graph of peers, they are the next hops of a message that is under way. The copies of
+        In a peer graph, they are the next hops of a message that is under way. The copies of
         any other message, such as a chunk, are routed to them.
         """
         if self._paths.overlay is not None and not is_under_way(sent, source):
@@ -202,10 +202,10 @@ class Outbound:
         source.sequence += 1
         self._submit_copies(source, sent, targets, ready_ns)
 
-    def first_hops(
+    def send_first_hops(
         self, source: Node, sent: Transmission, targets: list[int], ready_ns: int
     ) -> None:
-        """Do what `fan_out` does for a broadcast of `source`, which may hold some copies back."""
+        """Send a broadcast to its first hops, with the delays that its origin imposes on some."""
         delays_ns = sent.hop_delays_ns
         if delays_ns is None:
             self.fan_out(source, sent, targets, ready_ns)
@@ -231,8 +231,8 @@ class Outbound:
     ) -> None:
         connections = self.connections
         if sent.size_bytes > BURST_BYTES and self._has_long_copy(source, sent, targets):
-            copies = [connections.departure(source, sent, to) for to in targets]
-            open_copies: list[Transfer] = [c for c in copies if connections.is_open_for_some(c)]
+            copies = [connections.new_departure(source, sent, to) for to in targets]
+            open_copies: list[Transfer] = [c for c in copies if connections.keep_open_copies(c)]
             source.uplink.submit_all(open_copies, ready_ns)
         elif targets:
             connections.submit(Departure(connections, source, sent, targets), ready_ns)
@@ -250,7 +250,7 @@ class Outbound:
         bits: list[int],
         delays: list[int],
     ) -> None:
-        """Do what `_submit_copies` does, with the draws that it would make."""
+        """Queue copies on the uplink whose random `bits` and `delays` are already sampled."""
         if sent.size_bytes > BURST_BYTES or not targets:
             self._submit_copies(source, sent, targets, ready_ns)
             return
@@ -262,7 +262,7 @@ class Outbound:
     def forward(self, node: Node, sent: Transmission, targets: list[int]) -> None:
         """Pass on another validator's message, within that origin's share of the uplink."""
         now = self._queue.now_ns
-        targets = self._paths.relayed_now(node, sent, node.relays_to(targets, now))
+        targets = self._paths.filter_relay_targets(node, sent, node.relays_to(targets, now))
         if targets and self._replies.ready_ns(node.id, sent.sender) <= now:
             self._charge_uplink(node, sent.sender, len(targets) * sent.size_bytes)
             if not self.fair_uplinks:

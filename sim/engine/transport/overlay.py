@@ -1,4 +1,4 @@
-"""Carry consensus messages hop by hop over a graph of peers.
+"""Carry consensus messages hop by hop over a peer graph.
 
 A broadcast floods the graph, or a random mesh: each validator forwards its first intact copy to all
 peers but the one that sent it. A message for one validator follows the fastest path that is open.
@@ -31,7 +31,7 @@ class Flooding(NamedTuple):
     reached: set[int]
 
 
-class Floods:
+class FloodPeers:
     """The peers of each validator, and the pauses that a message makes at each hop."""
 
     def __init__(self, how: Dissemination, peers: list[list[int]], key: int) -> None:
@@ -75,11 +75,11 @@ class LinkConditions(Protocol):
 
     nodes: list[Node]
 
-    def in_force(self, now_ns: int) -> list[LinkRule]: ...
+    def active_rules(self, now_ns: int) -> list[LinkRule]: ...
 
     def is_cut(self, source: int, to: int, now_ns: int) -> bool: ...
 
-    def usual_ns(self, source: int, to: int) -> int: ...
+    def base_delay_ns(self, source: int, to: int) -> int: ...
 
 
 class Overlay:
@@ -98,7 +98,7 @@ class Overlay:
         self._nodes = links.nodes
         self.graph = graph
         self.edge_use = EdgeUse(graph)
-        self.floods = Floods(how, [list(graph[node]) for node in graph], key)
+        self.floods = FloodPeers(how, [list(graph[node]) for node in graph], key)
         self._delays_ns = {(a, b): own.get("delay_ns") for a, b, own in graph.edges.data()}
         self._routes: dict[int, _Routes] = {}
         """The routes to each destination."""
@@ -149,7 +149,7 @@ class Overlay:
         Routes avoid, without delay, validators that forward nothing and links that pass nothing.
         """
         now = self._queue.now_ns
-        conditions = self._links.in_force(now)
+        conditions = self._links.active_rules(now)
         if conditions != self._conditions:
             self._conditions = conditions
             self._routes = {}
@@ -168,7 +168,7 @@ class Overlay:
         def backwards_ns(later: int, earlier: int, _: object) -> int | None:
             if (later != to and later in closed) or self._links.is_cut(earlier, later, now):
                 return None
-            return 1 + self._links.usual_ns(earlier, later)
+            return 1 + self._links.base_delay_ns(earlier, later)
 
         backwards = self.graph.reverse(copy=False)
         hops: dict[int, list[int]]

@@ -1,7 +1,7 @@
 """The delay, loss and reachability between two validators, for every kind of traffic.
 
 `NetworkPaths` alone combines the link rules, the rules of attackers, packet loss, tunnels, the
-graph of peers and the present region of each validator. A carrier keeps its own queues and retries.
+peer graph and the present region of each validator. Each sender keeps its queues and retries.
 `bulk_paths` gives the same answers for traffic that is computed in bulk.
 """
 
@@ -17,7 +17,7 @@ from sim.engine.links.transfers import UNLIMITED
 from sim.engine.transport.copies import Departure
 from sim.engine.transport.draws import LOSS_BITS, LOSS_MASK
 from sim.engine.transport.node import Node
-from sim.engine.transport.overlay import Floods, Overlay
+from sim.engine.transport.overlay import FloodPeers, Overlay
 from sim.engine.transport.transmission import Transmission
 from sim.world.agents.kinds import NEVER
 from sim.world.chance import mix
@@ -29,8 +29,8 @@ from sim.world.network.links import (
     LinkRules,
     LinkVerdict,
     added_ns,
-    blocking,
-    stopped,
+    drop_rules,
+    is_lost,
 )
 from sim.world.network.tables import NetworkTables
 from sim.world.network.tcp import SEGMENT_BYTES
@@ -50,10 +50,10 @@ class Tampering(Protocol):
     def link_rules(self, kind: str) -> list[LinkRule]:
         """Return what attackers do to one kind of traffic now, as rules for their links."""
 
-    def relayed_now(self, node: Node, sent: Transmission, targets: list[int]) -> list[int]:
-        """Return the targets to which a validator relays a message at once, and see to the rest."""
+    def filter_relay_targets(self, node: Node, sent: Transmission, targets: list[int]) -> list[int]:
+        """Return the targets to which a validator relays a message now; delay or drop the rest."""
 
-    def received(self, node: Node, sent: Transmission, peer: int) -> LinkVerdict:
+    def inbound_verdict(self, node: Node, sent: Transmission, peer: int) -> LinkVerdict:
         """Return the verdict of a validator's attack rules on a relayed message from `peer`."""
 
 
@@ -95,7 +95,7 @@ class NetworkPaths:
         self._links = LinkRules(rules, sites)
         self.has_rules = not self._links.idle
         self.overlay: Overlay | None = None
-        self.floods: Floods | None = None
+        self.floods: FloodPeers | None = None
         """The peers that broadcasts are flooded to: those of `overlay`, or of a random mesh."""
         self.tunnels: TunnelQueues | None = None
         self.tampering: Tampering | None = None
@@ -115,7 +115,7 @@ class NetworkPaths:
 
     # -- one message on one link --------------------------------------------------------------
 
-    def ruled(self, source: int, to: int, sent_ns: int, bits: int) -> LinkVerdict | None:
+    def link_verdict(self, source: int, to: int, sent_ns: int, bits: int) -> LinkVerdict | None:
         """Return what the link rules do to a message; None if no rule concerns it."""
         return self._links.judge(source, to, sent_ns, bits) if self.has_rules else None
 
@@ -123,7 +123,7 @@ class NetworkPaths:
         self, kind: str | None, source: int, to: int, sent_ns: int, bits: int
     ) -> LinkVerdict | None:
         """Return what link rules and attackers do to a kind of traffic that the engine carries."""
-        verdict = self.ruled(source, to, sent_ns, bits)
+        verdict = self.link_verdict(source, to, sent_ns, bits)
         if self.tampering is None or kind is None:
             return verdict
         return self.tampering.verdict(kind, source, to, bits, verdict)
@@ -145,7 +145,7 @@ class NetworkPaths:
         here, there = regions
         loss = self._loss_ppb[here][there] * packets_of(size_bytes)
         if (bits & LOSS_MASK) * PPB < loss << LOSS_BITS:
-            delay_ns += 2 * delay_ns + self._ruled_trip_ns(*link, left_ns)
+            delay_ns += 2 * delay_ns + self._added_round_trip_ns(*link, left_ns)
         if self.tunnels is not None:
             delay_ns += self.tunnels.cross(here, there, size_bytes, left_ns)
         return delay_ns
@@ -158,7 +158,7 @@ class NetworkPaths:
     def transit(
         self, departure: Departure, to: int, delay_ns: int, bits: int, now_ns: int, is_direct: bool
     ) -> tuple[int, LinkVerdict | None]:
-        """Return the `wire_ns` of a copy that leaves now, and the link rules' verdict on it.
+        """Return the total delay of a copy that leaves now, and the link rules' verdict on it.
 
         A copy that is not direct has already passed the link rules hop by hop.
         """
@@ -170,7 +170,7 @@ class NetworkPaths:
         if bits & LOSS_MASK < sent.risk or self.tunnels is not None:
             ends = source.region, self.nodes[to].region
             delay_ns = self.wire_ns((source.id, to), ends, sent.size_bytes, delay_ns, bits, now_ns)
-        return delay_ns, self.ruled(source.id, to, now_ns, bits) if is_direct else None
+        return delay_ns, self.link_verdict(source.id, to, now_ns, bits) if is_direct else None
 
     def tunnel_ns(self, here: int, there: int) -> int:
         """Return how long a message between two regions waits for a tunnel now."""
@@ -181,13 +181,13 @@ class NetworkPaths:
         found = None if self.tunnels is None else self.tunnels.bits_per_s(here, there)
         return UNLIMITED if found is None else found
 
-    def relayed_now(self, node: Node, sent: Transmission, targets: list[int]) -> list[int]:
+    def filter_relay_targets(self, node: Node, sent: Transmission, targets: list[int]) -> list[int]:
         """Return the targets to which the rules of attackers let a validator relay at once."""
         if self.tampering is None:
             return targets
-        return self.tampering.relayed_now(node, sent, targets)
+        return self.tampering.filter_relay_targets(node, sent, targets)
 
-    def usual_ns(self, source: int, to: int) -> int:
+    def base_delay_ns(self, source: int, to: int) -> int:
         """Return the latency of an edge of the graph, or else the median delay of two regions."""
         if self.overlay is not None and (own_ns := self.overlay.edge_ns(source, to)) is not None:
             return own_ns
@@ -195,10 +195,10 @@ class NetworkPaths:
 
     def round_trip_ns(self, source: int, to: int, now_ns: int) -> int:
         """Return the usual round trip of a connection, with the mean delay that rules add now."""
-        usual_ns = self.usual_ns(source, to) + self.usual_ns(to, source)
-        return usual_ns + self._ruled_trip_ns(source, to, now_ns)
+        usual_ns = self.base_delay_ns(source, to) + self.base_delay_ns(to, source)
+        return usual_ns + self._added_round_trip_ns(source, to, now_ns)
 
-    def _ruled_trip_ns(self, source: int, to: int, now_ns: int) -> int:
+    def _added_round_trip_ns(self, source: int, to: int, now_ns: int) -> int:
         """Return the mean delay that the link rules add to a round trip now."""
         if not self.has_rules:
             return 0
@@ -227,7 +227,7 @@ class NetworkPaths:
 
     # -- messages without a size --------------------------------------------------------------
 
-    def held_ns(self, kind: str | None, source: int, to: int, key: int, now_ns: int) -> int:
+    def added_delay_ns(self, kind: str | None, source: int, to: int, key: int, now_ns: int) -> int:
         """Return by how much rules and tunnels delay a message on one link, or NEVER if it is lost.
 
         `key` seeds the draws of the rules.
@@ -236,7 +236,7 @@ class NetworkPaths:
         if not self.has_rules and self.tampering is None:
             return waited_ns
         verdict = self.verdict(kind, source, to, now_ns, mix(key, source << 32 | to, now_ns))
-        if stopped(verdict) or (self.needs_both_ways and self.is_stalled(source, to, now_ns)):
+        if is_lost(verdict) or (self.needs_both_ways and self.is_stalled(source, to, now_ns)):
             return NEVER
         return waited_ns + added_ns(verdict)
 
@@ -244,13 +244,16 @@ class NetworkPaths:
         """Return how long a message takes over one link, or NEVER if it is lost."""
         if not (self.nodes[source].is_running and self.nodes[to].is_running):
             return NEVER
-        return min(NEVER, self.usual_ns(source, to) + self.held_ns(kind, source, to, key, now_ns))
+        return min(
+            NEVER,
+            self.base_delay_ns(source, to) + self.added_delay_ns(kind, source, to, key, now_ns),
+        )
 
     def routes_ns(
         self, kind: str | None, sources: Iterable[int], to: int, key: int, now_ns: int
     ) -> dict[int, int]:
         """Return how long a message takes over the graph, from each source that reaches `to`."""
-        assert self.overlay is not None, "only a graph of peers has routes"
+        assert self.overlay is not None, "only a peer graph has routes"
         hops = self.overlay.routes_to(to)
         found = {each: self._route_ns(kind, each, to, hops, key, now_ns) for each in sources}
         return {source: taken_ns for source, taken_ns in found.items() if taken_ns < NEVER}
@@ -272,16 +275,16 @@ class NetworkPaths:
         if self.tampering is not None and kind is not None and source != to:
             bits = mix(key, source << 32 | to, now_ns)
             at_ends = self.tampering.verdict(kind, source, to, bits, None)
-        if stopped(at_ends):
+        if is_lost(at_ends):
             return NEVER
         total_ns = added_ns(at_ends)
         node = source
         while hops[node]:
             hop = hops[node][0]
-            verdict = self.ruled(node, hop, now_ns, mix(key, node << 32 | hop, now_ns))
-            if stopped(verdict):
+            verdict = self.link_verdict(node, hop, now_ns, mix(key, node << 32 | hop, now_ns))
+            if is_lost(verdict):
                 return NEVER
-            total_ns += overlay.delay_ns(node, hop, self.usual_ns(node, hop), now_ns)
+            total_ns += overlay.delay_ns(node, hop, self.base_delay_ns(node, hop), now_ns)
             total_ns += added_ns(verdict)
             total_ns += self.tunnel_ns(self.nodes[node].region, self.nodes[hop].region)
             node = hop
@@ -298,10 +301,10 @@ class NetworkPaths:
         """Return the cause of each link rule that has applied to single messages so far."""
         return self._links.causes_applied()
 
-    def in_force(self, now_ns: int) -> list[LinkRule]:
+    def active_rules(self, now_ns: int) -> list[LinkRule]:
         """Return the link rules that hold now, with rules that block connections in backoff."""
         if self._rules_of_backoff is None:
-            self._rules_of_backoff = blocking(self._backing_off)
+            self._rules_of_backoff = drop_rules(self._backing_off)
         return self._links.in_force(now_ns) + self._rules_of_backoff
 
     def back_off(self, source: int, to: int, *, on: bool) -> None:
@@ -351,9 +354,9 @@ class NetworkPaths:
     def _watch_at(self, queue: EventQueue, when_ns: int) -> None:
         if when_ns < self._watched_ns:
             self._watched_ns = when_ns
-            queue.at(when_ns, self._changed, queue, URGENT)
+            queue.at(when_ns, self._notify_listeners, queue, URGENT)
 
-    def _changed(self, queue: EventQueue) -> None:
+    def _notify_listeners(self, queue: EventQueue) -> None:
         if queue.now_ns != self._watched_ns:
             return
         self._watched_ns = FOREVER_NS

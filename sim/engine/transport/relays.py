@@ -20,7 +20,7 @@ from sim.world.network.dissemination import star_order
 
 
 class Forwarding(NamedTuple):
-    """A message that a relay sends: the `chunks` of so many `relays`, for some `receivers`."""
+    """A message that a relay sends: the `chunks` of a number of `relays`, for its `receivers`."""
 
     chunks: int
     relays: int

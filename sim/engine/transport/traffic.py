@@ -79,7 +79,7 @@ class ConsensusTraffic:
         self._closed = (0, 0)
         """Messages and bytes offered in the seconds that are closed."""
 
-    def offered(self) -> tuple[int, int]:
+    def offered_totals(self) -> tuple[int, int]:
         """Return how many messages, and bytes, have been sent in the whole run until now."""
         messages, size = self._closed
         for flow in self._flows.values():
@@ -106,11 +106,11 @@ class ConsensusTraffic:
         self._batches.append(Flow(kind, self.regions * self.regions))
         return self._batches[-1]
 
-    def lost(self, reason: str, flow: Flow, pair: int, size_bytes: int) -> None:
+    def count_loss(self, reason: str, flow: Flow, pair: int, size_bytes: int) -> None:
         """Count one message that was lost."""
         self._count_lost(("consensus", flow.name, reason, pair), size_bytes)
 
-    def lost_batch(self, reason: str, flow: Flow, pair: int, size_bytes: int) -> None:
+    def count_batch_loss(self, reason: str, flow: Flow, pair: int, size_bytes: int) -> None:
         """Count one copy of a batch that was lost."""
         self._count_lost(("batches", flow.name, reason, pair), size_bytes)
 
@@ -137,7 +137,7 @@ class ConsensusTraffic:
                 (second, lane, kind, names[pair // regions], names[pair % regions], *values)
             )
 
-        self._closed = self.offered()
+        self._closed = self.offered_totals()
         flows = list(self._flows.values())
         self.delivered += sum([counts.delivered for flow in flows for _, counts in flow.busy])
         for flow in flows + self._batches:

@@ -101,7 +101,7 @@ class Transmission:
         self.part: Any = None
         """The `CodedPart` of the message that it carries, or None if it carries the whole."""
         self.way: Any = None
-        """The `Flooding` of a broadcast, or in a graph of peers the one validator it is for."""
+        """The `Flooding` of a broadcast, or in a peer graph the one validator it is for."""
         self.refusal: str | None = None
         """The limit that the message exceeds, if any."""
         self.verified = True
@@ -124,7 +124,7 @@ class Transmission:
             return ends and is_as_long and all(map(is_, own.blocks, message.blocks))
         return own is message and type(own) is LateVotes
 
-    def corrupted(self) -> Transmission:
+    def corrupted_copy(self) -> Transmission:
         """Return the transmission as it arrives after corruption, with invalid signatures."""
         twin = self.copy()
         twin.verified = False

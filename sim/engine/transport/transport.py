@@ -123,24 +123,24 @@ class Transport:
         self._regions[node.id] = region
         self._on_node_changed()
         for draws in self._draws:
-            draws.moved()
+            draws.discard_ahead()
         for source in self.nodes:
             for transfer in source.uplink.transfers():
                 if isinstance(transfer, Departure) and transfer.reception is not None:
                     transfer.bits = None  # The last bit of a long message samples a new delay.
 
-    def forget(self, node: Node) -> None:
+    def on_crash(self, node: Node) -> None:
         """Clear a crashed validator's certificate cache, and close its connections."""
-        self.inbound.forget(node)
+        self.inbound.on_crash(node)
         self._order.close(node.id)
-        self.connections.crashed(node)
-        self.under_way.crashed(node.id)
+        self.connections.on_crash(node)
+        self.under_way.on_crash(node.id)
         self._on_node_changed()
-        self.bulk.stopped(node)
+        self.bulk.on_stop(node)
 
     def freeze(self, node: Node) -> None:
         """Pause a running validator. Incoming messages wait until it resumes."""
-        self.bulk.stopped(node)
+        self.bulk.on_stop(node)
         node.is_frozen = True
         self._on_node_changed()
 

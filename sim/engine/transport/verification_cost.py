@@ -25,7 +25,7 @@ from sim.protocol.messages import (
 from sim.protocol.packets import Packet
 from sim.protocol.state_sync.messages import Chunk
 from sim.protocol.types import QC, TC, Block, EpochProof, Evidence, digest
-from sim.protocol.words import Again, Certificate, Word, equal_words, parts
+from sim.protocol.words import Again, Certificate, Word, aggregable_groups, parts
 
 
 class Load(NamedTuple):
@@ -51,21 +51,23 @@ def load_of(message: Message, aggregated: bool = False) -> Load:
     if isinstance(message, _ONE_STATEMENT):
         return ONE_SIGNATURE
     if isinstance(message, Proposal):
-        return _of_proposal(message)
+        return _proposal_load(message)
     if isinstance(message, TimeoutCertificateMessage):
-        return Load(0, _tc(message.tc))
+        return Load(0, _tc_signatures(message.tc))
     if isinstance(message, CertificateResponse):
-        return Load(0, _qc(message.certificate))
+        return Load(0, _qc_signatures(message.certificate))
     if isinstance(message, EpochProofMessage):
-        return _of_proof(message.proof)
+        return _proof_load(message.proof)
     if isinstance(message, LateVotes):
         return Load(len(message.votes))
     if isinstance(message, EvidenceMessage):
-        return Load(_of_evidence(message.evidence))
+        return Load(_evidence_signatures(message.evidence))
     if isinstance(message, BlocksResponse):
-        blocks = _of_blocks(message.blocks)
-        proof = _of_proof(message.proof)
-        certificates = blocks.certificates + _qc(message.certificate) + proof.certificates
+        blocks = _blocks_load(message.blocks)
+        proof = _proof_load(message.proof)
+        certificates = (
+            blocks.certificates + _qc_signatures(message.certificate) + proof.certificates
+        )
         return Load(blocks.loose + proof.loose, certificates)
     if isinstance(message, Chunk):
         return load_of(blocks_in(message))
@@ -73,11 +75,11 @@ def load_of(message: Message, aggregated: bool = False) -> Load:
         others: int = message.value.signatures - 1
         return Load(1, ((message.signed_bytes(), others),)) if others > 0 else Load(1 + others)
     if isinstance(message, (Word, Again)):
-        return _of_words(message, aggregated)
+        return _signed_load(message, aggregated)
     return NO_LOAD
 
 
-def _of_words(message: Word | Again, aggregated: bool) -> Load:
+def _signed_load(message: Word | Again, aggregated: bool) -> Load:
     held = parts(message)
     loose = sum([isinstance(part, Word) for part in held])
     # A validator that holds a certificate for a value needs no other, whoever signed it.
@@ -85,7 +87,7 @@ def _of_words(message: Word | Again, aggregated: bool) -> Load:
     if aggregated:
         for group in _aggregates(message, held):
             # It need not be a quorum, so it does not stand for an aggregate of other signers.
-            signers = tuple(sorted([word.by for word in group]))
+            signers = tuple(sorted([signed.by for signed in group]))
             known[digest((group[0].signed_bytes(), signers))] = len(group)
             loose -= len(group)
     return Load(loose, tuple(known.items()))
@@ -97,30 +99,30 @@ def _aggregates(message: Word | Again, held: list[Any]) -> list[list[Word]]:
     for part in {id(part): part for part in held}.values():
         is_retransmitted = isinstance(message, Again) and part is message.proof
         if isinstance(part, Word):
-            groups += equal_words(part.proof)
+            groups += aggregable_groups(part.proof)
         elif type(part) is tuple and not is_retransmitted:
-            groups += equal_words(part)
+            groups += aggregable_groups(part)
     return groups
 
 
-def _of_proposal(message: Proposal) -> Load:
+def _proposal_load(message: Proposal) -> Load:
     block = message.block
     loose = 1 + len(block.operations) + len(block.attendance)
-    loose += sum(_of_evidence(e) for e in block.evidence)
-    return Load(loose, _qc(block.justify) + _tc(block.tc))
+    loose += sum(_evidence_signatures(e) for e in block.evidence)
+    return Load(loose, _qc_signatures(block.justify) + _tc_signatures(block.tc))
 
 
-def _of_evidence(evidence: Evidence) -> int:
+def _evidence_signatures(evidence: Evidence) -> int:
     return len(evidence.votes) + len(evidence.headers) + (evidence.timeout is not None)
 
 
-def _qc(qc: QC | None) -> tuple[tuple[bytes, int], ...]:
+def _qc_signatures(qc: QC | None) -> tuple[tuple[bytes, int], ...]:
     if qc is None or qc.signers == 0:
         return ()
     return ((qc.id(), qc.signers.bit_count()),)
 
 
-def _tc(tc: TC | None) -> tuple[tuple[bytes, int], ...]:
+def _tc_signatures(tc: TC | None) -> tuple[tuple[bytes, int], ...]:
     if tc is None:
         return ()
     known = _TCS.get(id(tc))
@@ -131,16 +133,16 @@ def _tc(tc: TC | None) -> tuple[tuple[bytes, int], ...]:
     return known[1]
 
 
-def _of_blocks(blocks: tuple[Block, ...]) -> Load:
+def _blocks_load(blocks: tuple[Block, ...]) -> Load:
     """Count the signatures in blocks that a quorum has signed: proposers and certificates."""
     certificates: list[tuple[bytes, int]] = []
     for block in blocks:
-        certificates += _qc(block.justify) + _tc(block.tc)
+        certificates += _qc_signatures(block.justify) + _tc_signatures(block.tc)
     return Load(sum(1 for block in blocks if block.signature), tuple(certificates))
 
 
-def _of_proof(proof: EpochProof | None) -> Load:
+def _proof_load(proof: EpochProof | None) -> Load:
     if proof is None:
         return NO_LOAD
-    blocks = _of_blocks((proof.root, *proof.path))
-    return Load(blocks.loose, blocks.certificates + _qc(proof.qc))
+    blocks = _blocks_load((proof.root, *proof.path))
+    return Load(blocks.loose, blocks.certificates + _qc_signatures(proof.qc))

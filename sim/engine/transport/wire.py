@@ -44,12 +44,12 @@ class Wire:
         self._nodes = paths.nodes
         self.snapshot = NodeSnapshot(self._nodes)
         is_random = bool(paths.tables.loss_ppb.any() or paths.tables.spread_ns.any())
-        self._by_chance = self._paths.has_rules or is_random
+        self._is_random = self._paths.has_rules or is_random
         """Whether the fate of a copy depends on any random draw."""
         self._in_flight: CopiesInFlight | None = None
         """Takes the copies that are leaving now."""
 
-    def _drawn(self, departure: Departure, place: int) -> tuple[int, int]:
+    def _sample_delay(self, departure: Departure, place: int) -> tuple[int, int]:
         """Return the random bits and the delay of one of the copies of a departure."""
         if departure.bits is not None and departure.delays_ns is not None:
             return departure.bits[place], departure.delays_ns[place]
@@ -58,8 +58,8 @@ class Wire:
         here = source.region
         there = self._nodes[to].region
         number = departure.sequence
-        if self._by_chance:
-            bits, delay = self._draws[source.id].copy(
+        if self._is_random:
+            bits, delay = self._draws[source.id].sample_copy(
                 to, here, there, number, self._paths.has_rules
             )
         else:
@@ -76,10 +76,10 @@ class Wire:
         source = departure.source
         target = self._nodes[departure.targets[0]]
         now = self._queue.now_ns
-        bits, delay = self._drawn(departure, 0)
+        bits, delay = self._sample_delay(departure, 0)
         departure.bits = [bits]
         departure.delays_ns = [delay]
-        verdict = self._paths.ruled(source.id, target.id, now, bits)
+        verdict = self._paths.link_verdict(source.id, target.id, now, bits)
         departure.reception = reception = Reception(
             self._inbound, target, departure.sent, source.id
         )
@@ -92,7 +92,7 @@ class Wire:
         reception.follow(departure, source.uplink)
         reception.delay_ns = arrives_ns - now
         self._under_way.add(reception, source.id, target.id, target.downlink)
-        self._queue.at(arrives_ns, self._inbound.announce, reception, AFTER_ARRIVALS)
+        self._queue.at(arrives_ns, self._inbound.on_first_bit, reception, AFTER_ARRIVALS)
 
     def launch(self, departure: Departure) -> None:
         """Put all copies of a departure on the network, as their last bit leaves the uplink."""
@@ -114,7 +114,7 @@ class Wire:
             else:
                 copy = self.new_copy(departure, sent, target)
                 sent.flow.offer(copy.pair, sent.size_bytes)
-                self._accounts.lose(copy, "link_rule")
+                self._accounts.count_loss(copy, "link_rule")
         self.end_flight()
 
     @property
@@ -148,13 +148,13 @@ class Wire:
             sent = departure.sent
             to = departure.targets[place]
             target = self._nodes[to]
-            bits, delay = self._drawn(departure, place)
+            bits, delay = self._sample_delay(departure, place)
             sent.flow.offer(first_pair + target.region, sent.size_bytes)
             verdict = None
             if not is_plain or (sent.risk and bits & LOSS_MASK < sent.risk):
                 delay, verdict = self._paths.transit(departure, to, delay, bits, now, is_direct)
             if verdict is not None and verdict.dropped:
-                self._accounts.lose(self.new_copy(departure, sent, target), "link_rule")
+                self._accounts.count_loss(self.new_copy(departure, sent, target), "link_rule")
                 self.cut(departure, "link_rule")
                 continue
             arrives_ns = now + delay
@@ -162,7 +162,7 @@ class Wire:
                 extra_ns = 0 if verdict is None else verdict.extra_ns
                 arrives_ns = self._order.last_bit_ns(sender, to, arrives_ns, extra_ns)
             if verdict is not None:
-                sent = sent.corrupted() if verdict.corrupted else sent
+                sent = sent.corrupted_copy() if verdict.corrupted else sent
                 for later_ns in verdict.copies_ns:
                     self._duplicate(self.new_copy(departure, sent, target), arrives_ns + later_ns)
             if together is None or not sent.verified or not together.add(to, arrives_ns):
@@ -200,16 +200,16 @@ class Wire:
         copy.hop = source.id
         copy.span_ns = now - departure.started_ns
         if self._accounts.trace is not None:
-            self._accounts.trace.sent(copy, source, departure.queued_ns, now)
+            self._accounts.trace.record_send(copy, source, departure.queued_ns, now)
         return copy
 
-    def strand(self, departure: Departure, reason: str) -> None:
+    def count_unsent(self, departure: Departure, reason: str) -> None:
         """Count copies whose last bit will never leave their sender."""
         for to in departure.targets:
             if self._accounts.trace is not None:
                 copy = self.new_copy(departure, departure.sent, self._nodes[to])
-                self._accounts.trace.ended(copy, self._queue.now_ns, "dropped", reason)
-            self._accounts.withhold(departure.source, to, departure.sent, reason)
+                self._accounts.trace.record_end(copy, self._queue.now_ns, "dropped", reason)
+            self._accounts.count_unsent(departure.source, to, departure.sent, reason)
 
     def finish_trace(self, now_ns: int, waiting: list[Departure]) -> None:
         """Record the messages that are `waiting`, on an uplink or in flight when the run ends."""

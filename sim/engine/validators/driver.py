@@ -1,7 +1,7 @@
 """Carry out the effects of simulated validators, and feed them their events.
 
 The driver dispatches effects, runs timers, keeps the persisted state, and answers requests for
-payload and blocks. A validator's protocol state machine (its core) runs unchanged: only this module
+payload and blocks. A validator's protocol state machine runs unchanged: only this module
 and `sim.live` differ between a simulation and real sockets.
 """
 
@@ -16,7 +16,7 @@ from sim.engine.events.loop import Loop
 from sim.engine.links.transfers import BURST_BYTES
 from sim.engine.recording.chain_rows import ChainRows
 from sim.engine.recording.pauses import EVERYONE
-from sim.engine.transport.node import ArmedTimer, MessageReceiver, Node, core_of
+from sim.engine.transport.node import ArmedTimer, MessageReceiver, Node, state_machine_of
 from sim.engine.transport.transmission import Transmission
 from sim.engine.transport.transport import Transport
 from sim.monitor.monitors import Monitors
@@ -95,21 +95,21 @@ class Driver(MessageReceiver):
             Broadcast: self._broadcast,
             RequestPayload: self._request_payload,
             RequestBlocks: self._request_blocks,
-            Certified: self._certified,
-            Certificate: self._assembled,
-            Dropped: self._dropped,
+            Certified: self._on_certified,
+            Certificate: self._on_certificate,
+            Dropped: self._on_dropped,
             Delayed: self._hold_back,
             Alarm: self._set_alarm,
-            Corrupted: self._taken_over,
-            TwinCommitted: self._twin_committed,
+            Corrupted: self._on_corrupted,
+            TwinCommitted: self._on_twin_committed,
         }
         for kind in get_args(Observation):
-            self._actions.setdefault(kind, self._observed)
+            self._actions.setdefault(kind, self._notify_monitors)
         self._batch_certificate_bytes = batch_certificate_bytes
         """What a proposal carries for each of its batches, besides the reference."""
         self._sizes: dict[type, int] = {}
         self._last_signed: tuple[Any, Any, int] = (None, None, 0)
-        self._answers: deque[tuple[Node, Event]] = deque()
+        self._responses: deque[tuple[Node, Event]] = deque()
         self._awaited_batches: dict[tuple[int, int], tuple[RequestPayload, int]] = {}
         """By validator and request id: a request that waits for a new batch, and until when."""
 
@@ -122,45 +122,45 @@ class Driver(MessageReceiver):
             event = self._event(node, sent)
         now = self.queue.now_ns
         if self._monitors.context.parting is not None and sent.verified:
-            self._monitors.heard(node.id, sent.sender, now)
-        effects = self._handled(node, event, now)
+            self._monitors.on_heard(node.id, sent.sender, now)
+        effects = self._step(node, event, now)
         if effects:
             self.execute(node, effects)
-            if self._answers:
-                self._answer(now)
+            if self._responses:
+                self._deliver_responses(now)
 
-    def miscoded(self, node: Node, sent: Transmission, known_ns: int) -> None:
+    def on_miscoded(self, node: Node, sent: Transmission, known_ns: int) -> None:
         """Tell a validator that runs `Rules` of a proposal whose chunks are inconsistent."""
         message = sent.message
-        runs_rules = isinstance(core_of(node), Replica)
+        runs_rules = isinstance(state_machine_of(node), Replica)
         if runs_rules and isinstance(message, Word) and message.by == sent.sender:
-            self._later(node, known_ns, self.handle, ProposalMiscoded(message))
+            self._call_later(node, known_ns, self.handle, ProposalMiscoded(message))
 
     def count(self, node: Node, ballots: list[Any]) -> None:
         """Hand `node` ballots that stay below its next threshold, and record rejected ones."""
-        core = node.validator
-        if isinstance(core, Replica):
-            core.heard.add_all(ballots)
-        elif isinstance(core, Validator):
+        validator = node.validator
+        if isinstance(validator, Replica):
+            validator.heard.add_all(ballots)
+        elif isinstance(validator, Validator):
             if self._monitors.context.parting is not None:
                 for ballot in ballots:
-                    self._monitors.heard(node.id, ballot.timeout.signer, self.queue.now_ns)
-            self.execute(node, core.count_timeouts(ballots))
+                    self._monitors.on_heard(node.id, ballot.timeout.signer, self.queue.now_ns)
+            self.execute(node, validator.count_timeouts(ballots))
 
-    def _handled(self, node: Node, event: Event, now_ns: int) -> list[Effect]:
+    def _step(self, node: Node, event: Event, now_ns: int) -> list[Effect]:
         """Pass an event to a validator, after the ballots that came before it.
 
         The branches let compiled code call known classes directly.
         """
-        core = node.validator
+        validator = node.validator
         if node.buffers:
             self.transport.bulk.count_ballots(node)
-        if isinstance(core, Validator):  # noqa: SIM114
-            effects = core.handle(event, now_ns)
-        elif isinstance(core, Replica):
-            effects = core.handle(event, now_ns)
+        if isinstance(validator, Validator):  # noqa: SIM114
+            effects = validator.handle(event, now_ns)
+        elif isinstance(validator, Replica):
+            effects = validator.handle(event, now_ns)
         else:
-            effects = core.handle(event, now_ns)
+            effects = validator.handle(event, now_ns)
         if node.buffers:
             self.transport.bulk.review_ballots(node)
         return effects
@@ -174,11 +174,11 @@ class Driver(MessageReceiver):
         if doubted and sender != node.id:
             verified = sent.proven = sent.proven or self.signatures.verify(sender, message)
             if verified:
-                self._monitors.received(node.id, self.queue.now_ns, message)
+                self._monitors.on_received(node.id, self.queue.now_ns, message)
             else:
                 self.transport.inbound.blame(node, sent)
         if type(message) is Missing or type(message) is BlocksRequest:
-            self.transport.connections.repeats.asked(node.id, sender, sent.made_ns)
+            self.transport.connections.repeats.on_request(node.id, sender, sent.made_ns)
         event: Event
         if type(message) is BlocksResponse:
             event = BlocksReceived(sender, message, verified)
@@ -191,21 +191,21 @@ class Driver(MessageReceiver):
     def handle(self, node: Node, event: Event) -> None:
         """Hand an event to validator `node`, and carry out its effects, answers included."""
         if node.is_frozen:
-            node.postpone(self._due, (node, node.life, self.handle, event))
+            node.postpone(self._call_if_alive, (node, node.life, self.handle, event))
             return
         now = self.queue.now_ns
         if type(event) is Restarted:
-            self._chain_rows.rejoins.restarted(node.id, now)
-        effects = self._handled(node, event, now)
+            self._chain_rows.rejoins.on_restart(node.id, now)
+        effects = self._step(node, event, now)
         if effects:
             self.execute(node, effects)
-            if self._answers:
-                self._answer(now)
+            if self._responses:
+                self._deliver_responses(now)
 
-    def _answer(self, now_ns: int) -> None:
-        while self._answers:
-            node, answer = self._answers.popleft()
-            self.execute(node, self._handled(node, answer, now_ns))
+    def _deliver_responses(self, now_ns: int) -> None:
+        while self._responses:
+            node, answer = self._responses.popleft()
+            self.execute(node, self._step(node, answer, now_ns))
 
     def execute(self, node: Node, effects: list[Any]) -> None:
         """Carry out `effects` in order."""
@@ -226,35 +226,35 @@ class Driver(MessageReceiver):
         effect = held.effect
         if isinstance(effect, (Send, Broadcast)):
             what = "held vote" if proposed_block(effect.message) is None else "held proposal"
-            self._pauses.held(node.id, what, held.delay_ns, self.queue.now_ns)
+            self._pauses.record_hold(node.id, what, held.delay_ns, self.queue.now_ns)
         if isinstance(effect, (Send, Broadcast)) and type(effect.message) is Proposal:
             block = effect.message.block
             if block.proposer == node.id:
-                self._monitors.proposed(block, self.queue.now_ns)
+                self._monitors.on_proposed(block, self.queue.now_ns)
         if isinstance(effect, Send) and effect.to == node.id:
-            self._built(effect.message)
-        self._later(node, self._after(held.delay_ns), self.execute, [held.effect])
+            self._record_own_proposal(effect.message)
+        self._call_later(node, self._deadline_ns(held.delay_ns), self.execute, [held.effect])
 
-    def _after(self, delay_ns: int) -> int:
+    def _deadline_ns(self, delay_ns: int) -> int:
         """Return when a delay that a protocol or an attack asks for ends: now, if it is overdue."""
         now = self.queue.now_ns
         return now + delay_ns if delay_ns > 0 else now
 
-    def _later(
+    def _call_later(
         self, node: Node, when_ns: int, act: Callable[[Node, Any], None], value: Any
     ) -> None:
         """Call `act(node, value)` at `when_ns`, unless the node goes down before."""
-        self.queue.at(when_ns, self._due, (node, node.life, act, value))
+        self.queue.at(when_ns, self._call_if_alive, (node, node.life, act, value))
 
-    def _due(self, due: tuple[Node, int, Callable[[Node, Any], None], Any]) -> None:
+    def _call_if_alive(self, due: tuple[Node, int, Callable[[Node, Any], None], Any]) -> None:
         node, life, act, value = due
         if node.is_frozen:
-            node.postpone(self._due, due)
+            node.postpone(self._call_if_alive, due)
         elif node.up and life == node.life:
             act(node, value)
 
     def _set_alarm(self, node: Node, alarm: Alarm) -> None:
-        self.queue.at(self._after(alarm.delay_ns), self.wake, (node, node.life, alarm.token))
+        self.queue.at(self._deadline_ns(alarm.delay_ns), self.wake, (node, node.life, alarm.token))
 
     def wake(self, due: tuple[Node, int, Any]) -> None:
         """Run the attack on a validator when its timer is due, or at its start (token None)."""
@@ -263,36 +263,36 @@ class Driver(MessageReceiver):
             node.postpone(self.wake, due)
         elif node.attacked is not None and node.up and life == node.life:
             self.execute(node, node.attacked.on_alarm(token, self.queue.now_ns))
-            self._answer(self.queue.now_ns)
+            self._deliver_responses(self.queue.now_ns)
 
-    def _taken_over(self, node: Node, effect: Corrupted) -> None:
-        self.corrupted(node.id)
+    def _on_corrupted(self, node: Node, effect: Corrupted) -> None:
+        self.mark_corrupted(node.id)
 
-    def corrupted(self, node: int) -> None:
+    def mark_corrupted(self, node: int) -> None:
         """Stop treating a validator as honest, since an adversary has corrupted it."""
-        self._monitors.corrupted(node)
-        self._chain_rows.corrupted(node)
+        self._monitors.on_corrupted(node)
+        self._chain_rows.on_corrupted(node)
 
     # -- effects out --------------------------------------------------------------------------
 
-    def _observed(self, node: Node, effect: Any) -> None:
+    def _notify_monitors(self, node: Node, effect: Any) -> None:
         self._monitors.observe(node.id, self.queue.now_ns, effect)
 
-    def _certified(self, node: Node, effect: Certified) -> None:
+    def _on_certified(self, node: Node, effect: Certified) -> None:
         # The collector of a certificate has already verified its signatures one by one.
-        self.transport.inbound.remember(node, ((effect.qc.id(), 0),))
+        self.transport.inbound.cache_certificates(node, ((effect.qc.id(), 0),))
         self._monitors.observe(node.id, self.queue.now_ns, effect)
 
-    def _twin_committed(self, node: Node, effect: TwinCommitted) -> None:
-        self._chain_rows.twin_committed(node.id, self.queue.now_ns, effect.commit)
+    def _on_twin_committed(self, node: Node, effect: TwinCommitted) -> None:
+        self._chain_rows.on_twin_committed(node.id, self.queue.now_ns, effect.commit)
 
-    def _assembled(self, node: Node, certificate: Certificate) -> None:
-        self.transport.inbound.remember(node, ((certificate.signed_bytes(), 0),))
+    def _on_certificate(self, node: Node, certificate: Certificate) -> None:
+        self.transport.inbound.cache_certificates(node, ((certificate.signed_bytes(), 0),))
         seen = self._chain_rows.first_certificate(node.id, self.queue.now_ns, certificate)
         if seen is not None:
             self._monitors.observe(node.id, self.queue.now_ns, seen)
 
-    def _dropped(self, node: Node, effect: Dropped) -> None:
+    def _on_dropped(self, node: Node, effect: Dropped) -> None:
         if effect.refs:
             self.payload.give_back(node.id, effect.refs)
         self._monitors.observe(node.id, self.queue.now_ns, effect)
@@ -303,9 +303,9 @@ class Driver(MessageReceiver):
         self._sent.append((node.id, type(message), to))
         ready = self.queue.now_ns
         if self.signatures.needs_signature(node.id, message):
-            message, ready = self._signed(node, message)
+            message, ready = self._sign(node, message)
         if to == node.id:
-            self._built(message)
+            self._record_own_proposal(message)
             self.transport.inbound.loop_back(node, message, ready)
             return
         size = self._sizes.get(type(message))
@@ -320,7 +320,7 @@ class Driver(MessageReceiver):
             size = self._size(message)
             if to in self._still_sending(node, message, size):
                 return
-            self._proposed(node, message, size)
+            self._record_proposal(node, message, size)
         self.transport.outbound.send(node, to, message, size, ready)
 
     def _broadcast(self, node: Node, effect: Broadcast) -> None:
@@ -328,14 +328,14 @@ class Driver(MessageReceiver):
         ready = self.queue.now_ns
         self._sent.append((node.id, type(message), EVERYONE))
         if self.signatures.needs_signature(node.id, message):
-            message, ready = self._signed(node, message)
+            message, ready = self._sign(node, message)
         size = self._size(message)
-        self._proposed(node, message, size)
+        self._record_proposal(node, message, size)
         if peers := self._still_sending(node, message, size):
             effect = effect._replace(hop_delays_ns=tuple([(to, None) for to in peers]))
         self.transport.broadcasts.broadcast(node, effect, message, size, ready)
         if not is_statement(message):
-            self._pauses.waited(node.id, "uplink", node.uplink.backlog_ns(ready))
+            self._pauses.record_wait(node.id, "uplink", node.uplink.backlog_ns(ready))
 
     def _still_sending(self, node: Node, message: Message, size_bytes: int) -> list[int]:
         """Return the peers to which a message is repeated while it is still on its way."""
@@ -350,27 +350,27 @@ class Driver(MessageReceiver):
     def suspect(self, node: Node, peer: int, reason: str) -> None:
         """Record that a defence of validator `node` has acted against a peer."""
         if node.attacked is None:
-            self._observed(node, Rejected(peer, "peer", reason))
+            self._notify_monitors(node, Rejected(peer, "peer", reason))
 
-    def _built(self, message: Message) -> None:
+    def _record_own_proposal(self, message: Message) -> None:
         """Record a proposal that a validator sends to itself, and perhaps to nobody else."""
         if isinstance(message, Proposal):
-            self._chain_rows.built(message.block, self.queue.now_ns, self._size(message))
+            self._chain_rows.on_built(message.block, self.queue.now_ns, self._size(message))
         elif isinstance(message, Word) and isinstance(block := message.value, Block):
-            self._chain_rows.built(block, self.queue.now_ns, self._size(message))
+            self._chain_rows.on_built(block, self.queue.now_ns, self._size(message))
 
-    def _proposed(self, node: Node, message: Message, size_bytes: int) -> None:
+    def _record_proposal(self, node: Node, message: Message, size_bytes: int) -> None:
         """Record a proposal when it is sent, unless the sender forged it in another's name."""
         now = self.queue.now_ns
         if isinstance(message, Proposal):
             if message.block.proposer == node.id or self.signatures.verify(node.id, message):
-                self._chain_rows.proposed(message.block, now, size_bytes)
-                self._monitors.proposed(message.block, now)
+                self._chain_rows.on_proposed(message.block, now, size_bytes)
+                self._monitors.on_proposed(message.block, now)
         elif isinstance(message, (Word, Again)) and not is_statement(message):
             # An attacker may hide its proposal inside any message.
             for part in parts(message):
                 if isinstance(part, Block) and 0 <= part.view | part.epoch < FARTHEST:
-                    self._chain_rows.proposed(part, now, size_bytes)
+                    self._chain_rows.on_proposed(part, now, size_bytes)
 
     def _size(self, message: Message) -> int:
         """Return the size on the wire; all votes are equal, and so are all timeouts."""
@@ -384,7 +384,7 @@ class Driver(MessageReceiver):
             size = self._sizes[type(message)] = wire_size_bytes(message, self._chain_rows.sizes)
         return size
 
-    def _signed(self, node: Node, message: Message) -> tuple[Message, int]:
+    def _sign(self, node: Node, message: Message) -> tuple[Message, int]:
         """Sign a message for its sender, and charge the sender's CPU for it.
 
         A message that one `handle` both sends to itself and broadcasts is one object, and is signed
@@ -395,12 +395,12 @@ class Driver(MessageReceiver):
             return last[1], last[2]
         self._monitors.observe(node.id, self.queue.now_ns, message)
         if self._absent and node.id in self._absent:
-            self._chain_rows.rejoins.signed(node.id, self.queue.now_ns, message)
+            self._chain_rows.rejoins.on_signed(node.id, self.queue.now_ns, message)
         signed = self.signatures.sign(node.id, message)
         ready = self.transport.outbound.sign(node)
         self._last_signed = (message, signed, ready)
         if ready - self.queue.now_ns > self._pauses.shortest_wait_ns:
-            self._pauses.waited(node.id, "cpu", ready - self.queue.now_ns)
+            self._pauses.record_wait(node.id, "cpu", ready - self.queue.now_ns)
         return signed, ready
 
     def _set_timer(self, node: Node, effect: SetTimer) -> None:
@@ -412,7 +412,7 @@ class Driver(MessageReceiver):
         fields: tuple[Any, ...] = effect  # Compiled code would unpack and rebuild a typed id.
         timer_id = fields[0]
         purpose = timer_id[2]
-        due = self._after(effect.delay_ns)
+        due = self._deadline_ns(effect.delay_ns)
         pending = node.timers.get(purpose)
         if pending is None or pending.wake_ns > due:
             self._schedule_timer(node, timer_id, due)
@@ -447,7 +447,7 @@ class Driver(MessageReceiver):
             self._schedule_timer(node, timer_id, due)
             return
         del node.timers[purpose]
-        self._pauses.timer_expired(node, self.queue.now_ns)
+        self._pauses.on_timer(node, self.queue.now_ns)
         self.handle(node, TimerFired(timer_id))
 
     def _request_payload(self, node: Node, effect: RequestPayload) -> None:
@@ -458,21 +458,21 @@ class Driver(MessageReceiver):
             self._await_batch(node, effect)
         else:
             refs = self.payload.new_refs(node.id, now, effect.final_tx)
-            self._answers.append((node, PayloadReady(refs, effect.request_id)))
+            self._responses.append((node, PayloadReady(refs, effect.request_id)))
 
     def _await_payload(self, node: Node, effect: RequestPayload, since_ns: int) -> None:
         now = self.queue.now_ns
         ready = self.payload.ready_ns(node.id, effect.refs, now)
         if ready <= now:
-            self._answers.append((node, PayloadReady(effect.refs, effect.request_id)))
+            self._responses.append((node, PayloadReady(effect.refs, effect.request_id)))
             return
-        self._pauses.awaited_transactions(node.id, since_ns, ready)
+        self._pauses.record_payload_wait(node.id, since_ns, ready)
         if ready < NEVER:
-            self._later(node, ready, self._request_payload_again, (effect, since_ns))
+            self._call_later(node, ready, self._request_payload_again, (effect, since_ns))
 
     def _request_payload_again(self, node: Node, asked: tuple[RequestPayload, int]) -> None:
         self._await_payload(node, asked[0], asked[1])
-        self._answer(self.queue.now_ns)
+        self._deliver_responses(self.queue.now_ns)
 
     def _await_batch(self, node: Node, effect: RequestPayload) -> None:
         now = self.queue.now_ns
@@ -484,17 +484,17 @@ class Driver(MessageReceiver):
         if ready_ns > now:
             self._awaited_batches[node.id, request_id] = (effect, ready_ns)
             if ready_ns < NEVER:
-                self._later(node, ready_ns, self._batch_due, request_id)
+                self._call_later(node, ready_ns, self._batch_due, request_id)
         else:
             self._awaited_batches.pop((node.id, request_id), None)
-            self._answers.append((node, PayloadReady((), request_id)))
+            self._responses.append((node, PayloadReady((), request_id)))
 
     def _batch_due(self, node: Node, request_id: int) -> None:
         """Look for an awaited batch again, unless a later request has replaced this one."""
         awaited = self._awaited_batches.get((node.id, request_id))
         if awaited is not None and awaited[1] <= self.queue.now_ns:
             self._await_batch(node, awaited[0])
-            self._answer(self.queue.now_ns)
+            self._deliver_responses(self.queue.now_ns)
 
     def _request_blocks(self, node: Node, effect: RequestBlocks) -> None:
         request = BlocksRequest(effect.wanted, effect.above_height, effect.epoch)

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, cast
 
 from sim.attacks.base import Delayed
-from sim.engine.transport.node import Chained, Core
+from sim.engine.transport.node import Chained, StateMachine
 from sim.faults.machine import FaultyDisk, LocalClock
 from sim.monitor.base import kind_of
 from sim.protocol.chain import Chain
@@ -34,7 +34,11 @@ class ImpairedValidator:
     """
 
     def __init__(
-        self, validator: Core, me: int, disk: FaultyDisk, must_sign: Callable[[int, Message], bool]
+        self,
+        validator: StateMachine,
+        me: int,
+        disk: FaultyDisk,
+        must_sign: Callable[[int, Message], bool],
     ) -> None:
         self.core = validator
         """The protocol state machine that runs on this machine. A failover replaces it."""

@@ -57,7 +57,7 @@ _TICK = (0, 0, "(round)")
 _MARKS: Final = Signatures(None, 0)
 
 
-def signed(me: int, message: Message) -> Message:
+def with_signature(me: int, message: Message) -> Message:
     """Return a message as it arrives, with a placeholder for its sender's signature."""
     return _MARKS.sign(me, message) if _MARKS.needs_signature(me, message) else message
 
@@ -157,7 +157,7 @@ class RoundNode:
                 for part in contents.words:
                     validator.heard.add(part, [])
 
-    def behave(self) -> None:
+    def restore_honesty(self) -> None:
         """End all Byzantine actions, early timeouts and message bundling."""
         self.lies = ()
         self.twin = None
@@ -230,7 +230,7 @@ class RoundNode:
                 elif kind is RequestBlocks:
                     out += self._apply_lies(Send(effect.peer, BlocksRequest(*effect[1:])))
                 elif kind is Send and effect.to == me:
-                    waiting.append(arrival_event(me, signed(me, effect.message)))
+                    waiting.append(arrival_event(me, with_signature(me, effect.message)))
                     out.append(effect)
                 elif self.lies and kind in (Send, Broadcast):
                     out += self._apply_lies(effect)
@@ -255,7 +255,9 @@ class RoundNode:
             messages = [effect.message] if to != self.core.me else []
             for lie, victim in self.lies:
                 if victim in (None, to):
-                    messages = [new for old in messages for new in lies.told(lie, self.core, old)]
+                    messages = [
+                        new for old in messages for new in lies.apply_lie(lie, self.core, old)
+                    ]
             found += [Send(to, message) for message in messages]
         return found
 
@@ -302,7 +304,7 @@ def arrival_event(sender: int, message: Message) -> Event:
     return new_tuple(MessageReceived, (sender, message, True))
 
 
-class LockstepCore:
+class LockstepValidator:
     """Wraps a validator in a run, so that it acts in rounds at first and then event by event."""
 
     def __init__(self, validator: Any, size: int, lockstep: Lockstep) -> None:
@@ -348,7 +350,7 @@ class LockstepCore:
         actions: list[RoundAction] = [("restart", None)] * self._restarted
         self._free = number > self._lockstep.rounds
         if self._free or number >= (self._lockstep.honest_from or number + 1):
-            node.behave()
+            node.restore_honesty()
         epoch = getattr(node.core, "epoch", 0)
         out = node.play(
             number, self._envelopes, actions + [(d.does, d.peers or d.victim) for d in mine]

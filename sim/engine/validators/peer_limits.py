@@ -22,7 +22,7 @@ _UNLIMITED_PPM = 10**12
 def limits_of(resolved: ResolvedScenario) -> Limits:
     """Return the limits that all validators of a run apply."""
     scenario = resolved.scenario
-    sizes, _, _ = schemes.applied(scenario.signatures, resolved.costs)
+    sizes, _, _ = schemes.sizes_and_costs(scenario.signatures, resolved.costs)
     if isinstance(scenario.protocol, ProgramSettings):
         return _program_limits(consensus_parameters(scenario), len(resolved.nodes), sizes)
     clients = scenario.clients

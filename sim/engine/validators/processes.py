@@ -12,7 +12,7 @@ from typing import Any, Final
 from zlib import crc32
 
 from sim.engine.events.event_queue import EventQueue
-from sim.engine.transport.accounts import about
+from sim.engine.transport.accounts import epoch_and_view
 from sim.engine.transport.broadcasts import Broadcasts
 from sim.engine.transport.copies import QueuedCopy
 from sim.engine.transport.inbound import Inbound
@@ -43,7 +43,7 @@ class CopyDraws:
         self._sent: dict[int, int] = {}
 
     def bits(self, to: int, message: Message) -> int:
-        subject = crc32(f"{type(message).__name__} {about(message)}".encode()) << 16 | to
+        subject = crc32(f"{type(message).__name__} {epoch_and_view(message)}".encode()) << 16 | to
         before = self._sent.pop(subject, 0)
         remember(self._sent, subject, before + 1, self._kept)
         return mix(self._key, subject, before)
@@ -146,7 +146,7 @@ class _ProcessOutbound(Outbound):
             ready_ns = max(ready_ns + send_ns, self.processes.work(source, send_ns))
             drawn = draws.bits(to, sent.message)
             delay_ns = self._paths.tables.delay_ns(source.region, self._nodes[to].region, drawn)
-            departure = self.connections.departure(source, sent, to)
+            departure = self.connections.new_departure(source, sent, to)
             departure.bits = [drawn]
             departure.delays_ns = [delay_ns]
             self.connections.submit(departure, ready_ns)
@@ -158,9 +158,9 @@ class _ProcessInbound(Inbound):
     processes: _Processes
 
     def loop_back(self, node: Node, message: Message, ready_ns: int) -> None:
-        self.receive(self._own_copy(node, message))
+        self.verify(self._own_copy(node, message))
 
-    def receive(self, copy: QueuedCopy, fresh_ns: int = 0, is_split: bool = False) -> None:
+    def verify(self, copy: QueuedCopy, fresh_ns: int = 0, is_split: bool = False) -> None:
         thread = self.processes.threads[copy.receiver.id]
         thread.inbox.append(copy)
         if thread.asleep:
@@ -185,16 +185,16 @@ class _ProcessInbound(Inbound):
             elif not thread.inbox:
                 core.ready.popleft().asleep = True
             elif (copy := thread.inbox.popleft()).life != copy.receiver.life:
-                self._accounts.lose(copy, "receiver_down")
+                self._accounts.count_loss(copy, "receiver_down")
             else:
                 done_ns = self.processes.work(
                     copy.receiver, self._cost_ns(thread, copy.transmission)
                 )
-                self._queue.at(done_ns, self._done, copy)
+                self._queue.at(done_ns, self._deliver_and_continue, copy)
                 return
 
-    def _done(self, copy: QueuedCopy) -> None:
-        self.hand_over(copy)
+    def _deliver_and_continue(self, copy: QueuedCopy) -> None:
+        self.on_verified(copy)
         self._run(self.processes.threads[copy.receiver.id].core)
 
     def _cost_ns(self, thread: _Thread, sent: Transmission) -> int:

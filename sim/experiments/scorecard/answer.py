@@ -11,7 +11,7 @@ import polars as pl
 
 from sim.analysis.card import Card, TextTable, title_of
 from sim.analysis.cost.bill import MonthlyCosts
-from sim.analysis.formatting import capitalised, plural, rounded
+from sim.analysis.formatting import capitalise, number_text, plural
 from sim.answers.answer import FAILED, INCONCLUSIVE, MET
 from sim.experiments.base import PlainAnswer
 from sim.experiments.scorecard.catalogue import TARGETS, DesignTarget, TargetLimits
@@ -135,7 +135,7 @@ def margin_text(target: DesignTarget, margin: float | None) -> str:
 
 def _factor(value: float) -> str:
     """Format a factor of at least 1, with a third digit if it would otherwise read as 1."""
-    return f"{rounded(value, 2 if value >= 1.1 else 3)}x"
+    return f"{number_text(value, 2 if value >= 1.1 else 3)}x"
 
 
 def _reasons(rows: Sequence[JudgedFigure]) -> list[str]:
@@ -154,7 +154,7 @@ class TargetsAnswer(PlainAnswer):
     scorecard: Scorecard
 
     def _page(self, more: Sequence[TextTable] = ()) -> str:
-        from sim.export.report.page import filled
+        from sim.export.report.page import render_template
 
         found = self.scorecard
         values = {
@@ -170,14 +170,14 @@ class TargetsAnswer(PlainAnswer):
             "checks": _checks_table(found.rows),
             "scenario": found.scenario.to_yaml(),
         }
-        return filled("targets.html.j2", values)
+        return render_template("targets.html.j2", values)
 
 
 def _page_row(found: Scorecard, row: JudgedFigure) -> dict[str, object]:
     return {
         "cells": found.cells(row),
         "look": "inconclusive" if row.verdict == "open" else row.verdict,
-        "reason": f"{capitalised(row.reason)}." if row.reason else "",
+        "reason": f"{capitalise(row.reason)}." if row.reason else "",
         "title": row.target.title,
         "reading": row.target.reading,
     }

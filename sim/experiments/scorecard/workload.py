@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections import Counter
 
 from sim.analysis.diagnosis.limits import RunLimits
-from sim.analysis.formatting import plural, rounded, time_text
+from sim.analysis.formatting import number_text, plural, time_text
 from sim.analysis.results import results_of
 from sim.protocol.units import SECOND_NS
 from sim.record.folder.runs import Run
-from sim.scenario.demand import peak_words
+from sim.scenario.demand import peak_texts
 from sim.scenario.model import Scenario
 
 _REQUESTS = ("transactions", "messages", "lookups", "registrations")
@@ -23,7 +23,9 @@ def workload_lines(run: Run, scenario: Scenario) -> list[tuple[str, str]]:
     regions = Counter(scenario.validators.regions()[: scenario.validators.count])
     seconds = result.simulated_ns / SECOND_NS
     offered = {kind: result.metrics.get(f"{kind}_offered") for kind in _REQUESTS}
-    rates = [f"{rounded(count / seconds, 3)} {kind}" for kind, count in offered.items() if count]
+    rates = [
+        f"{number_text(count / seconds, 3)} {kind}" for kind, count in offered.items() if count
+    ]
     limits = RunLimits.of(run, scenario, result)
     events = len(scenario.faults) + len(scenario.adversaries)
     runs = f"{plural(len(replicates), 'run')} of {time_text(result.simulated_ns)}"
@@ -31,7 +33,7 @@ def workload_lines(run: Run, scenario: Scenario) -> list[tuple[str, str]]:
         "validators": ", ".join(f"{count:,} in {region}" for region, count in regions.items()),
         "agents": f"{scenario.agents.count:,}" if scenario.agents else "",
         "requests per second": ", ".join(rates),
-        "busiest time": ", ".join(peak_words(scenario)),
+        "busiest time": ", ".join(peak_texts(scenario)),
         "expectations": "; ".join(what for what, _, _ in first.lines),
         "faults and attacks": str(events) if events else "none, apart from the lost regions",
         "machines need": limits.needs,

@@ -177,7 +177,7 @@ def attack(q: float, z: int, rng: np.random.Generator, *, poisson: bool) -> bool
     return True
 
 
-def caught_up(q: float, z: int, trials: int, *, poisson: bool) -> float:
+def catch_up_share(q: float, z: int, trials: int, *, poisson: bool) -> float:
     """Return the share of races in which an attacking miner drew level after z confirmations."""
     rng = Chance(SEED, z).stream(f"validation/race/{round(10 * q)}/{poisson}")
     return sum(attack(q, z, rng, poisson=poisson) for _ in range(trials)) / trials
@@ -188,7 +188,7 @@ def races(trials: int = TRIALS) -> pl.DataFrame:
     rows = []
     for name, law in (("Nakamoto", theory.nakamoto), ("Rosenfeld", theory.rosenfeld)):
         for q, z in CATCH_UPS:
-            found = caught_up(q, z, trials, poisson=name == "Nakamoto")
+            found = catch_up_share(q, z, trials, poisson=name == "Nakamoto")
             expected = law(q, z)
             error = sqrt(expected * (1 - expected) / trials)
             case = f"{name}, q = {q}"

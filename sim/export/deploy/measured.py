@@ -65,7 +65,9 @@ def measured_use(scenario: Scenario, limits: RunLimits | None) -> dict[str, list
     cores = {node: use.cores for node, use in limits.account.machines().items()}
     overloaded = [f"Overloaded: {limits.overload}."] if limits.overload else []
     small = overloaded or too_few_cores(scenario, sizing.fleet(scenario), cores)
-    small += [f"In the run, {each}." for each in sizing.exceeded(limits.account.provider_uses())]
+    small += [
+        f"In the run, {each}." for each in sizing.exceeded_limits(limits.account.provider_uses())
+    ]
     lasted = time_text(limits.account.ended_ns)
     faults = "with" if limits.account.scenario.faults else "without"
     used = f"In a run of {lasted} {faults} faults, the busiest validators needed {limits.needs}."

@@ -17,7 +17,7 @@ from sim.analysis.diagnosis import Diagnosis
 from sim.analysis.diagnosis.incidents import MOST_PAUSES
 from sim.analysis.diagnosis.wording import instant_text
 from sim.analysis.events import EventLane, disturbances, merge_spans
-from sim.analysis.formatting import capitalised, rounded, thousands
+from sim.analysis.formatting import capitalise, number_text, thousands
 from sim.analysis.replicate import RunData
 from sim.analysis.stats.intervals import F64
 from sim.analysis.story.incidents import narrate_incidents
@@ -109,7 +109,7 @@ def incident_rows(diagnosis: Diagnosis) -> list[IncidentRow]:
     for each, sentences in narrate_incidents(diagnosis.incidents, diagnosis.shortfalls):
         # Without tested causes, how it happened says more than a list of suspects.
         how = () if each.causes or not each.suspects else each.how
-        why = " ".join(how).removesuffix(".") or capitalised(each.reason)
+        why = " ".join(how).removesuffix(".") or capitalise(each.reason)
         evidence = " ".join(text for text in sentences if text not in how)
         rows.append(IncidentRow(each.kind, each.when, each.what, why, evidence))
     return rows
@@ -145,7 +145,7 @@ def request_curves(data: RunData) -> list[Curve]:
         if "offered_per_s" in part.columns and not (rates.any() or part["offered_per_s"].sum()):
             # Only attackers sent these. A flat line would look like an outage.
             continue
-        scale = f"up to {rounded(rates.max(), 3)}/s{whose}"
+        scale = f"up to {number_text(rates.max(), 3)}/s{whose}"
         curves.append(Curve(_SERVED[kind], scale, kind, _points(times, np.repeat(rates, 2))))
     return curves
 
@@ -207,7 +207,7 @@ def _row(lane: EventLane, end_ns: int) -> TimelineRow:
     gap_ns = end_ns // _SAMPLES
     padded = merge_spans((at, to + gap_ns) for at, to in lane.spans)
     bars = [_bar(lane.label, lane.nature, at, to - gap_ns, end_ns) for at, to in padded]
-    return TimelineRow(f"{capitalised(lane.nature)}: {lane.label}", bars)
+    return TimelineRow(f"{capitalise(lane.nature)}: {lane.label}", bars)
 
 
 def _bar(name: str, kind: str, from_ns: int, to_ns: int, end_ns: int) -> Bar:

@@ -138,10 +138,10 @@ def write_report(run: Run, out: Path | None = None) -> Path:
 
 def render(run: Run) -> str:
     """Return the report as one HTML page."""
-    return filled("report.html.j2", content(run))
+    return render_template("report.html.j2", content(run))
 
 
-def filled(template: str, values: Mapping[str, Any]) -> str:
+def render_template(template: str, values: Mapping[str, Any]) -> str:
     """Return one of the report templates, filled with values whose text is escaped."""
     environment = Environment(
         loader=PackageLoader("sim.export.report", "."),

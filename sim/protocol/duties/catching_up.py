@@ -22,7 +22,7 @@ from sim.protocol.messages import (
 from sim.protocol.proposing import is_padded_copy
 from sim.protocol.state_sync.messages import StateSyncMessage
 from sim.protocol.state_sync.of_chain import ChainSource, install
-from sim.protocol.sync import ANYTHING, answer, check_response
+from sim.protocol.sync import ANYTHING, check_response, serve_blocks
 from sim.protocol.types import QC, CertificateRef, ValidatorId
 
 if TYPE_CHECKING:
@@ -68,7 +68,9 @@ def on_blocks_request(
         # requester does not wait for it until it is overdue.
         out.append(Send(sender, BlocksResponse(())))
     else:
-        out.append(Send(sender, answer(validator.chain, request, validator.parameters.sync_blocks)))
+        out.append(
+            Send(sender, serve_blocks(validator.chain, request, validator.parameters.sync_blocks))
+        )
 
 
 def on_blocks(validator: Validator, event: BlocksReceived, out: list[Effect]) -> None:

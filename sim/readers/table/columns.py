@@ -10,7 +10,7 @@ from typing import NoReturn, Self
 from sim.readers.table.cells import InputTable
 from sim.readers.table.errors import ErrorList, some
 from sim.readers.table.formats import Grid
-from sim.readers.table.glued_words import separated
+from sim.readers.table.glued_words import separate_words
 from sim.readers.table.headers import Roles, choose, folded, spellings_of
 from sim.readers.table.rows import matching
 from sim.readers.table.source import TableFile
@@ -100,7 +100,7 @@ class ColumnTable(InputTable):
         """Return the unused columns of numbers whose headers suggest a role that has no column."""
         if role in self._taken or role in (self.source.columns or {}):
             return []
-        named = (each for each in self.others() if re.search(pattern, separated(each), re.I))
+        named = (each for each in self.others() if re.search(pattern, separate_words(each), re.I))
         return [each for each in named if self.words(each) < sum(map(bool, self.texts(each)))]
 
     def suspect(self, role: str, pattern: str) -> None:

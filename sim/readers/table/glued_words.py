@@ -23,7 +23,7 @@ _KNOWN = re.compile(
 _RUN = re.compile(r"(?<![^\W_])[^\W_]{4,60}(?![^\W_])")
 
 
-def separated(text: str) -> str:
+def separate_words(text: str) -> str:
     """Return a text with blanks around what is measured, its statistic and its unit."""
     return _RUN.sub(lambda run: _separated_run(run[0]), text) if _SUBJECT.search(text) else text
 

@@ -15,7 +15,7 @@ from functools import lru_cache
 from math import prod
 from typing import TypeAlias
 
-from sim.readers.table.glued_words import separated
+from sim.readers.table.glued_words import separate_words
 from sim.settings.quantities import BANDWIDTH, DURATION, RATE, SIZE, Dimension
 
 Term: TypeAlias = tuple[str, Fraction]
@@ -229,7 +229,7 @@ def title_notation(title: str, meanings: Meanings = ()) -> Notation:
 
 def _tokens(text: str, meanings: Meanings) -> Iterator[tuple[str, bool]]:
     """Yield each word, number and sign, and whether the user's `meanings` put it there."""
-    text = separated(text)
+    text = separate_words(text)
     for pattern, replacement in _REWRITTEN:
         text = re.sub(pattern, replacement, text)
     known = _CENTS | {word.lower(): meant for word, meant in meanings if word[2:]} | dict(meanings)

@@ -33,7 +33,7 @@ from sim.record.metrics.histogram import from_upper_edge
 from sim.record.tables.definitions import TABLES, TableDefinition, table_of
 from sim.record.tables.digests import TableDigest, canonical, replicate_digest
 from sim.record.tables.recorder import PARTS, Window
-from sim.scenario.loading.run_folders import pinned
+from sim.scenario.loading.run_folders import resolve_latest
 from sim.scenario.sections.checks import is_part_of_whole
 from sim.settings.quantities import Approximate, AtLeast, Between
 
@@ -490,7 +490,7 @@ def open_run(path: str | Path) -> Run:
 
     Raises RunError if there is none, or if another program or version wrote it.
     """
-    folder = pinned(Path(path))
+    folder = resolve_latest(Path(path))
     file = folder / "manifest.json"
     if not folder.is_dir():
         raise RunError(f"{folder}: no such directory; `creto-sim run` prints the path of its run")

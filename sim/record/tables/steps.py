@@ -140,7 +140,7 @@ class SteppedRecorder:
         self._flows = {}
 
 
-def stepped(recorder: Sink, step_ns: int | None) -> Sink:
+def sink_for(recorder: Sink, step_ns: int | None) -> Sink:
     """Return the sink for a run's rows: the recorder, or a `SteppedRecorder` before it."""
     step_s = (step_ns or SECOND_NS) // SECOND_NS
     return recorder if step_s == 1 else SteppedRecorder(recorder, step_s)

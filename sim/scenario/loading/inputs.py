@@ -15,7 +15,7 @@ from pathlib import Path, PurePosixPath
 from typing import Any
 
 from sim.scenario.loading.own import BASES, own_parts
-from sim.scenario.loading.run_folders import manifest_of, pinned
+from sim.scenario.loading.run_folders import manifest_of, resolve_latest
 from sim.scenario.model import Scenario
 from sim.settings.document import YamlNode
 from sim.settings.errors import Path as Place
@@ -131,11 +131,11 @@ def _data(text: str, folder: Path, *, typed: bool) -> InputPath:
     """Return a data file or a run, from the working folder or else from `folder`."""
     if os.path.exists(copy := folder / COPIES / copy_name(text)):
         return InputPath.read(text, copy)
-    origin = pinned(Path(text))
+    origin = resolve_latest(Path(text))
     is_here = os.path.exists(origin)
     if is_here and (typed or os.path.realpath(folder / text) == os.path.realpath(text)):
         return InputPath.read(text, origin)
-    if os.path.exists(beside := pinned(folder / text)):
+    if os.path.exists(beside := resolve_latest(folder / text)):
         if not is_here:
             return InputPath.read(os.path.relpath(folder / text), beside)
         log.warning("using %s in the working folder, not %s beside the scenario", text, beside)

@@ -18,7 +18,7 @@ from sim.scenario.formats.filling import is_switch
 from sim.scenario.loading import library, own
 from sim.scenario.loading.inputs import read_files
 from sim.scenario.loading.naming import own_name
-from sim.scenario.loading.run_folders import LATEST, pinned
+from sim.scenario.loading.run_folders import LATEST, resolve_latest
 from sim.scenario.loading.settle import AmbiguityResolver, format_of, normalise_tree
 from sim.scenario.model import (
     DURATION_NS,
@@ -89,7 +89,7 @@ def load_scenario(
     for the scenario of a stored run.
     """
     if (given := FilePath(path)).parent.name == LATEST:
-        path = pinned(given.parent) / given.name
+        path = resolve_latest(given.parent) / given.name
     file = os.fspath(path if os.path.lexists(path) else library.find(os.fspath(path)))
     errors: list[ScenarioError] = []
     root = _read(file, (), errors)
@@ -175,7 +175,7 @@ def _own_errors(root: YamlNode, scenario: Scenario | None) -> list[ScenarioError
     axes = scenario.sweep.axes if scenario and scenario.sweep else ()
     varies = scenario and any(path.partition(".")[0] in own.BASES for path, _ in axes)
     plains = scenario.plain_points() if scenario and varies else [root.plain()]
-    found = map(own.checked, plains)
+    found = map(own.check_classes, plains)
     errors = [error for findings, in_files in found for error in _locate(root, findings) + in_files]
     if errors or scenario is None:
         return errors

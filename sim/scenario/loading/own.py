@@ -74,7 +74,7 @@ def _seen_from(folder: Path, value: Any) -> Any:
     return value
 
 
-def checked(plain: Mapping[str, Any]) -> tuple[list[Finding], list[ScenarioError]]:
+def check_classes(plain: Mapping[str, Any]) -> tuple[list[Finding], list[ScenarioError]]:
     """Load a scenario's user-defined classes. Return the errors in the YAML and in their files."""
     findings = list[Finding]()
     errors = list[ScenarioError]()

@@ -25,7 +25,7 @@ def manifest_of(folder: Path) -> dict[str, Any] | None:
     return manifest if isinstance(manifest, dict) else None
 
 
-def pinned(path: Path) -> Path:
+def resolve_latest(path: Path) -> Path:
     """Return the run that a path ending in `latest` means; any other path is returned unchanged.
 
     That is the run that was started or resumed last. The link `latest` usually names it, but the

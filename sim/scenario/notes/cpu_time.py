@@ -23,7 +23,7 @@ from sim.attacks.message_rules import MessageRules
 from sim.readers.load.tables import NS_NHZ
 from sim.scenario.model import Scenario
 from sim.scenario.notes.exposure import WeightRules, ids_of
-from sim.scenario.notes.offered import mean_rate_per_s, offered
+from sim.scenario.notes.offered import mean_rate_per_s, offered_requests
 from sim.scenario.sections import protocols
 from sim.scenario.sections.dissemination import Coded
 from sim.world.agents.directory_settings import OneHop
@@ -152,7 +152,9 @@ def agents_requests(scenario: Scenario) -> float:
     work = agents.workload
     asking = (work.lookups.by_id, work.lookups.by_capability, work.registrations, work.renewals)
     rate = sum(mean_rate_per_s(flow.arrivals, scenario) for flow in asking if flow)
-    return sum(offered(scenario).values()) + rate * agents.count * scenario.duration_ns / _NS
+    return (
+        sum(offered_requests(scenario).values()) + rate * agents.count * scenario.duration_ns / _NS
+    )
 
 
 def cpu_cost(scenario: Scenario, pace: ChainPace) -> CpuCost:

@@ -33,7 +33,7 @@ from sim.scenario.notes.cpu_time import (
     machine_factor,
     voting_rounds,
 )
-from sim.scenario.notes.offered import offered, online_share
+from sim.scenario.notes.offered import offered_requests, online_share
 from sim.scenario.sections import protocols
 from sim.scenario.sections.dissemination import Coded, Mesh
 from sim.world.agents.directory_settings import AgentNodes
@@ -144,7 +144,7 @@ def view_s(scenario: Scenario) -> float:
     if isinstance(scenario.protocol, protocols.StreamletSettings):
         return consensus.timer_base_ns / _NS
     costs = load_costs(scenario.crypto.costs, scenario.crypto.suite)
-    sizes, costs, _ = schemes.applied(scenario.signatures, costs)
+    sizes, costs, _ = schemes.sizes_and_costs(scenario.signatures, costs)
     spread = consensus.dissemination
     hardware = hardware_of(network, scenario.validators)
     typical = sorted(hardware, key=lambda each: each.bandwidth_bits_per_s)[n // 2]
@@ -225,7 +225,7 @@ def _memory_bytes(scenario: Scenario, pace: ChainPace) -> float:
         if isinstance(getattr(agents.directory.routing, "nodes", None), AgentNodes):
             memory += agents.count * _NODE_BYTES
         kept_s = min(seconds, agents.store.ttl_ns / _NS or seconds)
-        each = offered(scenario).get("messages", 0) / agents.count * kept_s / seconds
+        each = offered_requests(scenario).get("messages", 0) / agents.count * kept_s / seconds
         away = agents.count * (1 - online_share(agents))
         memory += away * min(each, agents.store.messages_per_agent) * _STORED_BYTES
     return memory

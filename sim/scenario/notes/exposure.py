@@ -18,7 +18,7 @@ from sim.faults.effects import NOT_RUNNING, NOT_SIGNING, FaultEffect, lasts_for_
 from sim.faults.kinds import Outage
 from sim.faults.places import in_place, places_of
 from sim.protocol.adaptive_quorum import LEVELS
-from sim.protocol.membership import seated
+from sim.protocol.membership import seated_stakes
 from sim.protocol.types import WeightTable
 from sim.protocol.weighted_voting import WeightParameters, weight_table
 from sim.scenario.sections.chain import LedgerSettings, Weights
@@ -29,7 +29,7 @@ from sim.scenario.sections.validators import (
     Validators,
     ZipfStake,
 )
-from sim.settings.labels import labelled
+from sim.settings.labels import ids_with_labels
 from sim.settings.selection import (
     ByCount,
     ByStake,
@@ -175,7 +175,7 @@ def genesis_weights(
     stakes = genesis_stakes(validators) if stakes is None else stakes
     if ledger is not None:
         bonded = [stake if stake >= ledger.min_stake else 0 for stake in stakes]
-        stakes = seated(bonded, [0] * len(bonded), ledger.max_seats)
+        stakes = seated_stakes(bonded, [0] * len(bonded), ledger.max_seats)
     parts = (weights.stake_ppm, weights.reputation_ppm, weights.uptime_ppm)
     stake_ppm, reputation_ppm, uptime_ppm = parts if sum(parts) == _WHOLE else (_WHOLE, 0, 0)
     return weight_table(
@@ -266,5 +266,5 @@ def _fixed_ids(selection: Ids | Located | WithLabel, validators: Validators) -> 
     if isinstance(selection, Ids):
         return [index for index in selection.ids if index < validators.count]
     if isinstance(selection, WithLabel):
-        return labelled(selection.label, validators.labels)
+        return ids_with_labels(selection.label, validators.labels)
     return in_place(selection, validators.placement.each(validators.count))

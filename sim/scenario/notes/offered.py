@@ -70,7 +70,7 @@ def _mean_swing(arrivals: Diurnal, scenario: Scenario) -> float:
     return total / (count * turn * scenario.duration_ns)
 
 
-def offered(scenario: Scenario) -> dict[str, int]:
+def offered_requests(scenario: Scenario) -> dict[str, int]:
     """Return the mean number of messages and of transactions that agents offer in a run.
 
     The numbers include the scenario's spikes.

@@ -21,7 +21,7 @@ from sim.scenario.notes.exposure import (
 )
 from sim.scenario.notes.fault_model import fault_model_warnings
 from sim.scenario.notes.notable import is_reweighted
-from sim.scenario.notes.offered import offered
+from sim.scenario.notes.offered import offered_requests
 from sim.scenario.notes.stake_notes import stake_warnings
 from sim.scenario.sections.chain import Weights
 from sim.scenario.sections.checks import CountCheck, LivenessCheck
@@ -127,7 +127,7 @@ def _unstable(scenario: Scenario) -> list[str]:
 
 def _demand(scenario: Scenario) -> list[str]:
     """Warn of expected counts that exceed what the agents offer."""
-    supply = offered(scenario)
+    supply = offered_requests(scenario)
     senders = "agents"
     if scenario.clients is not None:
         submitted = scenario.clients.profile().integral(scenario.duration_ns) // NS_NHZ

@@ -29,7 +29,7 @@ from sim.scenario.sybils import groups_of, seats_taken, stakes_of
 from sim.settings import selection
 from sim.settings.errors import Path
 from sim.settings.fields import to_plain
-from sim.settings.labels import labelled
+from sim.settings.labels import ids_with_labels
 from sim.settings.quantities import SHARE
 from sim.world.agents.directory_settings import AgentNodes, OneHop
 from sim.world.agents.settings import ClosedLoop
@@ -159,7 +159,7 @@ def _listed_validators(chosen: Any, validators: Validators) -> Sequence[int] | N
         case selection.AtGateways(gateways=ids) | selection.Ids(ids=ids):
             return ids
         case selection.WithLabel(label=wanted):
-            return labelled(wanted, validators.labels)
+            return ids_with_labels(wanted, validators.labels)
     return None
 
 

@@ -17,7 +17,7 @@ from sim.scenario.rules.rulebook import Finding, expecting, hint, needs
 from sim.scenario.sections.chain import DEALT_STAKES, Validators
 from sim.scenario.sections.checks import needing
 from sim.settings.quantities import DURATION, SHARE
-from sim.world.cloud.deployment import PROVIDERS, default_blocks, holds, partition_of
+from sim.world.cloud.deployment import PROVIDERS, default_blocks, has_enough_addresses, partition_of
 from sim.world.cloud.settings import (
     ANYWHERE,
     Clouds,
@@ -77,7 +77,7 @@ def _networks(clouds: Any, validators: Any) -> Iterator[Finding]:
             continue
         blocks[region] = block
         zones = len(zones_of(region))
-        if not holds(block, zones, regions[region]):
+        if not has_enough_addresses(block, zones, regions[region]):
             yield (
                 where,
                 f"{block} does not hold {regions[region]} validators in {zones} "

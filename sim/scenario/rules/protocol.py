@@ -75,7 +75,7 @@ _SURROUNDINGS: Mapping[str, str] = {
     "start_from": "no ledger to start from",
     "compliance": "no audit log",
 }
-ON_WORDS = (
+ON_SIGNED_MESSAGES = (
     "any_message",
     "delay_proposals",
     "double_vote",
@@ -89,7 +89,7 @@ ON_WORDS = (
 """Attacks by validators that work on every protocol, and have no rules to state."""
 NEXT_LEADER_COLLECTS = ("creto", "hotstuff")
 """The protocols in which a vote goes to the next leader, so that `mute_leader` has a meaning."""
-_ON_ANY = tuple(sorted((*ON_WORDS, "message_rules")))
+_ON_ANY = tuple(sorted((*ON_SIGNED_MESSAGES, "message_rules")))
 
 
 def _asked_for(section: Any, kind: type[Any], names: Mapping[str, str]) -> Iterator[str]:

@@ -21,7 +21,7 @@ from sim.scenario.sections.validators import ListedStake, Validators
 from sim.settings import selection
 from sim.settings.errors import Key, Path
 from sim.settings.fields import Placement, to_plain
-from sim.settings.labels import Wanted, fold_label, label_named, labelled
+from sim.settings.labels import Wanted, fold_label, ids_with_labels, label_named
 from sim.settings.quantities import DURATION, SHARE
 
 LEAST_VALIDATORS = 4
@@ -310,7 +310,7 @@ def unknown_labels(path: Path, wanted: Wanted, validators: Validators) -> Iterat
                 near = hint(value, there, f"the most common: {'; '.join(there[:5])}")
                 near = f"did you mean `{longer[0]}`?" if longer else near
                 found.append(((*path, name), f"no validator has the {label} `{value}`; {near}"))
-    if not found and not labelled(wanted, labels):
+    if not found and not ids_with_labels(wanted, labels):
         found.append((path, "no validator has all of these labels"))
     yield from found
 

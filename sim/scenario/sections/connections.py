@@ -6,7 +6,10 @@ from typing import Annotated, Literal
 
 from sim.protocol.units import SECOND_NS
 from sim.settings.fields import Count, Flag, duration, settings, size
-from sim.world.network.tcp import TIMEOUT_MARGIN_NS
+from sim.world.network.tcp import TIMEOUT_MARGIN_NS, Connection, lossy_window_bytes
+
+_WIDE_OPEN = 1 << 40
+"""An initial window, in segments, that no message fills."""
 
 
 @settings
@@ -80,3 +83,16 @@ class ConnectionSettings:
     def has_windows(self) -> bool:
         """Whether a congestion window may delay a message."""
         return self.slow_start is not None or self.congestion_control is not None
+
+    def new_connection(self, max_bytes: int | None = None) -> Connection:
+        """Return a connection with its initial congestion window."""
+        start = self.slow_start
+        initial = _WIDE_OPEN if start is None else start.initial_window
+        after_idle = start is not None and start.after_idle
+        return Connection(initial, nagle=False, max_bytes=max_bytes, after_idle=after_idle)
+
+    def max_window_bytes(self, loss_ppb: int, trip_ns: int) -> int | None:
+        """Return the window that congestion control sustains under loss; None if unlimited."""
+        if self.congestion_control is None:
+            return None
+        return lossy_window_bytes(loss_ppb, trip_ns, is_cubic=self.congestion_control == "cubic")

@@ -23,9 +23,9 @@ from sim.analysis.formatting import (
     amount,
     as_printed,
     in_words,
+    number_text,
     plural,
     printed_reach,
-    rounded,
     time_text,
 )
 from sim.analysis.load.judgement import NOUNS
@@ -40,7 +40,7 @@ from sim.search.capacity.resources import (
     amount_text,
     grows,
     peaks_text,
-    turned,
+    with_amount,
     without_late_events,
 )
 from sim.search.capacity.result import Relieved, SearchResult
@@ -178,7 +178,7 @@ class Capacity(SearchResult, Answer):
         """Return the limits of providers and disks that the capacity exceeds, in words."""
         if (trial := self.trial(self.bracket.held)) is None:
             return ""
-        made = turned(self.scenario, self.plan.of, trial.amount)
+        made = with_amount(self.scenario, self.plan.of, trial.amount)
         found = max((run.beyond_limits for run in trial.runs), key=len, default=())
         return "; ".join((*found, *sizing.volume_shortages(made), *sizing.full_disk(made)))
 
@@ -186,7 +186,7 @@ class Capacity(SearchResult, Answer):
         """Return a sentence that states the capacity in mean requests per second."""
         of = self.plan.of
         agents = self.scenario.agents
-        rate = sum(demand.rates(demand.at_mean(turned(self.scenario, of, held))).values())
+        rate = sum(demand.rates(demand.at_mean(with_amount(self.scenario, of, held))).values())
         if of not in ("load", "agents") or not rate:
             return ""
         if demand.closed_loop_kinds(self.scenario):
@@ -195,9 +195,13 @@ class Capacity(SearchResult, Answer):
             served = trial.runs[0].closed_loop_per_s if trial and trial.runs else None
             if served is None:
                 return ""
-            return f". Then the closed loop commits {rounded(served, 3)} transactions per second"
+            return (
+                f". Then the closed loop commits {number_text(served, 3)} transactions per second"
+            )
         least = "" if self.has_failed else "at least "
-        text = f". The capacity is {least}a mean demand of {rounded(rate, 3)} requests per second"
+        text = (
+            f". The capacity is {least}a mean demand of {number_text(rate, 3)} requests per second"
+        )
         if of == "load" and agents is not None:
             # More agents would also need more connections and memory, which more load does not.
             text += f" from the same {agents.count:,} agents"
@@ -207,7 +211,7 @@ class Capacity(SearchResult, Answer):
     def _lane_remark(self) -> str:
         assert self.bottleneck is not None
         assert self.at_limit is not None
-        tried = turned(self.scenario, self.plan.of, self.at_limit.amount)
+        tried = with_amount(self.scenario, self.plan.of, self.at_limit.amount)
         return lane_remark(self.bottleneck, self.at_limit.loads, tried)
 
     def _uncapped_link_lines(self) -> Iterator[tuple[str, str]]:

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Protocol, TypeVar
 
 from sim.scenario.model import Scenario
-from sim.search.capacity.resources import Relief, relief
+from sim.search.capacity.resources import Upgrade, upgrade_of
 
 MOST_UPGRADES = 3
 """A search doubles at most this many resources in turn to confirm a bottleneck."""
@@ -48,7 +48,7 @@ T = TypeVar("T", bound=UpgradeOutcome)
 def relieve_in_turn(
     overloaded: Scenario,
     suspects: Iterable[S],
-    attempt: Callable[[tuple[S, ...], Relief], T],
+    attempt: Callable[[tuple[S, ...], Upgrade], T],
     used: Callable[[S], float],
 ) -> Iterator[T]:
     """Double suspects until that helps, and yield what each `attempt` found.
@@ -58,7 +58,7 @@ def relieve_in_turn(
     """
     by_setting: dict[str, S] = {}
     for suspect in suspects:
-        if doubled := relief(overloaded, suspect.station, suspect.lane, suspect.node):
+        if doubled := upgrade_of(overloaded, suspect.station, suspect.lane, suspect.node):
             by_setting.setdefault(doubled.setting, suspect)
     distinct = list(by_setting.values())
     busy = [suspect for suspect in distinct if used(suspect) >= _MAY_BIND][:_MOST_TOGETHER]
@@ -70,11 +70,11 @@ def relieve_in_turn(
             return
 
 
-def joint_upgrade(scenario: Scenario, suspects: Sequence[Suspect]) -> Relief:
+def joint_upgrade(scenario: Scenario, suspects: Sequence[Suspect]) -> Upgrade:
     """Double one or more resources, each of which has a setting that can."""
     parts = []
     for suspect in suspects:
-        part = relief(scenario, suspect.station, suspect.lane, suspect.node)
+        part = upgrade_of(scenario, suspect.station, suspect.lane, suspect.node)
         assert part is not None
         parts.append(part)
         scenario = part.scenario
@@ -83,7 +83,7 @@ def joint_upgrade(scenario: Scenario, suspects: Sequence[Suspect]) -> Relief:
     setting = " and ".join(part.setting for part in parts)
     before = " and ".join(part.before for part in parts)
     after = " and ".join(part.after for part in parts)
-    return Relief(setting, before, after, scenario, parts=tuple(parts))
+    return Upgrade(setting, before, after, scenario, parts=tuple(parts))
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,12 +98,12 @@ class ReliefTest:
     """The resources that were doubled together with it."""
 
 
-def confirmed(tests: Sequence[ReliefTest]) -> ReliefTest | None:
+def confirming_test(tests: Sequence[ReliefTest]) -> ReliefTest | None:
     """Return the test that has confirmed a bottleneck, if one has."""
     return next((test for test in tests if test.moved), None)
 
 
 def tests_text(tests: Sequence[ReliefTest]) -> str:
     """Say what the doubling of the bottleneck did, or else what each doubling did."""
-    shown = [found] if (found := confirmed(tests)) else tests
+    shown = [found] if (found := confirming_test(tests)) else tests
     return "; ".join(f"{test.step} {test.effect}" for test in shown) or "no setting can double it"

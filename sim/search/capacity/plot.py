@@ -5,7 +5,7 @@ from __future__ import annotations
 from math import log
 from typing import TYPE_CHECKING
 
-from sim.analysis.formatting import deadline_text, metric_label, plural, rounded, time_text
+from sim.analysis.formatting import deadline_text, metric_label, number_text, plural, time_text
 from sim.plots.style import COLOURS, FAINT, INK, literal, new_figure, style
 from sim.search.capacity.recovery import Disturbance
 from sim.search.capacity.resources import WHOLE, amount_text
@@ -87,7 +87,7 @@ def draw_recovery(capacity: SearchResult, *, ax: Axes | None = None) -> Figure:
     disturbance = Disturbance.parse(plan.recover_from)
     caption = (
         f"seed {capacity.scenario.seed}; the way down is measured "
-        f"{time_text(disturbance.within_ns)} after {disturbance.words}"
+        f"{time_text(disturbance.within_ns)} after {disturbance.description}"
     )
     figure, (axis,) = new_figure(caption, size=(7.6, 3.8), ax=ax)
     trials = sorted(recovery.trials, key=lambda trial: trial.amount)
@@ -134,10 +134,10 @@ def _tick_trials(axis: Axes, amounts: list[float], first: float) -> None:
     """Put a tick at each trial. Label the one at `first`, then all others that have room."""
     scale = log if axis.get_xscale() == "log" else float
     room = (scale(max(amounts, default=1)) - scale(min(amounts, default=1))) / _LABELS_ACROSS
-    room *= max(1.0, len(rounded(max(amounts, default=1), 3)) / 3)
+    room *= max(1.0, len(number_text(max(amounts, default=1), 3)) / 3)
     labelled = [first]
     for amount in amounts:
         if all(abs(scale(amount) - scale(other)) > room for other in labelled):
             labelled.append(amount)
-    axis.set_xticks(sorted(labelled), [rounded(amount, 3) for amount in sorted(labelled)])
+    axis.set_xticks(sorted(labelled), [number_text(amount, 3) for amount in sorted(labelled)])
     axis.set_xticks(amounts, [""] * len(amounts), minor=True)

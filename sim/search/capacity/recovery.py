@@ -73,7 +73,7 @@ class Disturbance:
         return cls(factor, found["region"], length_ns, within_ns)
 
     @property
-    def words(self) -> str:
+    def description(self) -> str:
         """The disturbance as a noun phrase."""
         length = DURATION.format(self.length_ns)
         if self.factor is not None:
@@ -83,9 +83,9 @@ class Disturbance:
     @property
     def promise(self) -> str:
         """What is asked of the network, after the word "recovers"."""
-        return f"within {DURATION.format(self.within_ns)} from {self.words}"
+        return f"within {DURATION.format(self.within_ns)} from {self.description}"
 
-    def applied(self, scenario: Scenario, *, is_baseline: bool = False) -> Scenario:
+    def apply_to(self, scenario: Scenario, *, is_baseline: bool = False) -> Scenario:
         """Return a trial of a scenario, with this in place of its faults, attacks and operations.
 
         A trial that `is_baseline` is as long, but has no disturbance. Raises Unworkable.
@@ -105,7 +105,9 @@ class Disturbance:
             expect=(Safety(safety="held"),),
         )
         fault = self._fault(scenario) | {"at": f"{_BEGIN_S} s", "until": f"{end_ns} ns"}
-        return valid(to_plain(baseline) | {"faults": [] if is_baseline else [fault]}, self.words)
+        return valid(
+            to_plain(baseline) | {"faults": [] if is_baseline else [fault]}, self.description
+        )
 
     def _fault(self, scenario: Scenario) -> dict[str, Any]:
         if self.factor is not None:

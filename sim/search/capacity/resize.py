@@ -32,7 +32,7 @@ def why_fixed(scenario: Scenario) -> str:
     return "`start_from` continues the ledger of a run" if scenario.start_from else ""
 
 
-def resized(scenario: Scenario, count: int) -> Scenario:
+def with_validator_count(scenario: Scenario, count: int) -> Scenario:
     """Return the scenario with `count` genesis validators, without validating it.
 
     The regions keep their proportions. A validator that a fault, an attack or an operation names is

@@ -29,7 +29,7 @@ from sim.scenario.hardware import lane_bits_per_s
 from sim.scenario.model import Scenario, validate
 from sim.scenario.sections.checks import UTILISATIONS, Check, CountCheck, Level, ShareCheck
 from sim.scenario.sections.validators import HardwareFactors
-from sim.search.capacity.resize import resized, why_fixed
+from sim.search.capacity.resize import why_fixed, with_validator_count
 from sim.settings.fields import to_plain, yaml_key
 from sim.settings.quantities import BANDWIDTH, DURATION, RATE, SHARE, SIZE
 from sim.world.agents.settings import ClosedLoop
@@ -149,13 +149,13 @@ def trial_scenario(
     ratio = amount / own_amount(scenario, of) if grows(of) else 1.0
     held_to = expectations(scenario, ratio, duration_ns)
     made = replace(
-        turned(scenario, of, amount),
+        with_amount(scenario, of, amount),
         name=f"{of}-{amount}",
         duration_ns=duration_ns,
         replicates=replicates,
         expect=held_to.checks,
     )
-    return checked(made, amount_text(of, amount))
+    return require_valid(made, amount_text(of, amount))
 
 
 def at_peaks(scenario: Scenario) -> list[Scenario]:
@@ -178,7 +178,7 @@ def with_load_of(scenario: Scenario, held: Scenario) -> Scenario:
     return replace(held, expect=expectations(scenario, ratio, scenario.duration_ns).checks)
 
 
-def checked(scenario: Scenario, what: str) -> Scenario:
+def require_valid(scenario: Scenario, what: str) -> Scenario:
     """Return the scenario if it is valid. Otherwise raise Unworkable with all its errors."""
     valid(to_plain(scenario), what)
     return scenario
@@ -193,24 +193,24 @@ def valid(plain: dict[str, Any], what: str) -> Scenario:
     return scenario
 
 
-def turned(scenario: Scenario, of: Resource, amount: int) -> Scenario:
+def with_amount(scenario: Scenario, of: Resource, amount: int) -> Scenario:
     """Return the scenario with another amount of one resource, without validating it."""
     if of == "bandwidth":
         return replace(scenario, network=replace(scenario.network, bandwidth_bits_per_s=amount))
     if of == "validators":
-        return resized(scenario, amount)
+        return with_validator_count(scenario, amount)
     if scenario.agents is None:
-        return replace(scenario, clients=scaled(scenario.clients, amount))
+        return replace(scenario, clients=scale_rates(scenario.clients, amount))
     if of == "agents":
         # A table states the load of all agents together, and not a rate per agent.
         ratio = amount * WHOLE / scenario.agents.count
-        workload = scaled(scenario.agents.workload, ratio, only_tables=True)
+        workload = scale_rates(scenario.agents.workload, ratio, only_tables=True)
         return replace(scenario, agents=replace(scenario.agents, count=amount, workload=workload))
-    workload = scaled(scenario.agents.workload, amount)
+    workload = scale_rates(scenario.agents.workload, amount)
     return replace(scenario, agents=replace(scenario.agents, workload=workload))
 
 
-def scaled(value: Any, permille: float, *, only_tables: bool = False) -> Any:
+def scale_rates(value: Any, permille: float, *, only_tables: bool = False) -> Any:
     """Return a part of the workload with all its rates times permille / 1,000, rounded."""
     if isinstance(value, ClosedLoop) and not only_tables:
         # An agent that waits for its last commit sends more if its think time is shorter.
@@ -226,7 +226,7 @@ def scaled(value: Any, permille: float, *, only_tables: bool = False) -> Any:
         if item.name.endswith("_nhz") and old is not None and not only_tables:
             changed[item.name] = round(old * permille / WHOLE)
         else:
-            changed[item.name] = scaled(old, permille, only_tables=only_tables)
+            changed[item.name] = scale_rates(old, permille, only_tables=only_tables)
     return replace(value, **changed)
 
 
@@ -273,7 +273,7 @@ def ceiling_ppm(scenario: Scenario, station: str, region: str) -> int:
 
 
 @dataclass(frozen=True, slots=True)
-class Relief:
+class Upgrade:
     """A scenario in which one `setting` was doubled, from `before` to `after`."""
 
     setting: str
@@ -282,7 +282,7 @@ class Relief:
     scenario: Scenario
     needs_cores: bool = False
     """Whether the machine's cores set these workers, so that raising the key would add none."""
-    parts: tuple[Relief, ...] = ()
+    parts: tuple[Upgrade, ...] = ()
     """The single doublings, if several settings were doubled together."""
 
     @property
@@ -297,7 +297,7 @@ class Relief:
         return f"raising {self.setting} from {self.before} to {self.after}"
 
 
-def relief(scenario: Scenario, station: str, lane: str, node: int = 0) -> Relief | None:
+def upgrade_of(scenario: Scenario, station: str, lane: str, node: int = 0) -> Upgrade | None:
     """Double one kind of resource at every validator; None if no setting can.
 
     The relief states the amounts of validator `node`. Links, workers and cores grow through
@@ -336,7 +336,7 @@ def relief(scenario: Scenario, station: str, lane: str, node: int = 0) -> Relief
     dimension = next((each for end, each in _DIMENSIONS.items() if field.endswith(end)), None)
     values = (attrgetter(field)(each) for each in (scenario, doubled))
     before, after = (dimension.approximate(v, 4) if dimension else f"{v:,}" for v in values)
-    return Relief(".".join(keys), before, after, doubled)
+    return Upgrade(".".join(keys), before, after, doubled)
 
 
 def _double_field(value: Any, path: list[str]) -> Any:
@@ -354,7 +354,7 @@ def _with_factors(scenario: Scenario, **factors: float) -> Scenario:
     return replace(scenario, validators=replace(scenario.validators, hardware_factors=new))
 
 
-def _more_cores(scenario: Scenario, lane: str, node: int) -> Relief:
+def _more_cores(scenario: Scenario, lane: str, node: int) -> Upgrade:
     """Double the cores of every machine, and its workers for one lane, if a lane is named."""
     workers = {"consensus": {"consensus_workers": 2}, "agents": {"agent_workers": 2}}.get(lane, {})
     servers = Servers(scenario)
@@ -362,10 +362,10 @@ def _more_cores(scenario: Scenario, lane: str, node: int) -> Relief:
     needs_cores = bool(workers) and servers.hardware[node].cores is not None
     setting = f"validators.workers.{lane}" if workers else "the number of cores"
     doubled = _with_factors(scenario, cores=2, **workers)
-    return Relief(setting, str(count), str(2 * count), doubled, needs_cores)
+    return Upgrade(setting, str(count), str(2 * count), doubled, needs_cores)
 
 
-def _larger_budget(scenario: Scenario, node: int) -> Relief:
+def _larger_budget(scenario: Scenario, node: int) -> Upgrade:
     """Double the budget for transactions: by its share of a lane if that fits, else by the lane."""
     field = "agents.admission.transactions.link_share_ppm"
     share_ppm = attrgetter(field)(scenario)
@@ -373,10 +373,10 @@ def _larger_budget(scenario: Scenario, node: int) -> Relief:
         return _wider_lane(scenario, "batches", node)
     doubled = _double_field(scenario, field.split("."))
     setting = field.removesuffix("_ppm")
-    return Relief(setting, SHARE.format(share_ppm), SHARE.format(2 * share_ppm), doubled)
+    return Upgrade(setting, SHARE.format(share_ppm), SHARE.format(2 * share_ppm), doubled)
 
 
-def _wider_lane(scenario: Scenario, lane: str, node: int) -> Relief:
+def _wider_lane(scenario: Scenario, lane: str, node: int) -> Upgrade:
     """Double the bandwidth of one traffic class (lane) on every link, and keep that of the others.
 
     Doubling the whole link would help all three classes, and not show which is the bottleneck.
@@ -395,4 +395,4 @@ def _wider_lane(scenario: Scenario, lane: str, node: int) -> Relief:
         wider = replace(wider, dissemination_share_ppm=share_ppm)
     old, new = (BANDWIDTH.approximate(rate, 4) for rate in (before, 2 * before))
     made = _with_factors(replace(scenario, network=wider), bandwidth_micro=whole / link)
-    return Relief(f"bandwidth for {_LANES[lane]}", old, new, made)
+    return Upgrade(f"bandwidth for {_LANES[lane]}", old, new, made)

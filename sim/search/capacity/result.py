@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
-from sim.analysis.load.trend import CALM
+from sim.analysis.load.trend import LIGHT_LOAD
 from sim.analysis.stats.intervals import Interval
 from sim.analysis.stats.lines import FittedLine, line_through
 from sim.analysis.utilisation import (
@@ -72,7 +72,7 @@ class Relieved:
     could not be tried.
     """
 
-    relief: resources.Relief
+    relief: resources.Upgrade
     bracket: Bracket
     load: ClassLoad
     moved: bool
@@ -143,7 +143,7 @@ class SearchResult:
             loads.sort(key=lambda load: -load.peak_ppm)
         failed = self.trial(self.bracket.failed)
         if failed is not None and all(load.lane != MEMPOOL for load in loads):
-            busy = sum(load.sustained_ppm >= CALM * PPM for load in loads)
+            busy = sum(load.sustained_ppm >= LIGHT_LOAD * PPM for load in loads)
             loads[busy:busy] = [load for load in failed.loads if load.lane == MEMPOOL]
         return loads
 

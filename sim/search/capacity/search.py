@@ -30,12 +30,12 @@ from sim.answers.errors import OutOfTime, SearchInterrupted, Unworkable
 from sim.answers.stored import StoredAnswer
 from sim.answers.work import Callbacks, SearchProgress, Work, Workers, folder_for
 from sim.engine.judging.machine_use import WARM_UP_SHARE
-from sim.engine.judging.untested import foreseen
+from sim.engine.judging.untested import untested_warnings
 from sim.engine.run import is_large
 from sim.monitor.verdict import NOT_TESTED
 from sim.protocol.units import SECOND_NS
 from sim.record.machine import source_digest
-from sim.scenario.demand import closed_loop_kinds, peak_words
+from sim.scenario.demand import closed_loop_kinds, peak_texts
 from sim.scenario.loading.load import scenario_of
 from sim.scenario.model import Scenario, validate
 from sim.scenario.notes.estimate import memory_shortage
@@ -182,12 +182,12 @@ def _run_search(scenario: Scenario, plan: CapacityRequest, out: str | Path, work
     first = resources.trial_scenario(
         peaks[0], plan.of, own, duration_ns=plan.duration_ns, replicates=plan.replicates
     )
-    if untested := foreseen(first):
+    if untested := untested_warnings(first):
         raise Unworkable(f"no trial would test what is expected: {'; '.join(untested)}")
     if plan.recover_from:
         if not grows(plan.of):
             raise Unworkable(f"a recovery is searched by load or by agents, and not by {plan.of}")
-        Disturbance.parse(plan.recover_from).applied(first)
+        Disturbance.parse(plan.recover_from).apply_to(first)
     duration = (
         None if plan.duration_ns == scenario.duration_ns else DURATION.format(plan.duration_ns)
     )
@@ -205,7 +205,7 @@ def _run_search(scenario: Scenario, plan: CapacityRequest, out: str | Path, work
     reliefs = tuple(search.try_upgrades(bracket))
     if grows(plan.of) and bracket.held is not None:
         search.add_points(bracket)
-    found = replace(search.result(bracket), reliefs=reliefs, peaks=tuple(peak_words(scenario)))
+    found = replace(search.result(bracket), reliefs=reliefs, peaks=tuple(peak_texts(scenario)))
     if plan.recover_from and bracket.held is not None:
         recovery = find_recovery(
             bracket, search.attempt_recovery, plan.precision_ppm, search.expect_recoveries
@@ -257,7 +257,7 @@ class _CapacitySearch:
             short = self._short_study(self.peaks[0], amount, (), is_aside=True)
             found += [*near, *[short] * _SHORT_RUNS] if short else near * _FURTHER_TRIALS
             if self.plan.recover_from:
-                found += [Disturbance.parse(self.plan.recover_from).applied(near[0])] * _RECOVERIES
+                found += [Disturbance.parse(self.plan.recover_from).apply_to(near[0])] * _RECOVERIES
         return found
 
     def _studies(self, guesses: Iterable[Guess], relieve: _Doubled) -> Iterator[Scenario]:
@@ -273,10 +273,10 @@ class _CapacitySearch:
         nearest = self._nearest("")
         if bracket.held is None or bracket.failed is None or nearest is None:
             return
-        failing = resources.turned(self.scenario, self.plan.of, bracket.failed)
+        failing = resources.with_amount(self.scenario, self.plan.of, bracket.failed)
         growing = (load for load in nearest.loads if load.follows_load or not grows(self.plan.of))
         busiest = next(growing, None)
-        if busiest and resources.relief(failing, busiest.station, busiest.lane):
+        if busiest and resources.upgrade_of(failing, busiest.station, busiest.lane):
             short = self._short_study(self.peaks[0], bracket.failed, (), is_aside=False)
             yield from self._first_studies(bracket.failed, (busiest,), is_aside=short is not None)
         if grows(self.plan.of) and len(self.result(bracket).unsaturated) < LEAST_POINTS:
@@ -334,7 +334,7 @@ class _CapacitySearch:
 
     def _recovery_scenario(self, amount: int, is_baseline: bool) -> Scenario:
         usual = self._scenario_at(self.peaks[0], amount, (), self.plan.duration_ns)[0]
-        asked = Disturbance.parse(self.plan.recover_from).applied(usual, is_baseline=is_baseline)
+        asked = Disturbance.parse(self.plan.recover_from).apply_to(usual, is_baseline=is_baseline)
         if (shortage := memory_shortage(asked, machine_memory_bytes())) is not None:
             raise Unworkable(shortage)
         return asked
@@ -348,7 +348,7 @@ class _CapacitySearch:
         disturbance = Disturbance.parse(self.plan.recover_from)
         asked = self._recovery_scenario(amount, is_baseline)
         label = resources.amount_text(self.plan.of, amount)
-        self.work.status(label if is_baseline else f"{label} with {disturbance.words}")
+        self.work.status(label if is_baseline else f"{label} with {disturbance.description}")
         trial = recovery_trial(self.work.study(asked, _TRIALS), asked, amount)
         if not is_baseline:
             verdict = f"does not recover: {trial.missed}" if trial.missed else "recovers"
@@ -395,7 +395,7 @@ class _CapacitySearch:
             longer_ns = 2 * asked.duration_ns
             checks = resources.expectations(asked, 1.0, longer_ns).checks
             longer = replace(asked, duration_ns=longer_ns, expect=checks)
-            asked = resources.checked(longer, DURATION.format(longer_ns))
+            asked = resources.require_valid(longer, DURATION.format(longer_ns))
 
     def _scenario_at(
         self, peak: Scenario, amount: int, relieve: _Doubled, duration_ns: int
@@ -408,7 +408,7 @@ class _CapacitySearch:
         if not relieve:
             return asked, ""
         upgrade = joint_upgrade(asked, relieve)
-        return resources.checked(
+        return resources.require_valid(
             upgrade.scenario, f"{upgrade.setting} {upgrade.after}"
         ), upgrade.setting
 
@@ -502,11 +502,13 @@ class _CapacitySearch:
         found = self.result(bracket)
         if bracket.failed is None or not found.has_failed:
             return
-        failing = resources.turned(self.scenario, self.plan.of, bracket.failed)
+        failing = resources.with_amount(self.scenario, self.plan.of, bracket.failed)
         attempt = partial(self._retry_with, bracket)
         yield from relieve_in_turn(failing, found.suspects, attempt, found.pressure)
 
-    def _retry_with(self, bracket: Bracket, loads: _Doubled, upgrade: resources.Relief) -> Relieved:
+    def _retry_with(
+        self, bracket: Bracket, loads: _Doubled, upgrade: resources.Upgrade
+    ) -> Relieved:
         """Try the amount that failed with some resources doubled, and search on if it holds now."""
         assert bracket.failed is not None
         # An overload that a short run has shown is tested again by a short run.

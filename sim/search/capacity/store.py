@@ -108,7 +108,7 @@ def _relieved_of(row: dict[str, Any], found: Capacity) -> Relieved:
     suspects = {(load.station, load.lane): load for load in reversed(found.suspects)}
     places = [(row["station"], row["lane"]), *map(tuple, row.get("others", ()))]
     load, *others = (suspects[place] for place in places)
-    failing = resources.turned(found.scenario, found.plan.of, found.bracket.failed)
+    failing = resources.with_amount(found.scenario, found.plan.of, found.bracket.failed)
     doubled = joint_upgrade(failing, [load, *others])
     upgrade = replace(doubled, setting=row["setting"], before=row["from"], after=row["to"])
     bracket = Bracket(row["held"], row["failed"], row.get("why", ""))

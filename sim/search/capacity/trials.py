@@ -20,7 +20,7 @@ from sim.analysis.diagnosis.limits import RunLimits
 from sim.analysis.load.caches import levels_for_the_judge
 from sim.analysis.load.judge import judge_load
 from sim.analysis.load.judgement import LoadJudgement, LoadReason, worst_of
-from sim.analysis.load.trend import CALM
+from sim.analysis.load.trend import LIGHT_LOAD
 from sim.analysis.results import results_of
 from sim.analysis.stats.steady import NoSteadyState, steady_mean
 from sim.analysis.utilisation import ClassLoad
@@ -30,7 +30,7 @@ from sim.record.folder.runs import Run
 from sim.record.metrics.outcomes import Outcomes
 from sim.scenario.demand import closed_loop_kinds
 from sim.scenario.model import Scenario
-from sim.scenario.sizing import exceeded
+from sim.scenario.sizing import exceeded_limits
 from sim.search.capacity import resources
 from sim.search.capacity.resources import Resource
 
@@ -176,7 +176,7 @@ def trial_of(
             **{name: r.metrics.get(name) for name in LATENCIES},
             simulated_ns=r.simulated_ns,
             between_clouds_bits_per_s=round(own.account.between_clouds_bits_per_s()),
-            beyond_limits=tuple(exceeded(own.account.provider_uses())),
+            beyond_limits=tuple(exceeded_limits(own.account.provider_uses())),
             closed_loop_per_s=_closed_loop_per_s(run, asked, r.replicate),
         )
         for r, own in zip((each.result for each in stored), limits, strict=True)
@@ -254,7 +254,7 @@ def has_settled(run: Run, scenario: Scenario, trial: Trial) -> bool:
 
     With room in every resource, they do at once. Otherwise their number must have stopped rising.
     """
-    if all(load.sustained_ppm < CALM * PPM or not load.follows_load for load in trial.loads):
+    if all(load.sustained_ppm < LIGHT_LOAD * PPM or not load.follows_load for load in trial.loads):
         return True
     for point, number in run.replicates():
         tables = partial(run.table, point=point, replicate=number)

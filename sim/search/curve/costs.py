@@ -201,7 +201,7 @@ class CostSolver:
         assert scenario.clients is not None
         measured = load_costs(scenario.crypto.costs, scenario.crypto.suite)
         costs = TransactionCosts.of(
-            scenario.clients, schemes.applied(scenario.signatures, measured)[1]
+            scenario.clients, schemes.sizes_and_costs(scenario.signatures, measured)[1]
         )
         receiving = costs.receive_ns * self._use(testbed, "receive")
         return receiving + costs.check_ns * self._use(testbed, "verify")

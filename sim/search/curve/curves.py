@@ -14,7 +14,7 @@ import polars as pl
 
 from sim.analysis.card import Card, TextTable
 from sim.analysis.diagnosis.limits import unlimited_link
-from sim.analysis.formatting import amount, join, rounded, spread
+from sim.analysis.formatting import amount, join, number_text, spread
 from sim.analysis.frames import csv_text
 from sim.analysis.stats.intervals import Interval
 from sim.answers.answer import FAILED, MET, Answer
@@ -25,7 +25,7 @@ from sim.plots.style import COLOURS
 from sim.readers.table.files import folded
 from sim.record.folder.store import write_text
 from sim.scenario.model import Scenario
-from sim.search.capacity.bottleneck import ReliefTest, confirmed, tests_text
+from sim.search.capacity.bottleneck import ReliefTest, confirming_test, tests_text
 from sim.search.curve.knee import CurvePoint, is_knee_coarse, knee_of, saturation_flags
 from sim.search.curve.measured import MeasuredCurve
 from sim.search.curve.runs import CurveRuns, Trace
@@ -97,7 +97,7 @@ def cautions(label: str, scenario: Scenario, points: Sequence[CurvePoint]) -> It
     if not latencies:
         yield f"{label}: nothing was committed at any load; `creto-sim run` shows why."
     elif (needed_s := min(latencies) * WARM_UP_PARTS / 1000) * 1e9 > scenario.duration_ns:
-        advice = f"set `duration` to at least {rounded(1.5 * needed_s + 1, 1)} s"
+        advice = f"set `duration` to at least {number_text(1.5 * needed_s + 1, 1)} s"
         yield f"{label}: the warm-up is shorter than the latency; {advice}."
     if overloaded := next((each for each in points if each.overload), None):
         yield (
@@ -141,7 +141,7 @@ class Curves(Answer):
     @property
     def bottlenecks(self) -> dict[str, str | None]:
         """The resource whose doubling lifted each curve; None if none was confirmed."""
-        found = {label: confirmed(self.reliefs.get(label, ())) for label in self.points}
+        found = {label: confirming_test(self.reliefs.get(label, ())) for label in self.points}
         return {
             label: " and ".join((test.resource, *test.others)) if test else None
             for label, test in found.items()
@@ -271,7 +271,7 @@ def _knee_text(points: Sequence[CurvePoint], tests: Sequence[ReliefTest]) -> str
 
 def _bottleneck_text(highest: CurvePoint, tests: Sequence[ReliefTest]) -> str:
     """Name the confirmed bottleneck, or say that there is none, and what is busiest."""
-    if (found := confirmed(tests)) is not None:
+    if (found := confirming_test(tests)) is not None:
         names = " together with the ".join((found.resource, *found.others))
         return f"The limit is the {names}: {tests_text(tests)}."
     if not (suspects := highest.samples[0].suspects):

@@ -36,7 +36,7 @@ from sim.search.curve.runs import CurveRuns
 from sim.search.curve.samples import STATISTICS, own_load, significant
 from sim.search.curve.testbeds import TOLERANCE, Check, Crashed, Testbed, with_costs
 from sim.search.curve.window import WINDOW, fitted_window, limit_window, with_window
-from sim.settings.document import written
+from sim.settings.document import yaml_text
 from sim.settings.fields import to_plain
 
 if TYPE_CHECKING:
@@ -356,6 +356,6 @@ def make_fit(
     )
     file = work.path / "fitted.yaml"
     table = work.path / "fit.csv"
-    write_text(file, written(seen_from(work.path, to_plain(fit.scenario))))
+    write_text(file, yaml_text(seen_from(work.path, to_plain(fit.scenario))))
     write_text(table, csv_text(fit.frame()))
     return work.finish(fit, table, file, pdf=True)

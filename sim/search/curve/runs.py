@@ -19,7 +19,7 @@ from sim.protocol.units import PPM
 from sim.record.machine import versions
 from sim.scenario.model import Scenario
 from sim.search.capacity.bottleneck import ReliefTest, relieve_in_turn
-from sim.search.capacity.resources import Relief, checked
+from sim.search.capacity.resources import Upgrade, require_valid
 from sim.search.curve.knee import CurvePoint, knee_of, next_loads
 from sim.search.curve.samples import Sample, Statistic, at_load, significant, simulate
 
@@ -97,10 +97,10 @@ class CurveRuns(JobJournal[_Job, Sample]):
         point = trace.points[-1]
         before = point.samples[0]
 
-        def attempt(loads: tuple[ClassLoad, ...], upgrade: Relief) -> ReliefTest:
+        def attempt(loads: tuple[ClassLoad, ...], upgrade: Upgrade) -> ReliefTest:
             first, *others = (load.located for load in loads)
             try:
-                scenario = checked(upgrade.scenario, upgrade.after)
+                scenario = require_valid(upgrade.scenario, upgrade.after)
             except Unworkable as error:
                 return ReliefTest(first, upgrade.step, f"was not tried, as {error}", False)
             key = f"{digest_of(scenario)}/0"

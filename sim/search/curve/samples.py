@@ -10,7 +10,7 @@ import numpy as np
 import polars as pl
 
 from sim.analysis.diagnosis.limits import RunLimits
-from sim.analysis.formatting import rounded
+from sim.analysis.formatting import number_text
 from sim.analysis.load.judge import judge_load
 from sim.analysis.load.judgement import LoadState
 from sim.analysis.stats.intervals import Bounded
@@ -24,9 +24,9 @@ from sim.record.metrics.latencies import latency_histogram
 from sim.record.metrics.outcomes import Tables
 from sim.scenario.demand import closed_loop_kinds
 from sim.scenario.model import Scenario
-from sim.scenario.notes.offered import offered
+from sim.scenario.notes.offered import offered_requests
 from sim.scenario.sections.recording import Record
-from sim.search.capacity.resources import WHOLE, scaled
+from sim.search.capacity.resources import WHOLE, scale_rates
 
 Statistic: TypeAlias = Literal["mean", "p50", "p99"]
 STATISTICS: dict[Statistic, str] = {"mean": "mean", "p50": "median", "p99": "99th percentile"}
@@ -86,7 +86,7 @@ class Sample:
 
 def significant(value: float, digits: int = 3) -> str:
     """Format a number that is rounded to some significant digits: `48,000`."""
-    return rounded(float(f"{value:.{digits}g}"), digits)
+    return number_text(float(f"{value:.{digits}g}"), digits)
 
 
 def own_load(scenario: Scenario) -> float:
@@ -95,7 +95,7 @@ def own_load(scenario: Scenario) -> float:
         raise Unworkable(f"{scenario.name}: a curve needs a `duration` of at least 2 s")
     if scenario.clients is not None:
         return max(1.0, scenario.clients.profile().mean_nhz(0, scenario.duration_ns) / 1e9)
-    if count := offered(scenario).get("transactions"):
+    if count := offered_requests(scenario).get("transactions"):
         return count * SECOND_NS / scenario.duration_ns
     raise Unworkable(f"{scenario.name} has no transactions: add `clients: {{rate: 1000 /s}}`")
 
@@ -108,7 +108,7 @@ def at_load(scenario: Scenario, per_s: float) -> Scenario:
         rate_nhz = max(1, round(min(per_s, MOST_PER_S) * 1e9))
         return replace(made, clients=replace(scenario.clients, rate_nhz=rate_nhz, arrivals=None))
     workload = scenario.agents.workload
-    flow = scaled(workload.transactions, WHOLE * per_s / own_load(scenario))
+    flow = scale_rates(workload.transactions, WHOLE * per_s / own_load(scenario))
     workload = replace(workload, transactions=flow)
     return replace(made, agents=replace(scenario.agents, workload=workload))
 

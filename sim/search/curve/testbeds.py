@@ -15,7 +15,7 @@ from sim.engine.genesis import validator_regions
 from sim.protocol.units import SECOND_NS
 from sim.scenario.loading.load import from_values
 from sim.scenario.model import Scenario
-from sim.search.capacity.resize import resized, why_fixed
+from sim.search.capacity.resize import why_fixed, with_validator_count
 from sim.search.curve.knee import knee_of
 from sim.search.curve.measured import MeasuredCurve, Measurement
 from sim.search.curve.runs import Trace
@@ -86,7 +86,7 @@ class Testbed:
         count = series.validators or scenario.validators.count
         if count != scenario.validators.count and (why := why_fixed(scenario)):
             raise Unworkable(f"the table has points of {count} validators, but {why}")
-        made = resized(scenario, count)
+        made = with_validator_count(scenario, count)
         plain = to_plain(made)
         factor = _LATENCIES_WITH_CRASHES if series.crashed else _LATENCIES
         needed_s = ceil(factor * min(each.latency_ms for each in series.points) / 1000)

@@ -15,10 +15,10 @@ from sim.answers.errors import Problem, Unworkable
 from sim.answers.progress_file import ProgressFile, budget_of
 from sim.answers.work import RESUMED, SearchProgress, Work, Workers, digest_of
 from sim.compiled.cache import SWITCH
-from sim.engine.lifecycle.stopping import graceful
+from sim.engine.lifecycle.stopping import graceful_stop
 from sim.scenario.model import Scenario
 from sim.search.explore.counterexample.counterexample import Counterexample
-from sim.search.explore.counterexample.judging import is_real, shortened
+from sim.search.explore.counterexample.judging import is_real, shrink_schedule
 from sim.search.explore.programs.result import ProgramExplored
 from sim.search.explore.programs.search import explore_program
 from sim.search.explore.programs.trials import FEWEST_VALIDATORS
@@ -151,7 +151,7 @@ def _store_result(result: Explored, work: Work, out: str | os.PathLike[str]) -> 
 def _run_search(
     request: ExploreRequest, work: Work, workers: Workers, folder: Path | None, shorten: bool
 ) -> Explored:
-    with graceful() as stop:
+    with graceful_stop() as stop:
         search = _PortfolioSearch(request, work, ProgressFile(folder), lambda: stop.requested)
         search.run(workers)
         return search.result(_SHORTENING_S if shorten else 0, folder)
@@ -412,7 +412,7 @@ class _PortfolioSearch:
         network = self._request.network(finding.shape, finding.views)
         schedule = finding.schedule
         if is_due:
-            schedule = shortened(network, schedule, finding.broke, stop)
+            schedule = shrink_schedule(network, schedule, finding.broke, stop)
             self._shortening_cpu_s = time.process_time() - began_s
             if not self._is_stopped():
                 finder.finding = finding._replace(schedule=schedule, is_shortened=True)

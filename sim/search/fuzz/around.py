@@ -13,7 +13,7 @@ from typing import Any
 
 from sim.protocol.rules import FaultModel
 from sim.scenario.model import Scenario, validate
-from sim.scenario.rules.protocol import ON_WORDS
+from sim.scenario.rules.protocol import ON_SIGNED_MESSAGES
 from sim.scenario.sections.protocols import may_idle, rules_of
 from sim.search.draws import Rng, Settings, time_text
 from sim.search.fuzz import generate
@@ -60,7 +60,7 @@ def draw_around(parts: Mapping[str, Any] | None, seed: int, number: int) -> Sett
         for section in ("adversaries", "faults"):
             for index, item in enumerate(drawn.get(section, ())):
                 when = {k: item[k] for k in ("nodes", "at", "until", "start", "end") if k in item}
-                if parts.get(section) and len(when) == 3 and rng.chance(50):
+                if parts.get(section) and len(when) == 3 and rng.flip(50):
                     drawn[section][index] = rng.pick(parts[section]) | when
         scenario, findings = validate(drawn)
         if scenario is not None:
@@ -80,9 +80,9 @@ def _synchronous(rng: Rng, drawn: Settings, model: FaultModel, bound_ns: int) ->
     bound_ms = max(1, bound_ns // 1_000_000)
     everyone = list(range(size))
     heal_ms = rng.time_ms(1_500, 6_000) + 10 * bound_ms
-    if model.byzantine and rng.chance(80):
+    if model.byzantine and rng.flip(80):
         bad = rng.some(everyone, 1, model.tolerated(size))
-        kinds = rng.pick((ON_WORDS, ["any_message"], ["twins"]))
+        kinds = rng.pick((ON_SIGNED_MESSAGES, ["any_message"], ["twins"]))
         attacks = generate.attacks(rng, bad, everyone, heal_ms, kinds)
         drawn["adversaries"] = [a | {"cut": False} if a["kind"] == "twins" else a for a in attacks]
     else:
@@ -112,26 +112,26 @@ def _draw_run(rng: Rng, drawn: Settings, model: FaultModel, outage: bool) -> Set
     faults = list[Settings]()
     rules = list[Settings]()
     timers = generate.TIMERS_MAX
-    if rng.chance(20) and not outage:
+    if rng.flip(20) and not outage:
         faults.append(generate.absence(rng, everyone, heal_ms))
         timers += generate.ABSENT_TIMERS
-    elif rng.chance(60) and model.byzantine:
+    elif rng.flip(60) and model.byzantine:
         bad = rng.some(everyone, 1, model.tolerated(size))
-        kinds = rng.pick((ON_WORDS, ["any_message"], ["twins"]))
+        kinds = rng.pick((ON_SIGNED_MESSAGES, ["any_message"], ["twins"]))
         drawn["adversaries"] = generate.attacks(rng, bad, everyone, heal_ms, kinds)
-    if rng.chance(50):
+    if rng.flip(50):
         faults += [f for f in generate.faults(rng, everyone, heal_ms) if "disk" not in f["kind"]]
-    elif rng.chance(50):
+    elif rng.flip(50):
         again = {"kind": "exponential", "mean": time_text(rng.time_ms(200, 1_000))}
         short = {"kind": "exponential", "mean": "50 ms"}
         window = {"at": "0 s", "until": time_text(heal_ms), "every": again, "lasting": short}
         faults.append({"kind": "crash", "nodes": {"ids": everyone}, "strikes": "each", **window})
     network: Settings = {"bandwidth": "1 Gbit/s", "rules": rules}
-    if rng.chance(50):
+    if rng.flip(50):
         # Messages are so slow that a partition can begin between the phases of one view.
         network["delays"] = {"kind": "normal", "mean": "30 ms", "deviation": "6 ms"}
         rules += _loss_bursts(rng, everyone, heal_ms)
-    elif rng.chance(50):
+    elif rng.flip(50):
         rules += generate.rules(rng, everyone, heal_ms)
     else:
         share = f"{rng.pick((10, 25, 40))} %"
@@ -143,7 +143,7 @@ def _draw_run(rng: Rng, drawn: Settings, model: FaultModel, outage: bool) -> Set
                 "end": time_text(heal_ms),
             }
         )
-    if rng.chance(20):
+    if rng.flip(20):
         drawn["clients"] = {"rate": "20 /s"}
     longest_ms = 4 * _TIMER_MS
     within_ms = timers * longest_ms + generate.MOVE_MS
@@ -175,6 +175,6 @@ def _loss_bursts(rng: Rng, everyone: list[int], heal_ms: int) -> Iterator[Settin
         middle = time_text(start_ms + rng.whole(50, _TIMER_MS))
         unheard, deaf = ({"ids": [rng.pick(everyone)]} for _ in range(2))
         yield {"kind": "drop", "from": unheard, "start": middle, "end": time_text(end_ms)}
-        lossy = {"to": deaf} if rng.chance(70) else {"to": {"ids": everyone}, "probability": "30 %"}
+        lossy = {"to": deaf} if rng.flip(70) else {"to": {"ids": everyone}, "probability": "30 %"}
         yield {"kind": "drop", **lossy, "start": time_text(start_ms), "end": middle}
         start_ms = end_ms

@@ -31,7 +31,7 @@ from sim.answers.budget import TimeBudget
 from sim.answers.errors import Problem, Unworkable
 from sim.answers.progress_file import INTERRUPTED, ProgressFile, budget_of
 from sim.answers.work import RESUMED, SearchProgress, Work, Workers, digest_of
-from sim.engine.run import graceful, rare_collections
+from sim.engine.run import graceful_stop, rare_collections
 from sim.monitor.binomial import interval_ppm, upper_bound_ppm
 from sim.plots.simple import bars
 from sim.record.machine import cpu_time_ns
@@ -349,7 +349,7 @@ class _Campaign:
         slots = means.slots(batches, warm=get_ready if self.parts is None else warm_up)
         self.begun_s = time.monotonic()
         pace = Pace()
-        with graceful() as stop:
+        with graceful_stop() as stop:
             supervisor = Supervisor(source=self, slots=slots, work=work, time_limit_s=BATCH_TIME_S)
             supervisor.stop = lambda: stop.requested
             supervisor.look = lambda _: means.status(self.line(supervisor, pace))

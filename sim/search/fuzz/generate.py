@@ -114,8 +114,8 @@ def draw(seed: int, number: int) -> Settings:
 
 def _draw_scenario(rng: Rng, seed: int, number: int, options: Sequence[str]) -> Settings:
     """Draw a scenario. It may be invalid, for example if two attacks conflict in one validator."""
-    on = [name for name in FEATURES if rng.chance(RARE.get(name, 50))]
-    over = rng.chance(OVER_BUDGET_PERCENT)
+    on = [name for name in FEATURES if rng.flip(RARE.get(name, 50))]
+    over = rng.flip(OVER_BUDGET_PERCENT)
     count = rng.pick(SIZES)
     heal_ms = rng.time_ms(1_500, 6_000)
     everyone = list(range(count))
@@ -152,15 +152,15 @@ def _draw_scenario(rng: Rng, seed: int, number: int, options: Sequence[str]) -> 
     if absent:
         drawn["quorum"] = {"liveness_guard": True}
         drawn["faults"] = absent + drawn.get("faults", [])
-        if rng.chance(50):
+        if rng.flip(50):
             rule, crash = _unheard(rng, everyone, heal_ms)
             drawn["network"].setdefault("rules", []).append(rule)
             drawn["faults"].append(crash)
     if "operations" in on:
         drawn["operations"] = _operations(rng, drawn["validators"], heal_ms + within_ms)
-    if "agents" in on or (over and consensus.get("on_safety_violation") and rng.chance(70)):
+    if "agents" in on or (over and consensus.get("on_safety_violation") and rng.flip(70)):
         drawn["agents"] = _agents(rng, drawn["validators"]["placement"])
-    if not (over or absent or {"adversaries", "amnesia"} & set(on)) and rng.chance(FLIGHT_PERCENT):
+    if not (over or absent or {"adversaries", "amnesia"} & set(on)) and rng.flip(FLIGHT_PERCENT):
         _fleeing_offender(rng, drawn, everyone, heal_ms)
     live = {"commit_within": time_text(within_ms), "after": time_text(heal_ms)}
     drawn["expect"] = [{"safety": "violated"}] if over else [{"safety": "held"}, {"liveness": live}]
@@ -262,9 +262,9 @@ def _consensus(rng: Rng, on: list[str], count: int, *, over: bool) -> Settings:
         "timer_max": time_text(base_ms * rng.pick((1, 2, 4))),
         "min_block_interval": time_text(rng.pick((50, 100, 100, 150, 200))),
     }
-    if rng.chance(40):
+    if rng.flip(40):
         consensus["timer_backoff"] = rng.pick((1, Decimal("1.2"), 2))
-    if rng.chance(40):
+    if rng.flip(40):
         consensus["leader"] = "round_robin"
     late = rng.whole(0, 3)
     if "epochs" in on:
@@ -276,9 +276,9 @@ def _consensus(rng: Rng, on: list[str], count: int, *, over: bool) -> Settings:
         consensus["dissemination"] = {"kind": way, "fanout": fanout}
         if way == "tree" and fanout >= count - 2:  # Such a tree would be all but a star.
             consensus["dissemination"] = {"kind": "coded", "chunks": 2 * count}
-    if rng.chance(10):
+    if rng.flip(10):
         consensus |= {"sync_blocks": rng.whole(1, 4)}
-    if over and rng.chance(70):
+    if over and rng.flip(70):
         consensus["on_safety_violation"] = "reconcile"
     return consensus
 
@@ -294,7 +294,7 @@ def _validators(rng: Rng, on: list[str], count: int) -> Settings:
                 {"kind": "listed", "amounts": [rng.whole(1, 8) * STAKE for _ in range(count)]},
             )
         )
-    if "operations" in on and rng.chance(60):
+    if "operations" in on and rng.flip(60):
         validators["candidates"] = {"placement": {regions[0]: rng.whole(1, 3)}}
     return validators
 
@@ -322,13 +322,13 @@ def _faults_and_attacks(
         # With 40 % or more, both sides of a partition can commit at the lowest quorum level, where
         # 2q - 1 is 34 %.
         bad = rng.some(everyone, -(-2 * count // 5), count - 2)
-        if rng.chance(75):
+        if rng.flip(75):
             drawn["adversaries"] = split(rng, bad, everyone, heal_ms)
         else:
             drawn["adversaries"] = attacks(rng, bad, everyone, heal_ms, SIGN_TWICE)
     elif "adversaries" in on:
         bad = rng.some(everyone, 1, most)
-        planless = rng.chance(PLANLESS_PERCENT)
+        planless = rng.flip(PLANLESS_PERCENT)
         kinds = [*ATTACKS, *RANGES["attacks"]]
         kinds = ["any_message"] if planless else rng.some(sorted(kinds), 1, 5)
         drawn["adversaries"] = attacks(rng, bad, everyone, heal_ms, kinds)
@@ -401,7 +401,7 @@ def _fault(rng: Rng, kind: str, who: Sequence[int], heal_ms: int) -> Settings:
 
 def _crash(rng: Rng, everyone: Sequence[int], heal_ms: int) -> Settings:
     """Draw a crash of up to half of the validators, or a quick restart of any number of them."""
-    if rng.chance(50):
+    if rng.flip(50):
         return _fault(rng, "crash", everyone, heal_ms)
     at_ms = rng.time_ms(0, heal_ms - STEP_MS)
     until_ms = min(heal_ms, at_ms + rng.time_ms(STEP_MS, 400))
@@ -435,12 +435,12 @@ def _partition(rng: Rng, everyone: Sequence[int], heal_ms: int) -> Settings:
     first = rng.some(everyone, 1, len(everyone) - 1)
     groups = [{"ids": first}]
     rest = [i for i in everyone if i not in first]
-    if len(rest) > 1 and rng.chance(30):
+    if len(rest) > 1 and rng.flip(30):
         groups.append({"ids": rng.some(rest, 1, len(rest) - 1)})
     fault: Settings = {"kind": "partition", "groups": groups, **window}
-    if rng.chance(25):
+    if rng.flip(25):
         fault["one_way"] = True
-    if rng.chance(20):
+    if rng.flip(20):
         fault["flap"] = time_text(rng.time_ms(STEP_MS, 1_000))
     return fault
 
@@ -514,14 +514,14 @@ def rules(rng: Rng, everyone: Sequence[int], heal_ms: int) -> list[Settings]:
         start_ms, end_ms = rng.window_ms(heal_ms)
         rule: Settings = {"kind": kind}
         first = rng.some(everyone, 1, len(everyone) - 1)
-        if rng.chance(50):
+        if rng.flip(50):
             other = rng.some([i for i in everyone if i not in first], 1, len(everyone))
             rule["between"] = [{"ids": first}, {"ids": other}]
         else:
             rule[rng.pick(("from", "to"))] = {"ids": first}
         if kind == "delay":
             rule["amount"] = time_text(rng.time_ms(STEP_MS, 2_000))
-        if kind != "delay" or rng.chance(30):
+        if kind != "delay" or rng.flip(30):
             rule["probability"] = f"{rng.pick((5, 20, 50, 100))} %"
         found.append(rule | {"start": time_text(start_ms), "end": time_text(end_ms)})
     return found
@@ -531,28 +531,28 @@ def rules(rng: Rng, everyone: Sequence[int], heal_ms: int) -> list[Settings]:
 
 
 def _delay_proposals(rng: Rng, members: list[int], others: list[int]) -> Settings:
-    return {"amount": time_text(rng.time_ms(STEP_MS, 1_000))} if rng.chance(50) else {}
+    return {"amount": time_text(rng.time_ms(STEP_MS, 1_000))} if rng.flip(50) else {}
 
 
 def _censor(rng: Rng, members: list[int], others: list[int]) -> Settings:
     victims = {"ids": rng.some(others, 1, 3)}
-    return {"validators": victims, "gateways": victims, "refuse_votes": rng.chance(50)}
+    return {"validators": victims, "gateways": victims, "refuse_votes": rng.flip(50)}
 
 
 def _twins(rng: Rng, members: list[int], others: list[int]) -> Settings:
     asked: Settings = {}
-    if rng.chance(40):
+    if rng.flip(40):
         first = rng.some(others, 1, len(others) - 1)
         asked["sides"] = [{"ids": first}, {"ids": [i for i in others if i not in first]}]
-    elif rng.chance(60):
+    elif rng.flip(60):
         asked["turn"] = time_text(rng.time_ms(250, 2_000))
-    if rng.chance(25):
+    if rng.flip(25):
         asked["cut"] = False
     return asked
 
 
 def _corruption(rng: Rng, members: list[int], others: list[int]) -> Settings:
-    return {"budget": rng.whole(1, len(members)), "mobile": rng.chance(50)}
+    return {"budget": rng.whole(1, len(members)), "mobile": rng.flip(50)}
 
 
 ATTACKS: dict[str, Callable[[Rng, list[int], list[int]], Settings]] = {
@@ -591,10 +591,10 @@ def attacks(
             attack |= ATTACKS[kind](rng, members, others)
         else:
             attack |= rng.fill(RANGES["attacks"][kind], {"members": members, "others": others})
-        if rng.chance(60):
+        if rng.flip(60):
             start_ms = 0
         attack |= {"start": time_text(start_ms), "end": time_text(end_ms)}
-        if kind not in ("twins", "long_range") and rng.chance(25):
+        if kind not in ("twins", "long_range") and rng.flip(25):
             attack["when"] = rng.fill(RANGES["triggers"])
         found.append(attack)
     return found
@@ -606,6 +606,6 @@ def split(rng: Rng, bad: Sequence[int], everyone: Sequence[int], heal_ms: int) -
     middle = (len(others) + 1) // 2
     sides = [{"ids": others[:middle]}, {"ids": others[middle:]}]
     attack: Settings = {"kind": "twins", "nodes": {"ids": list(bad)}}
-    if rng.chance(50):
+    if rng.flip(50):
         attack["sides"] = sides
     return [attack | {"end": time_text(heal_ms)}]

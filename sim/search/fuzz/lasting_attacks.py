@@ -26,7 +26,7 @@ _RECOVERY_TIMERS = 4
 
 def is_lasting(seed: int, number: int) -> bool:
     """Return whether scenario `number` of a campaign is one of these."""
-    return Rng(Chance(seed, number).stream("fuzz/lasting")).chance(LASTING_PERCENT)
+    return Rng(Chance(seed, number).stream("fuzz/lasting")).flip(LASTING_PERCENT)
 
 
 def draw_lasting(seed: int, number: int, *, of_rules: bool = False) -> Settings:
@@ -55,13 +55,13 @@ def _draw_scenario(rng: Rng, seed: int, number: int, *, of_rules: bool) -> Setti
         "expect": [{"safety": "held"}],
     }
     carried: list[str] = []
-    if rng.chance(15):
+    if rng.flip(15):
         # Clients' batches cost far less to simulate than agents, and follow the same rules.
         batches = {"certificates": {"signatures": {"kind": "bls"}}}
         drawn["clients"] = {"rate": f"{4_000 // base_ms} /s", "batches": batches}
         carried = [kinds.BATCH, kinds.ACKNOWLEDGEMENT, kinds.BATCH_CERTIFICATE]
     stable_ms = 0
-    if rng.chance(25):
+    if rng.flip(25):
         heal_ms = max(1_000, 3 * base_ms)
         drawn["faults"] = generate.faults(rng, everyone, heal_ms)
         stable_ms = heal_ms + _RECOVERY_TIMERS * longest_ms + generate.MOVE_MS
@@ -71,7 +71,7 @@ def _draw_scenario(rng: Rng, seed: int, number: int, *, of_rules: bool) -> Setti
     bad = rng.some(everyone, rng.pick((1, most, most)), most)
     # A delay in an attack may outlast two timers.
     span_ms = max(1_000, 6 * longest_ms)
-    if of_rules or rng.chance(60):
+    if of_rules or rng.flip(60):
         others = [who for who in everyone if who not in bad]
         drawn["adversaries"] = [draw_rule_attack(rng, bad, others, span_ms, carried)]
     else:
@@ -92,9 +92,9 @@ def _consensus(rng: Rng, base_ms: int, longest_ms: int) -> Settings:
         "shut_out": "10 s",
         "ask_to_return": True,
     }
-    if rng.chance(50):
+    if rng.flip(50):
         consensus["leader_reputation"] = {"blocks": rng.pick((2, 5, 20))}
-    if rng.chance(30):
+    if rng.flip(30):
         consensus["leader"] = "round_robin"
     return consensus
 

@@ -38,7 +38,7 @@ _LIARS: list[Settings] = [
 def draw_options(seed: int, number: int) -> list[str]:
     """Return the names of the `OPTIONS` of scenario `number` of `seed`."""
     rng = Rng(Chance(seed, number).stream("fuzz/options"))
-    return [name for name, percent in OPTIONS.items() if rng.chance(percent)]
+    return [name for name, percent in OPTIONS.items() if rng.flip(percent)]
 
 
 def add_design_options(
@@ -76,11 +76,11 @@ def add_published_rules(rng: Rng, drawn: Settings, ranges: Settings) -> None:
     drawn.setdefault("ledger", {})["block_time"] = "100 ms"
     for section, rules in ranges.items():
         for key, values in rules.items():
-            if rng.chance(60):
+            if rng.flip(60):
                 stated = drawn.setdefault(section, {})
                 stated.pop(f"{key}_epochs", None)
                 stated[key] = rng.fill(values)
-    if drawn["consensus"].get("on_safety_violation") == "reconcile" and rng.chance(60):
+    if drawn["consensus"].get("on_safety_violation") == "reconcile" and rng.flip(60):
         drawn["consensus"]["fork_margin"] = rng.pick(("0 %", "10 %", "100 %"))
 
 
@@ -92,7 +92,7 @@ def add_long_outage(rng: Rng, drawn: Settings, heal_ms: int, tolerated: int) -> 
     """
     everyone = list(range(drawn["validators"]["count"]))
     away = rng.some(everyone, 1, 2 if len(everyone) >= 7 else 1)
-    if rng.chance(80):
+    if rng.flip(80):
         # With a block or two per round trip, nobody could catch up with a distant, quick chain.
         drawn["consensus"].pop("sync_blocks", None)
         drawn["consensus"]["store_blocks"] = rng.pick((16, 16, 24))
@@ -100,12 +100,12 @@ def add_long_outage(rng: Rng, drawn: Settings, heal_ms: int, tolerated: int) -> 
         drawn["consensus"]["state_sync"] = state | {"chunk": rng.pick(("64 kB", "1 MB"))}
         drawn["expect"].append(dict(ALL_REJOIN))
     faults = drawn.setdefault("faults", [])
-    if rng.chance(70):
+    if rng.flip(70):
         # Other faults would mostly stall the chain, so keep only those that hinder the return.
         for items in (faults, drawn["network"].get("rules", []), drawn.get("adversaries", [])):
             items[:] = [each for each in items if _start_ms(each) >= heal_ms - _RETURN_MS]
     forgetful = any(fault["kind"] == "amnesia_crash" for fault in faults)
-    if tolerated and not forgetful and rng.chance(60):
+    if tolerated and not forgetful and rng.flip(60):
         liars = rng.some([who for who in everyone if who not in away], 1, tolerated)
         attack = rng.fill(_LIARS) | {"nodes": {"ids": liars}}
         start = time_text(heal_ms - _RETURN_MS)
@@ -115,7 +115,7 @@ def add_long_outage(rng: Rng, drawn: Settings, heal_ms: int, tolerated: int) -> 
             "at": time_text(rng.time_ms(0, 1_000)),
             "until": time_text(heal_ms - rng.time_ms(0, 2_000)),
         }
-        if rng.chance(60):
+        if rng.flip(60):
             faults.append({"kind": "crash", "nodes": {"ids": [who]}, **window})
         else:
             faults.append({"kind": "partition", "groups": [{"ids": [who]}], **window})

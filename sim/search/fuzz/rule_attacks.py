@@ -28,7 +28,7 @@ def add_rule_attack(drawn: Settings, seed: int, number: int) -> None:
     rng = Rng(Chance(seed, number).stream("fuzz/rule_attacks"))
     faults = drawn.get("faults", ())
     has_culprit = any(each["kind"] == "amnesia_crash" or "until" not in each for each in faults)
-    if drawn.get("adversaries") or has_culprit or not rng.chance(RULES_PERCENT):
+    if drawn.get("adversaries") or has_culprit or not rng.flip(RULES_PERCENT):
         return
     heal_ms = milliseconds(drawn["expect"][1]["liveness"]["after"])
     everyone = list(range(drawn["validators"]["count"]))
@@ -53,7 +53,7 @@ def draw_rule_attack(
     count = rng.whole(1, MOST_RULES)
     rules = [_rule(rng, others, lag_ms, carried) for _ in range(count)]
     end_ms = heal_ms - lag_ms
-    start_ms = 0 if rng.chance(60) else rng.time_ms(0, end_ms - STEP_MS)
+    start_ms = 0 if rng.flip(60) else rng.time_ms(0, end_ms - STEP_MS)
     return {
         "kind": "message_rules",
         "nodes": {"ids": list(members)},
@@ -75,9 +75,9 @@ def _rule(rng: Rng, others: Sequence[int], lag_ms: int, carried: Sequence[str]) 
     """Draw a rule that sends nothing more than `lag_ms` after the message that it acts on."""
     action = rng.pick(_ACTIONS)
     rule: Settings = {"action": action}
-    if action in ("drop", "delay") and carried and rng.chance(30):
+    if action in ("drop", "delay") and carried and rng.flip(30):
         rule["message"] = rng.pick(carried)
-    elif rng.chance(80):
+    elif rng.flip(80):
         # The groups name the frequent messages, which a draw among all kinds would seldom select.
         rule["message"] = rng.pick(rng.pick((kinds.SUBJECTS, kinds.kinds_of_protocol(None))))
     if action == "delay":
@@ -88,13 +88,13 @@ def _rule(rng: Rng, others: Sequence[int], lag_ms: int, carried: Sequence[str]) 
         rule["copies"] = rng.whole(1, _MOST_REPLAYS)
         rule["amount"] = time_text(rng.time_ms(STEP_MS, lag_ms // rule["copies"]))
     rule |= _ends(rng, rule, others)
-    if rng.chance(25):
+    if rng.flip(25):
         rule["role"] = rng.pick(("leader", "next_leader", "follower"))
-    if rng.chance(25):
+    if rng.flip(25):
         rule["phase"] = rng.pick(("progress", "stall"))
-    if rng.chance(20) and rule.get("message") not in carried:
+    if rng.flip(20) and rule.get("message") not in carried:
         rule["once"] = True
-    if rng.chance(20):
+    if rng.flip(20):
         rule["probability"] = rng.pick(("20 %", "50 %", "90 %"))
     return rule
 
@@ -102,10 +102,10 @@ def _rule(rng: Rng, others: Sequence[int], lag_ms: int, carried: Sequence[str]) 
 def _ends(rng: Rng, rule: Settings, others: Sequence[int]) -> Settings:
     """Draw whether a rule is about what is sent or what is received, and for which peers."""
     can_receive = rule["action"] != "repeat" and rule.get("message") != kinds.RELAYED
-    if not can_receive or rng.chance(60):
-        return {"to": _peers(rng, others)} if rng.chance(75) else {}
-    ends = {"from": _peers(rng, others) if rng.chance(50) else {"weight": "100 %"}}
-    if rule["action"] == "replay" and rng.chance(50):
+    if not can_receive or rng.flip(60):
+        return {"to": _peers(rng, others)} if rng.flip(75) else {}
+    ends = {"from": _peers(rng, others) if rng.flip(50) else {"weight": "100 %"}}
+    if rule["action"] == "replay" and rng.flip(50):
         ends["to"] = _peers(rng, others)
     return ends
 
@@ -116,8 +116,8 @@ def _peers(rng: Rng, others: Sequence[int]) -> Settings:
     if form == "ids":
         return {"ids": rng.some(others, 1, len(others) - 1)}
     peers: Settings = {form: rng.pick(("current", "next") if form == "leader" else _SHARES)}
-    if form == "weight" and rng.chance(50):
+    if form == "weight" and rng.flip(50):
         peers["distinct"] = True
-    if rng.chance(50):
+    if rng.flip(50):
         peers["others"] = True
     return peers

@@ -15,8 +15,8 @@ from math import ceil
 from sim.answers.errors import Unworkable
 from sim.scenario.model import Scenario
 from sim.scenario.notes.estimate import memory_shortage
-from sim.search.capacity.bottleneck import ReliefTest, confirmed, relieve_in_turn
-from sim.search.capacity.resources import Relief, relief
+from sim.search.capacity.bottleneck import ReliefTest, confirming_test, relieve_in_turn
+from sim.search.capacity.resources import Upgrade, upgrade_of
 from sim.search.plan.records import FULL, BindingTest, Limit, Option, TestedLoad
 from sim.search.plan.runs import PlanBench
 from sim.search.plan.variants import deployed, round_up, thin_scenario
@@ -43,7 +43,7 @@ def limits_of(option: Option) -> list[tuple[Limit, str]]:
 
 def confirmed_upgrade(option: Option) -> ReliefTest | None:
     """Return the doubling that has confirmed what binds first, if one has."""
-    return confirmed(option.binding_test.reliefs) if option.binding_test else None
+    return confirming_test(option.binding_test.reliefs) if option.binding_test else None
 
 
 def binding(option: Option) -> tuple[Limit, str]:
@@ -91,7 +91,7 @@ class BindingTrial:
         fuller = self._fuller()
         yield from self.bench.overloaded_studies(fuller, "rehearsal", self._places())
         limit, _ = binding(self.option)
-        if doubled := relief(fuller, limit.station, limit.lane, limit.node):
+        if doubled := upgrade_of(fuller, limit.station, limit.lane, limit.node):
             yield from self.bench.studies(doubled.scenario, "rehearsal", self._places())
 
     def _why_not(self) -> str:
@@ -127,7 +127,7 @@ class BindingTrial:
         """
         tests = list[TestedLoad]()
 
-        def attempt(full: tuple[Limit, ...], doubled: Relief) -> ReliefTest:
+        def attempt(full: tuple[Limit, ...], doubled: Upgrade) -> ReliefTest:
             title = f"{self._more_agents():,} agents, {doubled.setting} doubled"
             tests.append(self._rehearse(doubled.scenario, title))
             missed = tests[-1].missed
@@ -159,7 +159,7 @@ def _with_own_limits_raised(option: Option, design: Scenario, growth: float) -> 
     for limit, _ in limits_of(option):
         is_lane = limit.kind == "bandwidth" and not limit.is_bought and limit.lane != "consensus"
         while is_lane and limit.used * growth > _ROOMY * widths.get(limit.lane, 1):
-            wider = relief(scenario, limit.station, limit.lane, limit.node)
+            wider = upgrade_of(scenario, limit.station, limit.lane, limit.node)
             assert wider is not None
             scenario = wider.scenario
             widths[limit.lane] = 2 * widths.get(limit.lane, 1)

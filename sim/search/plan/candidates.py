@@ -23,7 +23,7 @@ from sim.answers.errors import Unworkable
 from sim.scenario.model import Scenario
 from sim.scenario.notes import estimate
 from sim.scenario.sizing import volume_shortage, volumes
-from sim.search.capacity.resources import checked
+from sim.search.capacity.resources import require_valid
 from sim.search.plan import costs, obstacles, pauses, tolerance
 from sim.search.plan.connections import ConnectionNeeds, with_ample_edges
 from sim.search.plan.records import Deployment, Rejection, Stage
@@ -107,7 +107,7 @@ class Catalogue:
         size = scenario.validators.count
         rejection = partial(Rejection, size, None)
         try:
-            checked(scenario, f"{size} validators")
+            require_valid(scenario, f"{size} validators")
         except Unworkable as error:
             return rejection("arithmetic", str(error), "validators.count")
         for name, own in volumes(scenario).items():

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from sim.scenario.model import Scenario
-from sim.search.capacity.resources import relief
+from sim.search.capacity.resources import upgrade_of
 from sim.search.plan.records import Limit
 
 WORKLOAD = "agents.workload"
@@ -21,6 +21,6 @@ CONNECTIONS = (EDGES, "validators.max_connections")
 
 def setting_of(limit: Limit, scenario: Scenario) -> str:
     """Return the key behind a resource that has no room left."""
-    if limit.kind == "fixed" and (doubled := relief(scenario, limit.station, limit.lane)):
+    if limit.kind == "fixed" and (doubled := upgrade_of(scenario, limit.station, limit.lane)):
         return doubled.setting
     return {"connections": EDGES, "memory": STORE}.get(limit.kind, WORKLOAD)

@@ -9,7 +9,7 @@ from sim.analysis.card import TextTable
 from sim.analysis.cost.bill import dollars
 from sim.analysis.cost.disk import retention_span
 from sim.analysis.formatting import join, time_text
-from sim.export.report.page import filled
+from sim.export.report.page import render_template
 from sim.search.plan import tolerance
 from sim.search.plan.binding import binding, confirmed_upgrade, limits_of
 from sim.search.plan.ranges import range_label
@@ -48,7 +48,7 @@ def plan_page(title: str, demands: Mapping[str, Wording], by_demand: TextTable) 
         values["ranges"] = [
             (range_label(k), a / top, b / top, f"{rough(a)} to {rough(b)}") for k, a, b in rows
         ]
-    return filled("plan.html.j2", values)
+    return render_template("plan.html.j2", values)
 
 
 def _tiles(wording: Wording, best: Option) -> list[tuple[str, str, str]]:

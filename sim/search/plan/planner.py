@@ -9,7 +9,7 @@ from dataclasses import asdict, replace
 from sim.analysis.cost.prices import Prices
 from sim.answers.errors import Unworkable
 from sim.answers.work import Work
-from sim.engine.judging.untested import foreseen
+from sim.engine.judging.untested import untested_warnings
 from sim.record.folder.store import write_json
 from sim.scenario.model import Scenario
 from sim.scenario.notes.estimate import memory_shortage, usual_view_s
@@ -34,7 +34,7 @@ def check_plannable(scenario: Scenario, request: PlanRequest, prices: Prices, wo
         shortage = memory_shortage(design, machine_memory_bytes())
         if shortage is not None and not work.is_on_cluster:
             raise Unworkable(shortage)
-        if untested := foreseen(design):
+        if untested := untested_warnings(design):
             raise Unworkable(f"no run would test what is expected: {'; '.join(untested)}")
     if lacking := [name for name, types in offers(scenario, prices).items() if not types]:
         raise Unworkable(

@@ -54,8 +54,8 @@ def plan_to_recover(
 def _test_recovery(
     disturbance: Disturbance, scenario: Scenario, title: str, bench: PlanBench
 ) -> TestedLoad:
-    title = f"full run, {title}, {disturbance.words}"
-    disturbed = disturbance.applied(scenario)
+    title = f"full run, {title}, {disturbance.description}"
+    disturbed = disturbance.apply_to(scenario)
     run = bench.run(disturbed, title)
     missed = recovery_trial(run, disturbed, agents_of(scenario).count).missed
     reason = missed and f"it does not recover {disturbance.promise}: {missed}"

@@ -13,7 +13,7 @@ from sim.scenario.model import Scenario
 from sim.scenario.rules.clouds import placed_regions
 from sim.scenario.rules.validators import LEAST_VALIDATORS
 from sim.search.capacity.recovery import Disturbance
-from sim.search.capacity.resize import resized, why_fixed
+from sim.search.capacity.resize import why_fixed, with_validator_count
 from sim.search.capacity.resources import has_own_hardware
 from sim.search.plan.ranges import USUAL_RANGES, range_errors
 from sim.search.plan.records import PlanRequest, Survive
@@ -104,7 +104,7 @@ def with_headroom(request: PlanRequest, agents: int) -> int:
 def _recovery_errors(scenario: Scenario, recover_from: str | None) -> list[str]:
     try:
         if recover_from and scenario.agents is not None:
-            Disturbance.parse(recover_from).applied(scenario)
+            Disturbance.parse(recover_from).apply_to(scenario)
     except Unworkable as error:
         return [str(error)]
     return []
@@ -164,7 +164,7 @@ def _fit_sizes(
             errors.append("to keep agents in government regions, they must be in two of these")
 
     def lacking(count: int) -> list[str]:
-        placed = placed_regions(resized(scenario, count).validators)
+        placed = placed_regions(with_validator_count(scenario, count).validators)
         return [f"{n} in {region}" for region, n in wanted.items() if placed.get(region, 0) < n]
 
     fewest = next((n for n in range(sizes[0], sizes[-1] + 1) if not lacking(n)), None)

@@ -12,7 +12,7 @@ from sim.answers.work import Callbacks, Work
 from sim.record.folder.runs import Run, RunError
 from sim.scenario.model import Point, Scenario
 from sim.scenario.sections.checks import Safety
-from sim.search.capacity.resources import at_peaks, checked
+from sim.search.capacity.resources import at_peaks, require_valid
 from sim.search.plan import short_runs
 from sim.search.plan.evidence import PointEvidence
 from sim.search.plan.loads import MachineWork, busiest
@@ -68,7 +68,7 @@ def _study(
         expect = (Safety(safety="held"), *cached_levels(sized.expect))
         asked = replace(sized, duration_ns=longer_ns, expect=expect)
     name = f"{stage.split()[0]}-{sized.validators.count}{'-loss' if places else ''}"
-    return checked(replace(asked, name=name), label)
+    return require_valid(replace(asked, name=name), label)
 
 
 @dataclass(frozen=True, slots=True)

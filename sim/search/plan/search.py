@@ -22,7 +22,7 @@ from sim.analysis.cost.prices import Prices
 from sim.analysis.cost.usage import Usage, usage_of
 from sim.analysis.formatting import time_text
 from sim.scenario import spikes
-from sim.scenario.demand import peak_factor, peak_words
+from sim.scenario.demand import peak_factor, peak_texts
 from sim.scenario.model import Scenario
 from sim.scenario.sizing import shortfalls
 from sim.search.capacity.resources import at_peaks, with_load_of
@@ -114,7 +114,7 @@ def plan_demand(
         rejected=tuple(sorted(search.catalogue.rejected, key=lambda each: each.validators)),
         changes=tuple(changes(scenario, deployed(usual, best.deployment))) if best else (),
         places_tested=len(places),
-        peaks=tuple(peak_words(scenario)),
+        peaks=tuple(peak_texts(scenario)),
         holds_spikes=bool(spikes.spiked_kinds(scenario)),
         is_exhaustive=best is not None or not search.is_spent,
         nearest=nearest,

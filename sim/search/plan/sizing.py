@@ -24,7 +24,7 @@ from sim.engine.judging.token_buckets import BUDGET
 from sim.protocol.units import PPM, SECOND_NS
 from sim.scenario.model import Scenario
 from sim.scenario.notes.estimate import usual_view_s
-from sim.scenario.notes.offered import offered
+from sim.scenario.notes.offered import offered_requests
 from sim.scenario.sections.checks import CountCheck
 from sim.scenario.sizing import fleet, memory_bytes, volumes
 from sim.search.plan.loads import LINKS, MachineWork, gateway_share, memory_needed
@@ -194,7 +194,7 @@ class MachineNeeds:
             self._add(work)
         self._verify_s = load_costs(scenario.crypto.costs, scenario.crypto.suite).verify_ns / 1e9
         self._transactions_per_s = (
-            offered(scenario).get("transactions", 0) * SECOND_NS / scenario.duration_ns
+            offered_requests(scenario).get("transactions", 0) * SECOND_NS / scenario.duration_ns
         )
         self._sent_bits = _bits_to_a_quorum(scenario)
 

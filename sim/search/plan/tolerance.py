@@ -81,7 +81,7 @@ def worst_halt(
     trials = Trials(scenario)
     some = [each for each in losses.places(scenario) if each.scope == survive]
     if only_if_expected:
-        some = [each for each in some if trials.expected(each).chain != GOES_ON]
+        some = [each for each in some if trials.prediction(each).chain != GOES_ON]
     if stopping := trials.first_to_stop(some):
         place, found = stopping
         advice = "; `quorum.adaptive: false` avoids this, but changes the design"

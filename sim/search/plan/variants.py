@@ -19,7 +19,7 @@ from sim.record.metrics.outcomes import GROUPS
 from sim.scenario.demand import at_mean
 from sim.scenario.geography import peer_source
 from sim.scenario.model import Scenario
-from sim.scenario.notes.offered import offered
+from sim.scenario.notes.offered import offered_requests
 from sim.scenario.rules.clouds import placed_regions
 from sim.scenario.sections.chain import LeaderReputation
 from sim.scenario.sections.checks import DurationCheck, Safety, ShareCheck, traits_of
@@ -29,7 +29,7 @@ from sim.scenario.sections.validators import Workers
 from sim.scenario.sizing import volume_gib, volumes, write_bytes_per_s
 from sim.scenario.spikes import spikes_of
 from sim.search.capacity import resources
-from sim.search.capacity.resize import resized
+from sim.search.capacity.resize import with_validator_count
 from sim.search.plan.records import Deployment, Survive
 from sim.settings.fields import Placement, to_plain
 from sim.study.survival.losses import OUTAGES
@@ -124,7 +124,7 @@ def prepare_scenario(scenario: Scenario, survive: Survive) -> Scenario:
     """
     consensus = scenario.consensus
     agents = agents_of(scenario)
-    sent = offered(scenario).get("transactions", 0)
+    sent = offered_requests(scenario).get("transactions", 0)
     waiting = sent * consensus.timer_base_ns / scenario.duration_ns
     most = max(consensus.max_block_transactions, round_up(waiting))
     refs = consensus.max_block_refs
@@ -151,7 +151,7 @@ def re_homing(scenario: Scenario, survive: Survive, fewest: int) -> Scenario:
     for one timeout. That happens in a zone's loss, and where a region has a single validator.
     """
     agents = agents_of(scenario)
-    per_region = Counter(resized(scenario, fewest).validators.regions())
+    per_region = Counter(with_validator_count(scenario, fewest).validators.regions())
     may_stay = survive == "zone" or (survive != "none" and 1 in per_region.values())
     levels = list(filter(is_service_level, scenario.expect))
     waits_ns = [
@@ -175,7 +175,7 @@ def with_shape(scenario: Scenario, validators: int, *, relays: bool) -> Scenario
 
     Zones get relays too if any of them has several validators, since that can only save traffic.
     """
-    made = resized(scenario, validators)
+    made = with_validator_count(scenario, validators)
     zones = spread_over_zones(made.validators.regions())
     return _with_relays(made, relays=relays, per_zone=len(set(zones)) < len(zones))
 
@@ -225,7 +225,7 @@ def with_coded_blocks(scenario: Scenario) -> Scenario:
 
 def deployed(scenario: Scenario, deployment: Deployment) -> Scenario:
     """Return the scenario with all choices of a deployment."""
-    made = resized(scenario, deployment.validators)
+    made = with_validator_count(scenario, deployment.validators)
     made = _with_relays(made, relays=deployment.relays, per_zone=deployment.zone_relays)
     made = with_edges(made, deployment.edges)
     made = skipping_lost_leaders(made) if deployment.leader_reputation else made
@@ -276,8 +276,8 @@ def thin_scenario(scenario: Scenario) -> Scenario:
         or not all(isinstance(attack, ValidatorAttack) for attack in scenario.adversaries)
     ):
         return scenario
-    few = agents_of(resources.turned(scenario, "agents", THIN_AGENTS))
-    flow = resources.scaled(few.workload.transactions, factor * resources.WHOLE)
+    few = agents_of(resources.with_amount(scenario, "agents", THIN_AGENTS))
+    flow = resources.scale_rates(few.workload.transactions, factor * resources.WHOLE)
     fewer = resources.expectations(scenario, 1 / factor, scenario.duration_ns).checks
     expect = (
         whole if traits_of(getattr(whole, "metric", "")).subject == "transactions" else thin
@@ -286,13 +286,13 @@ def thin_scenario(scenario: Scenario) -> Scenario:
     directory = replace(
         few.directory,
         cache_slots=round(few.directory.cache_slots / factor),
-        registration_limits=resources.scaled(
+        registration_limits=resources.scale_rates(
             few.directory.registration_limits, resources.WHOLE / factor
         ),
     )
     few = replace(few, workload=replace(few.workload, transactions=flow), directory=directory)
     try:
-        return resources.checked(replace(scenario, agents=few, expect=tuple(expect)), "")
+        return resources.require_valid(replace(scenario, agents=few, expect=tuple(expect)), "")
     except Unworkable:
         return scenario
 

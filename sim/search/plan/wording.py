@@ -7,14 +7,14 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from sim.analysis.card import TextTable
-from sim.analysis.formatting import join, plural, rounded, time_text
+from sim.analysis.formatting import join, number_text, plural, time_text
 from sim.scenario import demand
 from sim.scenario.model import Scenario
 from sim.scenario.names import place_text
 from sim.scenario.sizing import edge_fleet
 from sim.search.capacity.bottleneck import tests_text
 from sim.search.capacity.recovery import Disturbance
-from sim.search.capacity.resize import resized
+from sim.search.capacity.resize import with_validator_count
 from sim.search.capacity.resources import peaks_text
 from sim.search.plan import obstacles, tolerance
 from sim.search.plan.binding import WORTH_EXTRAPOLATING, binding, confirmed_upgrade
@@ -166,10 +166,10 @@ class Wording:
         count = agents_of(self.scenario).count
         factor = demand.peak_factor(*[self.scenario] * 2)
         sent = [
-            f"{rounded(rate / count * 3600, 3)} {kind}s of {rounded(size / 1000, 3)} kB"
+            f"{number_text(rate / count * 3600, 3)} {kind}s of {number_text(size / 1000, 3)} kB"
             for kind, (rate, size) in demand.mean_flows(self.scenario).items()
         ]
-        peak = f", and {rounded(factor, 2)} times that at its peak"
+        peak = f", and {number_text(factor, 2)} times that at its peak"
         peak = peak if factor > 1.001 else ", without a peak"
         most = "at most " if demand.closed_loop_kinds(self.scenario) else ""
         return (
@@ -349,7 +349,9 @@ class Wording:
         rows = []
         if (best := self.plan.best) is not None:
             types = dict(best.deployment.machines)
-            regions = resized(self.scenario, best.deployment.validators).validators.regions()
+            regions = with_validator_count(
+                self.scenario, best.deployment.validators
+            ).validators.regions()
             rows = [
                 (at, short_name(types[provider_of(at)]), str(n))
                 for at, n in Counter(regions).items()

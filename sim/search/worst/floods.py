@@ -48,7 +48,7 @@ def flood(baseline: Scenario, plan: Mapping[str, Any], stake_ppm: int, victim: i
     """Return the attack by as many identities as a stake pays for, or none if it pays for none."""
     count = sum(flood_stake_ppm(baseline, k + 1) <= stake_ppm for k in range(FLOODERS[-1]))
     crypto = baseline.crypto
-    costs = schemes.applied(baseline.signatures, load_costs(crypto.costs, crypto.suite))[1]
+    costs = schemes.sizes_and_costs(baseline.signatures, load_costs(crypto.costs, crypto.suite))[1]
     work_ns = baseline.validators.count * costs.verify_ns // baseline.validators.workers.consensus
     every_ns = _REQUEST_NS if plan["flood"] == "requests" else max(_FASTEST_NS, 2 * work_ns)
     attack = {

@@ -19,7 +19,7 @@ from sim.protocol.units import PPM
 from sim.scenario.geography import peers_of
 from sim.scenario.model import Scenario, validate
 from sim.search.worst.halting import halting_gap_ns
-from sim.search.worst.networks import omitted_parts, stated
+from sim.search.worst.networks import omitted_parts, stated_values
 from sim.search.worst.slowdowns.networks import tolerated_ppm
 from sim.search.worst.strategy import Strategy
 from sim.search.worst.trial import AttackOutcome, Job
@@ -144,7 +144,7 @@ class GivenAttacks:
         strategy = self._strategy
         request = strategy.request
         full = strategy.full
-        baseline = replace(full.calm, seed=self._scenario.seed)
+        baseline = replace(full.baseline, seed=self._scenario.seed)
         graph = peers_of(baseline.consensus.dissemination, baseline.validators)
         if graph is None or "seats" not in request.powers or request.goal not in ("halt", "slow"):
             return
@@ -173,7 +173,7 @@ class GivenAttacks:
 
 
 def _plain(scenario: Scenario) -> dict[str, Any]:
-    return {key: value for key, value in stated(scenario).items() if key not in _NOT_OF_RUN}
+    return {key: value for key, value in stated_values(scenario).items() if key not in _NOT_OF_RUN}
 
 
 def _conditions(scenario: Scenario) -> Conditions:

@@ -29,7 +29,7 @@ def goals_of(strategy: Strategy) -> list[Goal]:
     names = [request.goal]
     if request.goal == "slow":
         names.append("halt")
-    if request.goal == "isolate" and strategy.full.calm.ledger.min_signed_ppm:
+    if request.goal == "isolate" and strategy.full.baseline.ledger.min_signed_ppm:
         names.append("frame")
     return [GOALS[name] for name in names]
 
@@ -148,7 +148,7 @@ class KnownAttacks:
         for bisection in self._bisections(strategy.small):
             offer = bisection.offer(stake)
             for attack in bisection.goal.attacks:
-                if attack.suits(strategy.small.calm) and not self.cheapest_on(strategy.small):
+                if attack.suits(strategy.small.baseline) and not self.cheapest_on(strategy.small):
                     with self._noting_obstacles():
                         bisection.test(attack, offer)
         if trials := self.on(strategy.small):

@@ -50,7 +50,7 @@ class BaselineNetwork:
     """Validators without load, faults or attacks. `plain` has only what differs from defaults."""
 
     plain: dict[str, Any]
-    calm: Scenario
+    baseline: Scenario
 
     @classmethod
     def of(cls, plain: dict[str, Any]) -> BaselineNetwork:
@@ -61,31 +61,31 @@ class BaselineNetwork:
 
     @property
     def count(self) -> int:
-        return self.calm.validators.count
+        return self.baseline.validators.count
 
     @property
     def is_main(self) -> bool:
-        return self.calm.protocol.kind == "creto"
+        return self.baseline.protocol.kind == "creto"
 
     @property
     def epoch_blocks(self) -> int:
-        return self.calm.consensus.epoch_blocks if self.is_main else EPOCH_BLOCKS
+        return self.baseline.consensus.epoch_blocks if self.is_main else EPOCH_BLOCKS
 
     @property
     def epochs_to_join(self) -> int:
         """The further epochs that `ledger.max_join` needs to let half of the weight in."""
-        join_ppm = self.calm.ledger.max_join_ppm
+        join_ppm = self.baseline.ledger.max_join_ppm
         return -(-PPM // 2 // join_ppm) if join_ppm else 0
 
     @property
     def epochs_to_lead(self) -> int:
         """The epochs in which a newcomer votes before it can be drawn as a leader."""
-        return int(newcomers_lead_late(self.calm))
+        return int(newcomers_lead_late(self.baseline))
 
     def identities(self, plan: Plan, stake_ppm: int) -> int:
         """Return how many identities a plan makes of a stake; 0 if it cannot pay for one."""
-        genesis = genesis_stakes(self.calm.validators)
-        least_stake = self.calm.ledger.min_stake if self.is_main else 1
+        genesis = genesis_stakes(self.baseline.validators)
+        least_stake = self.baseline.ledger.min_stake if self.is_main else 1
 
         def affordable(honest: int) -> int:
             return honest * stake_ppm // ((PPM - stake_ppm) * least_stake)
@@ -95,8 +95,8 @@ class BaselineNetwork:
             seats = range(min(most, self.count - 2), 0, -1)
             most = next((k for k in seats if affordable(honest_stake(genesis, k)) >= k), 0)
         # Fewer identities than this would lose weight to the cap, and a second move needs its own.
-        fewest = stake_ppm // self.calm.weights.cap_ppm + 1 if self.is_main else 1
-        if max_stake := self.calm.ledger.max_stake:
+        fewest = stake_ppm // self.baseline.weights.cap_ppm + 1 if self.is_main else 1
+        if max_stake := self.baseline.ledger.max_stake:
             fewest = max(fewest, affordable(sum(genesis)) * least_stake // max_stake + 1)
         fewest += plan["second/by"] not in ("nobody", "all")
         return min(most, max(fewest, int(most * plan["size/split"])))
@@ -105,17 +105,17 @@ class BaselineNetwork:
         self, space: AttackSpace, plan: Plan, stake_ppm: int, seed: int
     ) -> AttackedNetwork | None:
         """Return the network under a plan, or None if the plan is impossible with this stake."""
-        genesis = stakes(self.calm.validators, Chance(seed, 0))
+        genesis = stakes(self.baseline.validators, Chance(seed, 0))
         if plan == LISTED:
             return self.under(space.listed.with_stake(stake_ppm), seed, genesis.index(max(genesis)))
         if "flood" in plan:
             largest = genesis.index(max(genesis))
-            floods = flood(self.calm, plan, stake_ppm, largest)
+            floods = flood(self.baseline, plan, stake_ppm, largest)
             return self.under(floods, seed, largest) if floods else None
         count = self.identities(plan, stake_ppm)
         taken = seats_taken(genesis, count) if plan["size/place"] == "seats" else []
         victim = max((i for i in range(self.count) if i not in taken), key=genesis.__getitem__)
-        regions = list(dict.fromkeys(self.calm.validators.regions()))
+        regions = list(dict.fromkeys(self.baseline.validators.regions()))
         aims = {VICTIM: {"ids": [victim]}, EVERYBODY: {"regions": regions}}
         attacks = space.adversaries(plan, stake_ppm, count, aims) if count else None
         if attacks is None:
@@ -184,7 +184,7 @@ def full_network(scenario: Scenario, *, is_forked: bool = False) -> BaselineNetw
     Other protocols than the main one get light clients if they would idle, or if the network
     `is_forked`. Without transactions, both copies of a leader may propose the same block.
     """
-    given = stated(scenario)
+    given = stated_values(scenario)
     plain = {key: given[key] for key in (*_KEPT, "crypto", "signatures") if key in given}
     for section, key in (
         ("network", "rules"),
@@ -199,7 +199,7 @@ def full_network(scenario: Scenario, *, is_forked: bool = False) -> BaselineNetw
 
 def with_load_of(scenario: Scenario, plain: dict[str, Any]) -> dict[str, Any]:
     """Return YAML values with a scenario's agents or clients in place of any light clients."""
-    given = stated(scenario)
+    given = stated_values(scenario)
     load = {key: given[key] for key in ("agents", "clients", "request_deadline") if key in given}
     return {key: value for key, value in plain.items() if key != "clients"} | load
 
@@ -219,13 +219,13 @@ def omitted_parts(scenario: Scenario) -> list[str]:
 
 def loses_graph(full: BaselineNetwork, small: BaselineNetwork) -> bool:
     """Return whether the small network lacks the graph of peers that the full one has."""
-    has_graph = peer_source(full.calm.consensus.dissemination) is not None
-    return has_graph and peer_source(small.calm.consensus.dissemination) is None
+    has_graph = peer_source(full.baseline.consensus.dissemination) is not None
+    return has_graph and peer_source(small.baseline.consensus.dissemination) is None
 
 
 def small_network(full: BaselineNetwork, count: int) -> BaselineNetwork:
     """Return a copy with at most `count` validators and short epochs, or `full` if it is such."""
-    baseline = full.calm
+    baseline = full.baseline
     plain = {key: dict(v) if isinstance(v, dict) else v for key, v in full.plain.items()}
     consensus = plain.setdefault("consensus", {})
     shortest = max(EPOCH_BLOCKS, baseline.consensus.late_vote_leaders + 3)
@@ -268,7 +268,7 @@ def _scaled_scores(weights: Weights, factor: float) -> dict[str, str]:
     return {key: SHARE.format(ppm) for key, ppm in shares.items()}
 
 
-def stated(settings: Any) -> dict[str, Any]:
+def stated_values(settings: Any) -> dict[str, Any]:
     """Return the plain values of settings, without those that equal their defaults.
 
     A scenario is written in the first format, in which parts of it can be left out or reused.
@@ -284,5 +284,5 @@ def stated(settings: Any) -> dict[str, Any]:
         if key in plain and (value != default or key == "kind"):
             # Only the sections are completed from their own class's defaults when they are read.
             is_section = isinstance(settings, Scenario) and is_settings(type(value))
-            found[key] = stated(value) if is_section else plain[key]
+            found[key] = stated_values(value) if is_section else plain[key]
     return found

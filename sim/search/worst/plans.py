@@ -18,7 +18,7 @@ from typing import Any, TypeAlias
 from sim.attacks.base import OwnAttack, ValidatorAttack
 from sim.attacks.kinds import Attack
 from sim.scenario.model import Scenario
-from sim.scenario.rules.protocol import ON_WORDS
+from sim.scenario.rules.protocol import ON_SIGNED_MESSAGES
 from sim.search.worst.listed import ListedAttacks
 from sim.search.worst.request import WorstRequest
 from sim.settings.fields import kinds_of, to_plain
@@ -163,7 +163,7 @@ def space_of(scenario: Scenario, request: WorstRequest, epochs: int) -> AttackSp
     moves = _shipped_moves(scenario, request)
     if not is_main:
         on_hotstuff = ["forking", "mute_leader"] if scenario.protocol.kind == "hotstuff" else []
-        usable = (*ON_WORDS, *on_hotstuff)
+        usable = (*ON_SIGNED_MESSAGES, *on_hotstuff)
         moves = {kind: variants for kind, variants in moves.items() if kind in usable}
         moves["delay_proposals"] = [each for each in moves["delay_proposals"] if each]
     else:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import polars as pl
 
-from sim.analysis.formatting import rounded
+from sim.analysis.formatting import number_text
 from sim.plots.style import COLOURS, FAINT, INK, literal, new_figure, style
 from sim.search.worst.slowdowns.finding import Slowdown
 
@@ -60,7 +60,7 @@ def draw(
         label = f"best attack, {part[cost.network][0]:,} {cost.network}"
         axis.plot(*(part[name] for name in columns), line, ms=5, color=colour, label=label)
     if price:
-        label = f"reached with {rounded(price, 3)}{cost.unit}"
+        label = f"reached with {number_text(price, 3)}{cost.unit}"
         axis.axvline(price, color=INK, linestyle="--", lw=1, label=label)
     axis.set(xscale="log", ylim=(0, 105), title=title)
     axis.set(xlabel=cost.label, ylabel="damage (%)")

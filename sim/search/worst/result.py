@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 import polars as pl
 
 from sim.analysis.card import Card, TextTable
-from sim.analysis.formatting import plural, rounded, time_text
+from sim.analysis.formatting import number_text, plural, time_text
 from sim.answers.answer import FAILED, INCONCLUSIVE, MET, Answer
 from sim.escapes import command_line
 from sim.protocol.units import PPM
@@ -34,7 +34,7 @@ _NO_PROOF = "This does not show that there is none."
 
 
 def share_text(share: float) -> str:
-    return f"{rounded(100 * share, 3)} %"
+    return f"{number_text(100 * share, 3)} %"
 
 
 @dataclass(frozen=True, slots=True)
@@ -432,7 +432,7 @@ class Worst(Answer):
 def _price_text(attempt: Attempt) -> str:
     stake, identities, spammers, gbit_per_s = attempt.price
     parts = f"{share_text(stake)} of the stake", identities_text(identities)
-    traffic = f"{plural(spammers, 'agent')} and {rounded(gbit_per_s, 3)} Gbit/s"
+    traffic = f"{plural(spammers, 'agent')} and {number_text(gbit_per_s, 3)} Gbit/s"
     return f"{', '.join(parts)}, {traffic}{conditions_text(attempt.conditions)}"
 
 

@@ -224,7 +224,7 @@ def _plan_lines(steps: SearchSteps) -> Lines:
         lines.append(("left out", text))
     if not strategy.small.is_main:
         return lines
-    baseline = strategy.full.calm
+    baseline = strategy.full.baseline
     rule = (
         f"Anybody can join the {baseline.validators.count} validators with "
         f"{baseline.ledger.min_stake:,} stake units for each identity (`ledger.min_stake`)."

@@ -112,7 +112,7 @@ def worst(
             stake=stake, grant=grant, trials=trials, rules=rules, seed=seed, seeds=seeds,
             small=small,
         )  # fmt: skip
-        return _searched(loaded, request, networks, work)
+        return _run_search(loaded, request, networks, work)
 
 
 def _inherent_powers(loaded: Scenario, goal: str) -> list[str]:
@@ -141,7 +141,7 @@ def _misfits(loaded: Scenario, request: WorstRequest, *, has_means: bool) -> lis
     return problems
 
 
-def _searched(
+def _run_search(
     loaded: Scenario,
     request: WorstRequest,
     networks: tuple[BaselineNetwork, BaselineNetwork],

@@ -77,7 +77,7 @@ def _rung(stake_ppm: int) -> int:
 
 def epochs_followed(network: BaselineNetwork) -> int:
     """Return for how many epochs an attack is followed: long enough for the design to react."""
-    baseline = network.calm
+    baseline = network.baseline
     if not network.is_main:
         return 3
     epochs = 3 if baseline.weights.stake_ppm == PPM else 4
@@ -160,7 +160,7 @@ class Strategy:
             self._tried[repr(tested.plan)] = tested
 
     def seeds(self, network: BaselineNetwork) -> list[int]:
-        first = self.full.calm.seed + (0 if network is self.full else _SMALL_SEEDS)
+        first = self.full.baseline.seed + (0 if network is self.full else _SMALL_SEEDS)
         return [(first + number) % 2**63 for number in range(self.request.seeds)]
 
     def _job(self, network: BaselineNetwork, plan: Plan, stake_ppm: int, seed: int) -> Job | None:
@@ -173,7 +173,7 @@ class Strategy:
     def job(self, network: BaselineNetwork, attacked: AttackedNetwork) -> Job:
         """Return the run of an attack on a network. For `slow`, the calm network is run first."""
         length = network.epoch_blocks
-        baseline = replace(network.calm, seed=attacked.scenario.seed)
+        baseline = replace(network.baseline, seed=attacked.scenario.seed)
         job = Job(
             scenario=baseline,
             goal="calm",
@@ -228,7 +228,7 @@ class Strategy:
 
     def flood(self) -> None:
         """Try floods from a few identities at full size, until one reaches the goal."""
-        baseline = self.full.calm
+        baseline = self.full.baseline
         given = self.request.stake_ppm
         stakes_ppm = [flood_stake_ppm(baseline, count) for count in FLOODERS]
         stakes_ppm = [given] if given else [ppm for ppm in stakes_ppm if ppm <= STAKES_PPM[_TOP]]
@@ -247,7 +247,7 @@ class Strategy:
         """Whether the confirmed attack costs less than a single identity of the small network."""
         if self.confirmed is None or self.request.stake_ppm or not self.small.is_main:
             return False
-        return self.confirmed.stake_ppm < flood_stake_ppm(self.small.calm, 1)
+        return self.confirmed.stake_ppm < flood_stake_ppm(self.small.baseline, 1)
 
     def explore(self) -> None:
         """Try as many different plans as the request asks for, or all that there are."""
@@ -320,7 +320,7 @@ class Strategy:
     def _below(self, price_ppm: int) -> int | None:
         """Return the stake that beats a price, or None if that pays for no identity."""
         rung = _rung(price_ppm) - self._better
-        least_ppm = flood_stake_ppm(self.small.calm, 1) if self.small.is_main else 0
+        least_ppm = flood_stake_ppm(self.small.baseline, 1) if self.small.is_main else 0
         return STAKES_PPM[rung] if rung >= 0 and STAKES_PPM[rung] >= least_ppm else None
 
     def _best_plan(self) -> Plan | None:

@@ -26,9 +26,9 @@ from dataclasses import dataclass, replace
 from typing import Any, cast
 
 from sim.answers.errors import OutOfTime
-from sim.engine.attacks.victims import burned, weight_ppm
+from sim.engine.attacks.victims import burned_stake, weight_ppm
 from sim.engine.build import Replicate
-from sim.engine.judging.halts import standing
+from sim.engine.judging.halts import chain_state
 from sim.engine.probe import Probe
 from sim.engine.transport.node import Chained
 from sim.protocol.units import PPM, SECOND_NS
@@ -130,7 +130,7 @@ class _AttackRun:
             timer_ns = replicate.scenario.consensus.timer_base_ns
             if min(self._gap_ns, replicate.now_ns - self._checked_ns) >= timer_ns:
                 self._checked_ns = replicate.now_ns
-                self._is_final = standing(replicate).halted_since_ns is not None
+                self._is_final = chain_state(replicate).halted_since_ns is not None
             return self._is_final or bool(is_over())
 
         self._probe.run(ends, every_ns=max(10**6, self._timer_ns // 32 // 10**6 * 10**6))
@@ -185,7 +185,7 @@ class _AttackRun:
         if self.has_halted():
             wait = DURATION.format(self._gap_ns // 10**6 * 10**6)
             return 1.0, [{"metric": "longest_commit_gap", "at_least": wait}]
-        signing_ppm, quorum_ppm, _ = standing(self.replicate)
+        signing_ppm, quorum_ppm, _ = chain_state(self.replicate)
         missing = (PPM - signing_ppm) / max(1, PPM - quorum_ppm)
         done = min(1.0, max(missing, self._longest_gap_ns / self._halt_ns))
         return _NEARLY * (self._nearest(lambda q: 1 - q, list(self._attacks)) + done) / 2, None
@@ -297,7 +297,7 @@ class _AttackRun:
             staked += sum(
                 o.amount for o in replicate.scenario.operations if o.validator in attackers
             )
-            lost = burned(replicate.ledger, self._chain.tip, attackers) / max(1, staked)
+            lost = burned_stake(replicate.ledger, self._chain.tip, attackers) / max(1, staked)
             jailed_until = replicate.ledger.state(self._chain.tip).books.stake.jailed_until
             jailed = sum(jailed_until[who] > 0 for who in attackers)
         duration = DURATION.format(max(replicate.now_ns, 10**8))

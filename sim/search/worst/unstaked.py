@@ -22,7 +22,7 @@ from sim.search.worst.networks import (
     AttackedNetwork,
     BaselineNetwork,
     findings_text,
-    stated,
+    stated_values,
     with_load_of,
 )
 from sim.search.worst.request import WorstRequest
@@ -101,9 +101,11 @@ class PowerSearch:
         if strategy.request.stake_ppm is not None:
             return
         full = strategy.full
-        for count, attack in stakeless_attacks(full.calm, strategy.request.goal):
+        for count, attack in stakeless_attacks(full.baseline, strategy.request.goal):
             strategy.status(f"trying {count} identities without stake")
-            candidates = {"placement": dict(Counter(evenly(full.calm.validators.regions(), count)))}
+            candidates = {
+                "placement": dict(Counter(evenly(full.baseline.validators.regions(), count)))
+            }
             validators = full.plain["validators"] | {"candidates": candidates}
             network = replace(full, plain=full.plain | {"validators": validators})
             nodes = {"ids": list(range(full.count, full.count + count))}
@@ -219,7 +221,7 @@ class PowerSearch:
         All agents stay online, and no answer is cached or retried. The share of the lookups that
         succeed is then the attack's doing alone.
         """
-        given = stated(self._scenario)["agents"]
+        given = stated_values(self._scenario)["agents"]
         agents = {key: given[key] for key in ("placement", "gateways") if key in given}
         directory = {**given["directory"], "cache_slots": 0, "registered": "100 %", "lease": "0 s"}
         agents |= {"count": count, "workload": _NO_LOAD, "directory": directory}

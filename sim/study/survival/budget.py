@@ -56,7 +56,7 @@ def _per_message(scenario: Scenario) -> int:
 
 
 def _work(replicate: Replicate) -> int:
-    messages, _ = replicate.traffic.offered()
+    messages, _ = replicate.traffic.offered_totals()
     seconds = replicate.now_ns // SECOND_NS
     work = _PER_RUN + messages * _per_message(replicate.scenario) + seconds * _PER_SECOND
     work += replicate.chain_rows.height * len(replicate.nodes) * _PER_BLOCK_AND_VALIDATOR

@@ -10,7 +10,7 @@ from dataclasses import replace
 from math import isqrt
 
 from sim.engine.build import Replicate
-from sim.engine.judging.halts import standing
+from sim.engine.judging.halts import chain_state
 from sim.engine.probe import Probe
 from sim.engine.validators.protocol_parameters import level_by_stability, quorum_parameters
 from sim.protocol.adaptive_quorum import TOP_LEVEL, LevelState, next_level, quorum_weight
@@ -122,7 +122,7 @@ class _SurvivalWatch:
         self._first_epoch = self._first_epoch or epoch
         # Finding who can reach whom takes n² steps, so it is repeated only if it may have changed.
         if self._state is None or is_new or self._state.signing_ppm < self._state.quorum_ppm:
-            self._state = standing(replicate)
+            self._state = chain_state(replicate)
         if self._state.halted_since_ns is not None:
             return self._stop_outcome(HALTS)
         if self._stop is None and self._is_promoted:

@@ -79,7 +79,7 @@ def without_events(scenario: Scenario) -> Scenario:
     )
 
 
-def unloaded(scenario: Scenario) -> Scenario:
+def without_load(scenario: Scenario) -> Scenario:
     """Return the scenario without load. A user's protocol may need clients to commit at all."""
     clients = scenario.clients if is_foreign(scenario.protocol) else None
     if may_idle(scenario.protocol):

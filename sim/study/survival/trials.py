@@ -20,7 +20,7 @@ from sim.scenario.model import Scenario
 from sim.study.survival.budget import Budget
 from sim.study.survival.chain import follow_chain, highest_level, time_within_epoch_ns
 from sim.study.survival.load import LoadTrials
-from sim.study.survival.losses import Loss, unloaded, without_events
+from sim.study.survival.losses import Loss, without_events, without_load
 from sim.study.survival.outcomes import (
     BY_ARITHMETIC,
     BY_HEAVIER,
@@ -47,7 +47,7 @@ class Trials:
 
     def __init__(self, scenario: Scenario) -> None:
         self._loaded = without_events(scenario)
-        self._scenario = unloaded(self._loaded)
+        self._scenario = without_load(self._loaded)
         first = resolve(self._scenario, Chance(scenario.seed, 0)).first
         self.weights = first.weights.weights
         self.quorum = first.quorum
@@ -60,7 +60,7 @@ class Trials:
         self._checks = scenario.expect
         self._has_cut_off = False
 
-    def expected(self, loss: Loss) -> LossSurvival:
+    def prediction(self, loss: Loss) -> LossSurvival:
         """Return what the weights at genesis and the graph of peers predict, without any run."""
         total = sum(self.weights)
         if self.graph is None:
@@ -86,7 +86,7 @@ class Trials:
         If the budget ends first, the answer is that of `expected`. With `with_load`, a further run
         with the scenario's clients and agents follows the backlog and the failover.
         """
-        found = self._one_way(loss, cut_off=False) or self.expected(loss)
+        found = self._one_way(loss, cut_off=False) or self.prediction(loss)
         could_be_worse = found.chain in (GOES_ON, RECOVERS) and found.is_confirmed
         is_majority = self._weight(loss) >= self.quorum
         if could_be_worse or (self._budget.is_ample and not is_majority):
@@ -127,7 +127,7 @@ class Trials:
     def _infer_survival(self, loss: Loss, heavier: Sequence[LossSurvival]) -> LossSurvival | None:
         """Return the answer for a loss that needs no run after the heavier ones, or None."""
         scenario = self._scenario
-        expected = self.expected(loss)
+        expected = self.prediction(loss)
         if expected.chain != GOES_ON or self._budget.is_ample:
             return None
         # In a graph, and with leaders in a fixed order, it matters who is lost, not just how much.
@@ -145,7 +145,7 @@ class Trials:
         liveness guard, since the epoch's mean shows only a part of it.
         """
         scenario = self._scenario
-        expected = self.expected(loss)
+        expected = self.prediction(loss)
         timeouts = float(_FEW_TIMEOUTS)
         if expected.chain == MAY_HALT:
             # The quorum rises only after an epoch, in which each turn of a lost leader costs two

@@ -10,5 +10,5 @@ names used in this package. The most frequent are:
 - job: a message, query or batch that is being processed.
 - chunk, `block`: up to `BLOCK` (256) jobs that are processed together.
 - contact row: a cache of an agent's gateways and of whether it is online.
-- `ask_far`: prefetches the rows of events that are served later.
+- `prefetch_far`: prefetches the rows of events that are served later.
 """

@@ -26,7 +26,7 @@ from sim.world.agents.state.rows import I32, U8, JobBlock, empty_block
 from sim.world.agents.traffic_rows import Rows, take_sums
 from sim.world.chance import I64
 from sim.world.kernels.compiler import by_address
-from sim.world.kernels.events import Order, Pending, empty_pending, orders, widened
+from sim.world.kernels.events import Order, Pending, empty_pending, grow_pending, orders
 from sim.world.kernels.precompile import KernelCall
 from sim.world.kernels.shared import aligned_rows, records
 
@@ -201,7 +201,7 @@ class BatchNetwork:
         self._net = net._replace(
             copies=rows,
             unused=unused,
-            pending=widened(net.pending, size),
+            pending=grow_pending(net.pending, size),
             due=orders(len(net.order), size, 1)[0],
             heap=np.zeros(size, np.int32),
         )

@@ -17,7 +17,7 @@ from sim.world.agents.dht_nodes import DhtNodes, LookupOrigins
 from sim.world.agents.kernels.dht import list_requests, send_queries
 from sim.world.agents.state.codes import ROUTING
 from sim.world.agents.state.model import AgentModelState, bytes_of
-from sim.world.kernels.compiler import is_interpreted, patient
+from sim.world.kernels.compiler import compile_if_slow, is_interpreted
 from sim.world.kernels.precompile import KernelCall
 from sim.world.kernels.shared import records
 from sim.world.routing import nodes
@@ -56,7 +56,7 @@ class Router:
         done = 0
         # The interpreted lookups of one time step can take minutes, so each may be the last.
         while done < count and is_interpreted():
-            with patient():
+            with compile_if_slow():
                 self._run_chunks(state, dht_arrays, askers, iter([slice(done, done + 1)]))
             done += 1
         if done or count <= _CHUNK or not costly:
@@ -103,13 +103,15 @@ class DhtDirectory(DhtNodes):
         """Yield an example of each kernel call that lookups make."""
         requests = np.zeros(0, nodes.REQUEST)
         results = np.zeros(0, nodes.LOOKUP)
-        yield list_requests, state, self.bundle, self.askers, 0, requests
-        yield routing_kernel(self.bundle), self.bundle, requests, results
-        yield send_queries, state, self.bundle, results
+        yield list_requests, state, self.dht_arrays, self.askers, 0, requests
+        yield routing_kernel(self.dht_arrays), self.dht_arrays, requests, results
+        yield send_queries, state, self.dht_arrays, results
 
     def look_up(self, state: AgentModelState) -> None:
         """Find the host for each query raised in this interval, and send the query there."""
-        send_queries(state, self.bundle, self._router.route(state, self.bundle, self.askers))
+        send_queries(
+            state, self.dht_arrays, self._router.route(state, self.dht_arrays, self.askers)
+        )
 
     def update_liveness(self, state: AgentModelState, boundary_ns: int) -> None:
         """Update which nodes are up, at a step boundary."""
@@ -128,9 +130,9 @@ class DhtDirectory(DhtNodes):
 
     def shares_ppm(self) -> tuple[int, int]:
         """Return the shares of short buckets and of stale contacts that lookups met."""
-        state = nodes.declare(self.bundle)
+        state = nodes.declare(self.dht_arrays)
         return state.short_ppm, state.stale_ppm
 
     def memory_bytes(self) -> int:
         """Bytes of ids, rings and nodes."""
-        return bytes_of(self.bundle, self.askers)
+        return bytes_of(self.dht_arrays, self.askers)

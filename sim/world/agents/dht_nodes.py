@@ -56,7 +56,7 @@ class DhtNodes:
         site = np.asarray(parameters.node_region)
         region = population.region if self.agents else site[members.host]
         self._byzantine = ByzantineNodes(parameters, dht, members, region, population, streams)
-        self.bundle: Bundle = nodes.build(
+        self.dht_arrays: Bundle = nodes.build(
             replace(dht.routing, holders=parameters.directory.replicas),
             members,
             parameters.node_region,
@@ -69,29 +69,31 @@ class DhtNodes:
         if self.agents and parameters.sessions is not None:
             online = population.session & 1
             since_ns, before_ns = past_sessions(parameters.sessions, keys, online)
-            order = self.bundle.member_of
-            self.bundle = with_states(self.bundle, online[order], since_ns[order], before_ns[order])
+            order = self.dht_arrays.member_of
+            self.dht_arrays = with_states(
+                self.dht_arrays, online[order], since_ns[order], before_ns[order]
+            )
         numbers: dict[str, int] = {}
         region_of = [numbers.setdefault(split_site(s)[0], len(numbers)) for s in network.regions]
         served_by = neighbours.served_by
         self.askers = LookupOrigins(
-            _own_nodes(parameters, dht, self.bundle),
+            _own_nodes(parameters, dht, self.dht_arrays),
             np.array([region_of[region] for region in served_by], dtype=np.int16),
         )
 
     def set_liveness(self, up: NDArray[Any], members: NDArray[Any], boundary_ns: int) -> None:
         """Record at a step boundary whether each of `members` is up (1) or down (0)."""
-        change_states(self.bundle, self.bundle.node_of[members], up, boundary_ns)
+        change_states(self.dht_arrays, self.dht_arrays.node_of[members], up, boundary_ns)
 
-    def cut(self, change: LinkChange, now_ns: int) -> None:
+    def on_link_change(self, change: LinkChange, now_ns: int) -> None:
         """Record which hosts can reach each other. Extra delay and loss are not recorded here."""
         nodes.cut_off(
-            self.bundle, change.sources, change.targets, blocked=change.blocked, at_ns=now_ns
+            self.dht_arrays, change.sources, change.targets, blocked=change.blocked, at_ns=now_ns
         )
 
     def attack(self, on: Collection[int]) -> None:
         """Make the nodes of the attacks in `on` misbehave, and all other nodes behave honestly."""
-        self.bundle = self._byzantine.apply_attacks(self.bundle, on)
+        self.dht_arrays = self._byzantine.apply_attacks(self.dht_arrays, on)
 
     def set_host_liveness(self, down: NDArray[np.uint8], boundary_ns: int) -> None:
         """Mark gateway or router nodes as up or down according to the validators that host them."""

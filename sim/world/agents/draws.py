@@ -52,7 +52,7 @@ def scaled_array(bits: U64, bound: int) -> I64:
     return (((bits >> np.uint64(32)) * np.uint64(bound)) >> np.uint64(32)).astype(np.int64)
 
 
-def jittered(median_ns: int, spread_ns: int, shape: list[int], bits: int) -> int:
+def jittered_ns(median_ns: int, spread_ns: int, shape: list[int], bits: int) -> int:
     """Return a one-way delay: the median plus the spread times a jitter quantile, at least 1 ns."""
     return max(1, median_ns + (spread_ns * interpolate(shape, bits) >> 20))
 

@@ -11,7 +11,7 @@ from sim.world.agents.state.model import AgentModelState
 from sim.world.agents.state.registry import base_hosts
 from sim.world.agents.tables import MOVED_IN, TAKEN_OVER
 from sim.world.chance import I64
-from sim.world.registry.placement import hand_over, hosts_array, repaired, shards_of
+from sim.world.registry.placement import hand_over, hosts_array, repair_placement, shards_of
 
 
 class Hosts:
@@ -73,7 +73,7 @@ class Hosts:
         p = self._p
         before = self._current
         down = np.flatnonzero(state.registry.known_down).tolist()
-        after = repaired(before, self._base, p.gateways, p.node_region, down=down)
+        after = repair_placement(before, self._base, p.gateways, p.node_region, down=down)
         records = self._records_by_shard(state, boundary_ns).tolist()
         for move in hand_over(before, after, records, self._record_bytes, down=down):
             state.counts.registry[move.target, TAKEN_OVER, 0] += 1

@@ -84,7 +84,7 @@ class AgentModel:
         self._link_use = LinkUse()
         self._held = HeldMessages(parameters)
         self._meter = GatewayMeter(len(parameters.node_region))
-        self._ahead = ahead = WorkAhead(workload.cell)
+        self._ahead = ahead = WorkAhead(workload.draw_arrivals)
         self._dht: DhtDirectory | None = None
         if parameters.dht is not None:
             from sim.world.agents.dht_directory import DhtDirectory
@@ -177,9 +177,9 @@ class AgentModel:
 
     # -- transactions -------------------------------------------------------------------------
 
-    def made(self, refs: tuple[PayloadRef, ...]) -> tuple[PayloadRef, ...]:
+    def genuine_refs(self, refs: tuple[PayloadRef, ...]) -> tuple[PayloadRef, ...]:
         """Return those of `refs` that a gateway really closed; an attacker may propose others."""
-        return self._payload.made(refs)
+        return self._payload.genuine_refs(refs)
 
     def new_refs(self, validator: int, now_ns: int) -> tuple[PayloadRef, ...]:
         """Return references to batches that `validator` holds and has not yet been given."""

@@ -343,7 +343,7 @@ class PayloadBook:
         self._size = kept
         self._base = base
 
-    def made(self, refs: tuple[PayloadRef, ...]) -> tuple[PayloadRef, ...]:
+    def genuine_refs(self, refs: tuple[PayloadRef, ...]) -> tuple[PayloadRef, ...]:
         """Return those of `refs` that name batches which a gateway really closed."""
         if all(map(self._numbers.__contains__, refs)):
             return refs

@@ -11,9 +11,9 @@ from sim.world.agents.state.codes import SOON
 from sim.world.agents.state.counts import SETBACK_ROW, TrafficCounts
 from sim.world.agents.state.model import AgentModelState
 from sim.world.agents.state.rows import SHARED_ROW
-from sim.world.kernels.events import orders, widened
+from sim.world.kernels.events import grow_pending, orders
 from sim.world.kernels.shared import holds_gil, inlined, records, sparse_zeros
-from sim.world.kernels.slots import USED, WORD, grown
+from sim.world.kernels.slots import USED, WORD, grow_table
 
 
 class RequiredRows(NamedTuple):
@@ -106,12 +106,12 @@ class GrowingState:
         )
         for name in ("messages", "offline_store", "queries", "batches"):
             table = getattr(state, name)
-            if (longer := grown(table, getattr(need, name))) is not table:
+            if (longer := grow_table(table, getattr(need, name))) is not table:
                 state = state._replace(**{name: longer})  # type: ignore[arg-type]
         if len(state.shared):
             state = with_shared(state)
         if state.pending.due.shape[1] < need.events:
-            state = state._replace(pending=widened(state.pending, need.events * 2))
+            state = state._replace(pending=grow_pending(state.pending, need.events * 2))
         if len(state.keys) < need.events:
             keys, opened = (sparse_zeros(need.events * 2, np.int64) for _ in range(2))
             order, carried, unpacked = orders(len(state.down), need.events * 2, 3)

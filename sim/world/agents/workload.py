@@ -183,7 +183,7 @@ class WorkloadDraws:
         if on and place in self._floods:
             self._attacks[place] = self._floods[place]
 
-    def cell(self, step: int) -> Arrivals:
+    def draw_arrivals(self, step: int) -> Arrivals:
         """Draw the arrivals of time step `step`. Their ids start at number << ID_INDEX_BITS."""
         while self._unfilled:
             row, exponent_micro = self._unfilled.popitem()
@@ -211,7 +211,7 @@ class WorkloadDraws:
             size += count
         return columns if size == room else part(columns, 0, size)
 
-    def flooded(self, step: int) -> int:
+    def flood_count(self, step: int) -> int:
         """Return how many of a time step's arrivals, the last ones, belong to floods."""
         return sum(
             self._draw_flood_count(each, step, place) for place, each in self._attacks.items()

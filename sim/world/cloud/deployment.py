@@ -204,7 +204,7 @@ def default_replica(region: str, regions: Sequence[str]) -> str | None:
     return same[(same.index(region) + 1) % len(same)] if len(same) > 1 else None
 
 
-def holds(block: str, zones: int, validators: int) -> bool:
+def has_enough_addresses(block: str, zones: int, validators: int) -> bool:
     """Return whether a block has subnets for all zones, with addresses for all validators."""
     bits = max(0, (zones - 1).bit_length())
     network = ipaddress.IPv4Network(block)

@@ -69,7 +69,7 @@ class Episode:
     records_lost_ns: int
 
 
-def episode(
+def sample_recovery(
     stages: Stages,
     weights: Sequence[int],
     lost: frozenset[int],

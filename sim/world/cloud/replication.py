@@ -26,8 +26,8 @@ class Stream(Generic[Marks]):
     """The records of one region, sent one after another in the order in which they were written.
 
     `copy` is the newest record that has arrived. The standby starts with everything written before
-    the run. Records are sent in pieces: call `take` and then `left` for each piece, and `arrived`
-    in the same order.
+    the run. Records are sent in pieces: call `next_piece_bytes` and then `on_sent` for each
+    piece, and `on_arrival` in the same order.
     """
 
     __slots__ = (
@@ -66,11 +66,11 @@ class Stream(Generic[Marks]):
         self.written_bytes += record.size_bytes
         self.newest_ns = record.written_ns
 
-    def take(self) -> int:
+    def next_piece_bytes(self) -> int:
         """Return the size of the next piece without removing it, or 0 if nothing is waiting."""
         return min(self._piece_bytes, self.waiting[0][1]) if self.waiting else 0
 
-    def left(self, size_bytes: int) -> bool:
+    def on_sent(self, size_bytes: int) -> bool:
         """Record that a piece has been sent, and return whether it is the last of its record."""
         record, rest = self.waiting[0]
         if rest > size_bytes:
@@ -80,7 +80,7 @@ class Stream(Generic[Marks]):
         self._under_way.append(record)
         return True
 
-    def arrived(self, size_bytes: int, *, last: bool) -> None:
+    def on_arrival(self, size_bytes: int, *, last: bool) -> None:
         """Record that a piece has arrived. If it is the `last`, the standby now has its record."""
         self.waiting_bytes -= size_bytes
         self.arrived_bytes += size_bytes

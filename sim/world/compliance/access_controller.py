@@ -73,8 +73,8 @@ class Principal:
 class AccessController:
     """Decides who may do what, and logs every denial and privileged action in `audit`.
 
-    `acting` handles a logged-on principal's request, and `routine` handles frequent actions through
-    the cache. Raises PolicyError if the policies do not parse or do not fit the schema.
+    `authorise` handles a logged-on principal's request, and `routine` handles frequent actions
+    through the cache. Raises PolicyError if the policies do not parse or do not fit the schema.
     """
 
     def __init__(self, settings: Access, audit: AuditLogger) -> None:
@@ -100,7 +100,7 @@ class AccessController:
     def grant(self, name: str, role: str, now_ns: int) -> str:
         """Grant a role and return "", or return why separation of duties forbids it.
 
-        Whether the granter may do so is a separate decision: `acting` with the action `grant_role`.
+        Whether the granter may do so is a separate decision: `authorise` with `grant_role`.
         """
         principal = self.principals[name]
         for one, other in CONFLICTS:
@@ -149,7 +149,7 @@ class AccessController:
         """Return when a role of a principal was last revoked, or -1 if none ever was."""
         return self._revoked_ns.get(name, -1)
 
-    def lapsed(self, name: str, now_ns: int) -> str:
+    def session_error(self, name: str, now_ns: int) -> str:
         """Return why a principal has no valid session, or "" if it has one."""
         principal = self.principals.get(name)
         return "unknown" if principal is None else self._why_session_invalid(principal, now_ns)
@@ -165,7 +165,7 @@ class AccessController:
 
     # Decisions
 
-    def acting(
+    def authorise(
         self,
         name: str,
         action: str,
@@ -183,7 +183,7 @@ class AccessController:
         carried out.
         """
         principal = self.principals.get(name)
-        lapsed = self.lapsed(name, now_ns)
+        lapsed = self.session_error(name, now_ns)
         target = f"{resource[0]}/{resource[1]}"
         if principal is None or lapsed:
             self.audit.append(now_ns, name, action, target, Outcome.DENIED, detail=lapsed)

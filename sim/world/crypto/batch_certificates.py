@@ -53,7 +53,7 @@ class CertificateCosts(NamedTuple):
         """
         if stated is None:
             return cls()
-        sizes, costs, aggregate_ns = schemes.applied(stated.signatures or votes, costs)
+        sizes, costs, aggregate_ns = schemes.sizes_and_costs(stated.signatures or votes, costs)
         signers = 2 * count // 3 + 1
         bitmap_bytes = (count + 7) // 8
         in_block_bytes = ID_BYTES + bitmap_bytes + sizes.of_signers(signers)

@@ -56,7 +56,7 @@ def figures_of(scheme: Scheme | None) -> CustomScheme | None:
     return _KNOWN.get(scheme.kind) if isinstance(scheme, NamedScheme) else scheme
 
 
-def applied(scheme: Scheme | None, costs: CostModel) -> tuple[Sizes, CostModel, int | None]:
+def sizes_and_costs(scheme: Scheme | None, costs: CostModel) -> tuple[Sizes, CostModel, int | None]:
     """Return a scheme's sizes, its costs, and the verification time per signer of an aggregate."""
     own = figures_of(scheme)
     if own is None:

@@ -17,15 +17,24 @@ from sim.world.kernels.cache import is_tuned
 from sim.world.kernels.interpreter import (
     COMPILING_S,
     InterpretedTime,
+    compile_if_slow,
     interpreted,
     is_interpreted,
-    patient,
 )
 from sim.world.kernels.layouts import by_address, kernel_arguments, side_by_side
 
 __all__ = [
-    "COMPILING_S", "InterpretedTime", "by_address", "dispatcher_of", "inner", "interpreted",
-    "is_interpreted", "kept", "patient", "side_by_side", "whole",
+    "COMPILING_S",
+    "InterpretedTime",
+    "by_address",
+    "compile_if_slow",
+    "dispatcher_of",
+    "inner",
+    "interpreted",
+    "is_interpreted",
+    "kept",
+    "side_by_side",
+    "whole",
 ]  # fmt: skip
 
 _unannounced: list[tuple[Any, dict[str, Any], tuple[str, ...]]] = []

@@ -88,7 +88,7 @@ def empty_pending(count: int, capacity: int) -> Pending:
     return Pending(due, np.zeros(count, dtype=np.int64))
 
 
-def widened(pending: Pending, capacity: int) -> Pending:
+def grow_pending(pending: Pending, capacity: int) -> Pending:
     """Return `pending` with room for at least `capacity` events per stage."""
     if pending.due.shape[1] >= capacity:
         return pending
@@ -108,13 +108,13 @@ def orders(stations: int, capacity: int, count: int) -> list[Order]:
 
 
 @inlined
-def ask_ahead(row: Any, keys: Any, i: int, count: int) -> None:
+def prefetch_ahead(row: Any, keys: Any, i: int, count: int) -> None:
     """In a loop over `keys`, prefetch the row of the key `AHEAD` iterations later, or the last."""
     prefetch(row, keys[min(i + AHEAD, count - 1)] & SLOT)
 
 
 @inlined
-def ask_near(row: Any, keys: Any, i: int) -> None:
+def prefetch_next(row: Any, keys: Any, i: int) -> None:
     """Prefetch into the L1 cache the row of the key `NEAR` iterations later.
 
     Use it for rows that were already prefetched into L2. Key arrays have spare room at the end.
@@ -123,7 +123,7 @@ def ask_near(row: Any, keys: Any, i: int) -> None:
 
 
 @inlined
-def ask_far(row: Any, order: Any, place: int) -> None:
+def prefetch_far(row: Any, order: Any, place: int) -> None:
     """Prefetch the row of the key `FAR` positions after `place`, usually a later station's."""
     prefetch(row, peek(order.keys, place + FAR) & SLOT)
 

@@ -49,7 +49,7 @@ class InterpretedTime:
     spent_s = 0.0
 
 
-def patient() -> AbstractContextManager[None]:
+def compile_if_slow() -> AbstractContextManager[None]:
     """Count the CPU time of interpreted kernels; switch to compiled ones after `COMPILING_S`.
 
     Blocks may be nested, so that a long one can switch before it ends.

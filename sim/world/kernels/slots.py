@@ -55,7 +55,7 @@ def in_use(table: Table) -> NDArray[np.bool_]:
     return np.unpackbits(words.view(np.uint8), bitorder="little").view(np.bool_)
 
 
-def grown(table: Table, wanted: int) -> Table:
+def grow_table(table: Table, wanted: int) -> Table:
     """Return the table with more than `wanted` rows; old rows keep their slots."""
     if wanted < len(table.row):
         return table
@@ -127,14 +127,14 @@ def take_listed(table: Any, last: int, count: int) -> None:
 
 
 @inlined
-def give_back(table: Any, slot: int) -> None:
+def free_slot(table: Any, slot: int) -> None:
     """Free a slot. Its row keeps its contents until the slot is allocated again."""
     table.taken[slot >> 6] ^= _ONE << np.uint64(slot & (WORD - 1))
     table.marks[USED] -= 1
 
 
 @inlined
-def give_back_all(table: Any, keys: Any) -> None:
+def free_slots(table: Any, keys: Any) -> None:
     """Free several slots, given as slot numbers or as event keys."""
     for i in range(len(keys)):
         table.taken[(keys[i] & SLOT) >> 6] ^= _ONE << np.uint64(keys[i] & (WORD - 1))

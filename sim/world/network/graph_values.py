@@ -14,7 +14,7 @@ from sim.readers.graph.files import GraphTables
 from sim.readers.graph.records import DRAWN_LABEL
 from sim.readers.table import numbers
 from sim.readers.table.files import CellTable, Roles, choose, folded
-from sim.readers.table.glued_words import separated
+from sim.readers.table.glued_words import separate_words
 from sim.readers.table.headers import spellings_of
 from sim.readers.table.rows import flow_text
 from sim.readers.table.units import notation, size_of, title_notation
@@ -140,7 +140,7 @@ class GraphValues:
         return _merge_columns(edges, "delay", found)
 
     def _is_round_trip(self, edges: CellTable, column: str) -> bool:
-        text = re.sub(r"(?<=[a-z])(?=[A-Z])", " ", separated(column)).lower()
+        text = re.sub(r"(?<=[a-z])(?=[A-Z])", " ", separate_words(column)).lower()
         stated = measures_in(re.sub(r"(?<![a-z])ping", "rtt", text))
         measures = self._source.measures or stated
         captions = (edges.title, *(f"{name} {it}" for name, it in self._own.items()))

@@ -15,7 +15,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from sim.readers.table.files import CellTable, TableFile, choose, folded, read_table, remembered
-from sim.readers.table.glued_words import separated
+from sim.readers.table.glued_words import separate_words
 from sim.readers.table.rows import flow_text, is_summary
 from sim.readers.table.settings import STATISTIC_COLUMNS, check_one_setting, statistic_in
 from sim.readers.table.units import BRACKETS, BYTE_RATES, header_unit, notation
@@ -219,7 +219,7 @@ def coordinates(table: CellTable, advice: str = "") -> list[tuple[int, int] | No
     ]
 
 
-def located(source: LatencyTable, name: str) -> Region | None:
+def locate_place(source: LatencyTable, name: str) -> Region | None:
     """Return a place with the coordinates that `places` gives it, or None."""
     at = read_places(source.places).get(_key(name)) if source.places else None
     return None if at is None else regions.custom_region(name, *at)
@@ -374,7 +374,7 @@ def _check_usual(table: CellTable, text: str, advice: str) -> None:
 
 def measures_in(text: str) -> Measures | None:
     """Return whether a text names round trips or one-way delays; None for neither or both."""
-    text = re.sub(r"(?<=[a-z])(?=[A-Z])", " ", separated(text)).lower()
+    text = re.sub(r"(?<=[a-z])(?=[A-Z])", " ", separate_words(text)).lower()
     text = re.sub(r"half[ _-](?:rtt|round.?trip)|rtt(?: ?\(\w+\))? ?/ ?2\b", "one way", text)
     stated = [measures for measures, pattern in _PATTERNS.items() if re.search(pattern, text)]
     return stated[0] if len(stated) == 1 else None

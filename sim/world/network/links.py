@@ -181,7 +181,7 @@ def partition(
     )
 
 
-def blocking(links: Iterable[tuple[int, int]]) -> list[LinkRule]:
+def drop_rules(links: Iterable[tuple[int, int]]) -> list[LinkRule]:
     """Return few rules that drop everything on some links, each given as (sender, receiver)."""
     receivers: dict[int, list[int]] = {}
     for sender, receiver in sorted(links):
@@ -211,7 +211,7 @@ class LinkVerdict(NamedTuple):
 DROPPED: Final = LinkVerdict(True)
 
 
-def stopped(verdict: LinkVerdict | None) -> bool:
+def is_lost(verdict: LinkVerdict | None) -> bool:
     """Return whether a message is dropped or corrupted."""
     return verdict is not None and (verdict.dropped or verdict.corrupted)
 

@@ -14,7 +14,7 @@ from numpy.typing import NDArray
 
 from sim.world.chance import I64, begin_array, mix, proceed_array
 from sim.world.network.dissemination import gossip_peers
-from sim.world.network.links import PPB, LinkRule, LinkVerdict, stopped
+from sim.world.network.links import PPB, LinkRule, LinkVerdict, is_lost
 from sim.world.network.tables import NetworkTables
 
 UNREACHED = 1 << 61
@@ -24,7 +24,7 @@ _PAUSE_BITS: Final = 16
 class RuledLinks(Protocol):
     """The links between all nodes, with their rules."""
 
-    def ruled(self, source: int, to: int, sent_ns: int, bits: int) -> LinkVerdict | None:
+    def link_verdict(self, source: int, to: int, sent_ns: int, bits: int) -> LinkVerdict | None:
         """Return the verdict of the link rules on a message. `bits` seeds their random draws."""
 
     def is_blocked(self, source: int, to: int, now_ns: int) -> bool:
@@ -78,7 +78,7 @@ class PeerGraph:
             taken += (bits >> np.uint64(64 - _PAUSE_BITS)).astype(np.int64) * most_ns >> _PAUSE_BITS
         return taken
 
-    def ruled(
+    def apply_rules(
         self, rules: list[LinkRule], links: RuledLinks, regions: I64, message: int, now_ns: int
     ) -> RuledEdges | None:
         """Return the effects of the link `rules` on each edge, or None if there are no rules."""
@@ -91,8 +91,8 @@ class PeerGraph:
         added = np.zeros(len(draws), np.int64)
         is_blocked = np.zeros(len(draws), np.bool_)
         for edge, ends in enumerate(zip(self._from.tolist(), self._to.tolist(), strict=True)):
-            verdict = links.ruled(*ends, now_ns, draws[edge])
-            if stopped(verdict):
+            verdict = links.link_verdict(*ends, now_ns, draws[edge])
+            if is_lost(verdict):
                 added[edge] = UNREACHED
                 is_blocked[edge] = links.is_blocked(*ends, now_ns)
             elif verdict is not None:

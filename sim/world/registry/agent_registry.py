@@ -19,7 +19,13 @@ from numpy.typing import NDArray
 from sim.world.chance import U64, Chance, mix
 from sim.world.network.tables import NetworkTables
 from sim.world.registry.limits import ADMITTED, VERDICTS, RegistrationBuckets, RegistrationMeter
-from sim.world.registry.placement import Movement, Placement, coordinator, hand_over, repaired
+from sim.world.registry.placement import (
+    Movement,
+    Placement,
+    coordinator,
+    hand_over,
+    repair_placement,
+)
 from sim.world.registry.quorum import DOWN_NS, quorum_size, quorum_wait_ns
 from sim.world.registry.record_store import (
     ANY_TIME_NS,
@@ -456,7 +462,7 @@ class AgentRegistry:
         before = self._replicas.hosts
         down = self._replicas.long_down(now_ns)
         gateways = sorted({host for row in p.placement for host in row})
-        after = repaired(before, p.placement, gateways, p.node_region, down=down, left=left)
+        after = repair_placement(before, p.placement, gateways, p.node_region, down=down, left=left)
         unable = [h for h in range(len(p.node_region)) if not self._replicas.up(h)]
         moves = hand_over(before, after, self._store.by_shard.tolist(), record_bytes, down=unable)
         self._replicas.move(after, now_ns)

@@ -73,7 +73,7 @@ def place(
     return tuple(rows)
 
 
-def repaired(
+def repair_placement(
     current: Placement,
     base: Placement,
     gateways: Sequence[int],

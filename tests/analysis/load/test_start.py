@@ -9,7 +9,7 @@ from sim.analysis.diagnosis.limits import RunLimits
 from sim.analysis.load.judge import judge_load
 from sim.engine.judging.machine_use import MachineAccount
 from sim.engine.probe import Probe
-from sim.search.capacity.resources import relief
+from sim.search.capacity.resources import upgrade_of
 from sim.search.plan.loads import limits_of as plan_limits
 from sim.search.plan.loads import scaled_up
 from tests.analysis.load.networks import QUIET, REGIONS, four_regions, poisson
@@ -74,7 +74,7 @@ def test_a_bucket_that_lives_on_its_burst_is_full(changes, setting, used):
     assert judgement.reason == "full"
     assert not judgement.refusals
     full = judgement.resource
-    assert relief(limits.account.scenario, full.station, full.lane).setting == setting
+    assert upgrade_of(limits.account.scenario, full.station, full.lane).setting == setting
     uses = [use.used_ppm / 1e6 for use in limits.account.uses() if use.station == full.station]
     # Three standard errors of 160 registrations, or more of the 3,200 requests under the quota.
     assert sum(uses) / len(uses) == pytest.approx(used, rel=0.12 if QUOTA in changes else 0.24)

@@ -11,7 +11,7 @@ import pytest
 
 from sim import load_scenario, open_run, run
 from sim.analysis.formatting import metric_label
-from sim.engine.judging.untested import foreseen
+from sim.engine.judging.untested import untested_warnings
 from sim.engine.probe import Probe
 from sim.experiments.recovery import recoveries, rpo_ns
 from sim.export.report.page import render
@@ -89,7 +89,7 @@ def test_an_attack_tests_once_it_strikes(
     attack: dict[str, Any], faults: list[Any], verdict: str, tmp_path: Path
 ) -> None:
     asked = scenario(tmp_path, duration="2 s", adversaries=[VOTER | attack], faults=faults)
-    assert not foreseen(asked)
+    assert not untested_warnings(asked)
     assert run(asked, tmp_path).verdict.outcome == verdict
 
 
@@ -113,7 +113,7 @@ def test_a_duration_on_the_command_line_shortens_and_in_a_file_is_an_error(tmp_p
     }
     file = written(tmp_path, scenario_text(duration=None, **long))
     short = load_scenario(file, ["duration=2s"])
-    assert foreseen(short) == [
+    assert untested_warnings(short) == [
         "the shortened run ends too early for adversaries.0 (double_vote), faults.0 (crash)"
     ]
     done = Ran(run(short, tmp_path))

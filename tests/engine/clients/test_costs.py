@@ -11,7 +11,7 @@ import pytest
 from sim.analysis.diagnosis.limits import RunLimits
 from sim.engine.probe import Probe
 from sim.scenario.notes.format_notes import format_notes
-from sim.search.capacity.resources import relief
+from sim.search.capacity.resources import upgrade_of
 from tests.engine.worlds import MS, SECOND, Ran, on_disk, ran, scenario
 from tests.support.paths import ROOT
 from tests.tiers import slow_after
@@ -117,7 +117,7 @@ def test_execution_limits_the_answers_and_is_the_bottleneck(tmp_path: Path) -> N
     assert load is not None
     assert load.resource == "CPU for executing transactions"
     assert load.sustained_ppm > 900_000
-    more = relief(asked, load.station, load.lane)
+    more = upgrade_of(asked, load.station, load.lane)
     assert more is not None
     assert (more.setting, more.after) == ("clients.costs.execution_workers", "4")
 

@@ -24,7 +24,7 @@ def test_every_region_of_the_main_job_is_lost_once() -> None:
     scenario = load_scenario(FILE)
     lost = [point.scenario.faults[0].regions for point in scenario.points()]
     assert sorted(lost) == sorted((region,) for region in scenario.validators.placement.regions)
-    expected = Trials(scenario).expected
+    expected = Trials(scenario).prediction
     outcomes = {(place.scope, expected(place).chain) for place in places(scenario)}
     assert outcomes == {("zone", "goes on"), ("region", "goes on"), ("provider", "halts")}
 

@@ -16,7 +16,7 @@ from sim.cli.main import main
 from sim.engine.clouds.resolve import stages_of
 from sim.experiments.recovery import (
     SCOPES,
-    chosen,
+    best_topologies,
     confirm,
     meets,
     quantile,
@@ -36,7 +36,7 @@ from sim.world.cloud.recovery import (
     BY_ITSELF,
     BY_STANDBY,
     Stages,
-    episode,
+    sample_recovery,
     views_ns,
 )
 from sim.world.cloud.settings import Recovery
@@ -83,7 +83,7 @@ def stream(name: str = "a"):  # type: ignore[no-untyped-def]
 
 
 def test_while_the_rest_makes_a_quorum_nobody_does_anything() -> None:
-    found = episode(stages(), [10] * 10, frozenset({0, 1, 2}), 67, 3600 * S, stream())
+    found = sample_recovery(stages(), [10] * 10, frozenset({0, 1, 2}), 67, 3600 * S, stream())
     assert found.how == BY_ITSELF
     assert (found.detection_ns, found.decision_ns, found.chain_lost_ns) == (0, 0, 0)
     assert found.rto_ns == found.consensus_ns
@@ -92,7 +92,9 @@ def test_while_the_rest_makes_a_quorum_nobody_does_anything() -> None:
 def test_stages_add_up_where_a_standby_is_needed() -> None:
     cases: tuple[tuple[Literal["warm", "backup"], int], ...] = (("warm", 0), ("backup", 900))
     for standby, extra in cases:
-        found = episode(stages(standby), [10] * 10, frozenset(range(4)), 67, 10**6 * S, stream())
+        found = sample_recovery(
+            stages(standby), [10] * 10, frozenset(range(4)), 67, 10**6 * S, stream()
+        )
         assert found.how == BY_STANDBY
         # Three checks that fail, the first of them within 30 s.
         assert 60 * S <= found.detection_ns < 90 * S
@@ -105,16 +107,16 @@ def test_stages_add_up_where_a_standby_is_needed() -> None:
 
 
 def test_a_commit_can_be_lost_where_all_its_signers_are() -> None:
-    found = episode(stages(), [10] * 10, frozenset(range(7)), 67, 10**6 * S, stream())
+    found = sample_recovery(stages(), [10] * 10, frozenset(range(7)), 67, 10**6 * S, stream())
     assert found.chain_lost_ns == found.records_lost_ns == 20 * S
 
 
 def test_a_short_incident_is_over_before_anybody_decides() -> None:
-    found = episode(stages(), [10] * 10, frozenset(range(5)), 67, 60 * S, stream())
+    found = sample_recovery(stages(), [10] * 10, frozenset(range(5)), 67, 60 * S, stream())
     assert found.how == BY_ITS_END
     assert 160 * S <= found.rto_ns <= 185 * S
     assert (found.chain_lost_ns, found.records_lost_ns) == (0, 0)
-    none = episode(stages("none"), [10] * 10, frozenset(range(5)), 67, 10**5 * S, stream())
+    none = sample_recovery(stages("none"), [10] * 10, frozenset(range(5)), 67, 10**5 * S, stream())
     assert none.how == BY_ITS_END
     assert none.rto_ns > 10**5 * S
 
@@ -209,9 +211,9 @@ def test_topologies_are_ranked_by_what_meets_both_targets() -> None:
     assert region.best == ("five_regions_warm",)
     # A zone costs neither of those with a stream anything.
     assert set(ranked[0].best) == {"two_regions_warm", "five_regions_warm"}
-    assert chosen(ranked) == ("five_regions_warm",)
-    assert set(chosen(rankings(drawn(*names[:2], draws=2)))) >= {"two_regions_warm"}
-    assert chosen([]) == ()
+    assert best_topologies(ranked) == ("five_regions_warm",)
+    assert set(best_topologies(rankings(drawn(*names[:2], draws=2)))) >= {"two_regions_warm"}
+    assert best_topologies([]) == ()
 
 
 def test_a_recovery_without_a_copy_meets_nothing() -> None:
@@ -224,7 +226,7 @@ def test_a_recovery_without_a_copy_meets_nothing() -> None:
 
 def test_arithmetic_expects_by_what_is_left() -> None:
     five = topology("five_regions_warm")
-    expected = Trials(five).expected
+    expected = Trials(five).prediction
     regions = [expected(place) for place in places(five) if place.scope == "region"]
     assert [each.chain for each in regions] == ["goes on"] * 5
     assert [expected(p).chain for p in places(five) if p.scope == "provider"] == ["halts"] * 2

@@ -9,7 +9,7 @@ import pytest
 from sim import load_scenario, open_run, run
 from sim.engine.faults.resolve import firewall_rules
 from sim.settings.errors import ScenarioErrors
-from sim.world.cloud.deployment import Site, default_blocks, holds
+from sim.world.cloud.deployment import Site, default_blocks, has_enough_addresses
 from sim.world.cloud.settings import Clouds, ValidatorTraffic
 from tests.shared_runs import shared_run
 from tests.support.paths import ROOT
@@ -51,8 +51,8 @@ def test_subnets_hold_all_validators_and_zones() -> None:
     site = Site("aws:us-gov-west-1", "10.0.0.0/16", 3, 20)
     assert [s.block for s in site.subnets()] == ["10.0.0.0/18", "10.0.64.0/18", "10.0.128.0/18"]
     assert [s.validators for s in site.subnets()] == [7, 7, 6]
-    assert holds("10.0.0.0/26", 3, 33)
-    assert not holds("10.0.0.0/26", 3, 34)
+    assert has_enough_addresses("10.0.0.0/26", 3, 33)
+    assert not has_enough_addresses("10.0.0.0/26", 3, 34)
     assert default_blocks(["a", "b"]) == {"a": "10.16.0.0/16", "b": "10.17.0.0/16"}
 
 

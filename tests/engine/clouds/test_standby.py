@@ -40,19 +40,21 @@ def test_a_stream_holds_what_has_not_arrived_and_says_how_old_the_copy_is() -> N
     stream.write(ReplicatedRecord(6 * S, 250, 1))
     stream.write(ReplicatedRecord(7 * S, 50, 2))
     assert stream.age_ns(8 * S) == 8 * S
-    assert [(stream.take(), stream.left(stream.take())) for _ in range(4)] == [
+    assert [
+        (stream.next_piece_bytes(), stream.on_sent(stream.next_piece_bytes())) for _ in range(4)
+    ] == [
         (100, False),
         (100, False),
         (50, True),
         (50, True),
     ]
-    assert stream.take() == 0
-    stream.arrived(100, last=False)
-    stream.arrived(100, last=False)
+    assert stream.next_piece_bytes() == 0
+    stream.on_arrival(100, last=False)
+    stream.on_arrival(100, last=False)
     assert (stream.copy.marks, stream.waiting_bytes) == (0, 100)
-    stream.arrived(50, last=True)
+    stream.on_arrival(50, last=True)
     assert (stream.copy.marks, stream.age_ns(8 * S)) == (1, 2 * S)
-    stream.arrived(50, last=True)
+    stream.on_arrival(50, last=True)
     assert (stream.copy.marks, stream.age_ns(8 * S)) == (2, 0)
     assert stream.drain() == (300, 300)
     stream.steady = True

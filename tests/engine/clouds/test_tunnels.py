@@ -10,7 +10,7 @@ import pytest
 
 import sim
 from sim.analysis.utilisation import station_loads
-from sim.search.capacity.resources import relief
+from sim.search.capacity.resources import upgrade_of
 from sim.settings.errors import ScenarioErrors
 from sim.world.cloud.settings import Tunnels
 from sim.world.cloud.tunnels import Tunnel, tunnels_between
@@ -117,7 +117,7 @@ def test_consensus_alone_saturates_a_tunnel_which_is_then_the_bottleneck(tmp_pat
     top = station_loads(ran.run, asked)[0]
     assert top.located in (f"tunnel to {AZURE} from {EAST}", f"tunnel to {EAST} from {AZURE}")
     assert top.sustained_ppm > 500_000
-    doubled = relief(asked, top.station, top.lane)
+    doubled = upgrade_of(asked, top.station, top.lane)
     assert doubled is not None
     assert (doubled.setting, doubled.after) == ("clouds.tunnels.bandwidth", "2.5 Gbit/s")
 

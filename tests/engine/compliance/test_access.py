@@ -51,7 +51,7 @@ def act(made: AccessController, name: str, action: str, **how: Any) -> tuple[boo
     attributes = how.pop("attributes", {"region": "east"})
     how.setdefault("mfa", True)
     now = how.pop("now_ns", S)
-    return made.acting(name, action, resource, now, attributes=attributes, **how)[:2]
+    return made.authorise(name, action, resource, now, attributes=attributes, **how)[:2]
 
 
 def test_an_action_needs_its_role() -> None:

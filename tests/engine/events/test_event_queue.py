@@ -13,7 +13,7 @@ from sim.engine.events.compiled_queue import NativeCall
 from sim.engine.events.loop import SimPyLoop
 from sim.engine.events.simpy_queue import EngineCall
 from sim.engine.transport import draws
-from sim.world.chance import MASK, Chance, as_word, mix, mix_word
+from sim.world.chance import MASK, Chance, as_i64, mix, mix_i64
 from sim.world.crypto.costs import known_costs
 from sim.world.network.tables import uniform_tables
 
@@ -64,7 +64,7 @@ def test_an_event_keeps_its_place_outside_the_queue(kind, call):
 
 @given(st.integers(0, MASK), st.integers(0, 1 << 62), st.integers(0, 1 << 62))
 def test_a_hash_in_machine_words_has_the_same_bits(key, a, b):
-    assert mix_word(as_word(key), a, b) & MASK == mix(key, a, b)
+    assert mix_i64(as_i64(key), a, b) & MASK == mix(key, a, b)
 
 
 def sender():
@@ -81,12 +81,12 @@ def test_signing_takes_what_the_cost_model_draws():
 @pytest.mark.skipif(not IS_PACKED, reason="only compiled code orders receivers by a loop")
 def test_receivers_are_ordered_alike_by_a_loop_and_by_numpy():
     drawn, _ = sender()
-    assert all(drawn.order(number) == drawn.star(number)[0] for number in range(20))
+    assert all(drawn.order(number) == drawn.sample_broadcast(number)[0] for number in range(20))
 
 
 def test_copies_are_drawn_alike_one_by_one_and_together():
     drawn, _ = sender()
-    receivers, *together = drawn.star(6)
+    receivers, *together = drawn.sample_broadcast(6)
     assert sorted(receivers) == [to for to in range(30) if to != 3]
-    alone = [drawn.copy(to, 1, to % 2, 7, True) for to in receivers]
+    alone = [drawn.sample_copy(to, 1, to % 2, 7, True) for to in receivers]
     assert list(zip(*together, strict=True)) == alone

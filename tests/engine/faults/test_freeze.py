@@ -9,7 +9,7 @@ import pytest
 import sim
 from sim.engine.build import build
 from sim.engine.lifecycle.pickling import read_image, write_image
-from sim.engine.transport.node import core_of
+from sim.engine.transport.node import state_machine_of
 from sim.live.plan import obstacles
 from sim.record.tables.recorder import NullRecorder
 from sim.settings.errors import ScenarioErrors
@@ -158,7 +158,9 @@ def test_a_checkpoint_holds_what_waits(tmp_path: Path) -> None:
     states = []
     for each in (world, read_image(tmp_path / "image", sink)):
         each.advance(600 * MS)
-        states.append((each.env.queue.turns, [core_of(node).committed for node in each.nodes]))
+        states.append(
+            (each.env.queue.turns, [state_machine_of(node).committed for node in each.nodes])
+        )
     assert states[0] == states[1]
     assert min(states[0][1]) >= max(states[0][1]) - 1
 

@@ -15,7 +15,7 @@ from sim.engine.faults.resolve import fault_injections, link_rules
 from sim.engine.resolved import resolve
 from sim.world.chance import Chance, mix
 from sim.world.network.link_effects import LinkEffect, link_effects
-from sim.world.network.links import LinkRules, added_ns, stopped
+from sim.world.network.links import LinkRules, added_ns, is_lost
 from tests.engine.worlds import AGENTS, EAST, MS, SECOND, WEST, ran, scenario, world
 
 Settings = dict[str, Any]
@@ -59,7 +59,7 @@ def test_a_delay_does_not_hide_a_partition(tmp_path: Path, sections: Settings) -
 def test_a_delay_does_not_join_the_sides_of_twins(tmp_path: Path) -> None:
     twins = {"kind": "twins", "nodes": {"ids": [0]}, "sides": [{"ids": [1]}, {"ids": [2, 3]}]}
     links = links_of(tmp_path, network=SLOWER_BY_RULE, faults=[SLOWER], adversaries=[twins])
-    assert stopped(links.judge(1, 2, 0, 0))
+    assert is_lost(links.judge(1, 2, 0, 0))
     assert on_agents(links, 0)[1, 2].blocked
     assert added_ns(links.judge(0, 2, 0, 0)) == 2 * MS
 
@@ -85,7 +85,7 @@ def test_agents_and_validators_get_the_same_loss_and_delay(tmp_path: Path) -> No
     assert effects[0, 1] == LinkEffect(False, 0, 0)
     count = 20_000
     verdicts = (links.judge(0, 2, 0, mix(7, number)) for number in range(count))
-    delays = [added_ns(verdict) for verdict in verdicts if not stopped(verdict)]
+    delays = [added_ns(verdict) for verdict in verdicts if not is_lost(verdict)]
     assert abs(len(delays) - count * arriving) < 5 * math.sqrt(count * arriving * (1 - arriving))
     assert abs(sum(delays) / len(delays) - mean_ns) < 5 * 15 * MS / math.sqrt(len(delays))
 

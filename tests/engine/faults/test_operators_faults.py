@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from sim.engine.transport.node import core_of
+from sim.engine.transport.node import state_machine_of
 from sim.faults.rollout import MONITORS, MONITORS_OF_ANY_PROTOCOL
 from sim.scenario.notes.warnings import warnings_of
 from sim.settings.errors import ScenarioErrors
@@ -160,7 +160,7 @@ def test_erasing_leaves_nothing_of_a_validators_past(tmp_path: Path) -> None:
     running = world(tmp_path, **sections_of(tmp_path, "tendermint"))
     running.start()
     running.advance(300 * MS)
-    core = core_of(running.nodes[0])
+    core = state_machine_of(running.nodes[0])
     assert core.committed
     core.erase()
     blank = core.twin()

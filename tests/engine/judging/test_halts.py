@@ -11,7 +11,7 @@ from typer.testing import CliRunner
 
 import sim
 from sim.cli.main import app
-from sim.engine.judging.halts import standing
+from sim.engine.judging.halts import chain_state
 from sim.export.report.page import render
 from sim.record.metrics.summary import ChainState
 from tests.engine.worlds import (
@@ -64,7 +64,7 @@ def stood(folder: Path, *, has_stopped: bool = True, **sections: Any) -> ChainSt
     built.start()
     built.advance(2 * SECOND)
     assert not has_stopped or built.chain_rows.last_commit_ns < 1.5 * SECOND
-    return standing(built)
+    return chain_state(built)
 
 
 HALTS = {
@@ -156,12 +156,12 @@ def test_a_chain_called_halted_never_reaches_another_epoch(at_ms: int, tmp_path:
     built = world(tmp_path, faults=[crash([2, 3], f"{at_ms} ms", None)])
     built.start()
     built.advance(at_ms * 1_000_000)
-    early, epoch = standing(built), built.chain_rows.epochs()[-1]
+    early, epoch = chain_state(built), built.chain_rows.epochs()[-1]
     is_near_the_end = built.chain_rows.height - epoch.root_height >= 7
     built.advance(3 * SECOND)
     assert (early.halted_since_ns is None) == is_near_the_end
     assert is_near_the_end or built.chain_rows.epochs()[-1] is epoch
-    assert standing(built).halted_since_ns == built.chain_rows.last_commit_ns
+    assert chain_state(built).halted_since_ns == built.chain_rows.last_commit_ns
 
 
 @pytest.mark.integration

@@ -18,7 +18,7 @@ from sim.engine.probe import Probe
 from sim.engine.validators.servers import Servers
 from sim.record.tables.closed import ClosedTables
 from sim.scenario.model import Scenario
-from sim.search.capacity.resources import relief
+from sim.search.capacity.resources import upgrade_of
 from tests.engine.worlds import WEST, on_disk
 
 US = ["aws:us-east-1", "aws:us-east-2", "aws:us-west-1", "aws:us-west-2"]
@@ -158,7 +158,7 @@ def test_disks_and_connections_are_limited_if_stated(change, resource, used_ppm)
     assert limits.limit.resource == resource
     assert limits.limit.sustained_ppm == pytest.approx(used_ppm, rel=0.05)
     assert resource in limits.overload
-    doubled = relief(limits.account.scenario, limits.limit.station, limits.limit.lane)
+    doubled = upgrade_of(limits.account.scenario, limits.limit.station, limits.limit.lane)
     assert limits_of(doubled.scenario).busiest.sustained_ppm == limits.limit.sustained_ppm // 2
 
 
@@ -234,7 +234,7 @@ def test_a_flow_limit_is_not_taken_for_the_size_of_blocks() -> None:
     narrow = clients("pbft", "network.flow_limit=2 Mbit/s", "consensus.max_block_transactions=100")
     limits = limits_of(narrow)
     assert limits.limit.station == "flow"
-    assert relief(narrow, "flow", limits.limit.lane).after == "4 Mbit/s"
+    assert upgrade_of(narrow, "flow", limits.limit.lane).after == "4 Mbit/s"
 
 
 @pytest.mark.slow
@@ -264,7 +264,7 @@ def test_a_relief_doubles_each_machines_own_lane() -> None:
     """The lane of agents' messages is a quarter of 3.125 Gbit/s at AWS, and of 12.5 at Azure."""
     machines = "validators.machine={aws: 'aws:m6i.2xlarge', az: 'az:Standard_D8s_v5'}"
     mixed = gateways(machines, "validators.placement=[aws:us-east-1, az:eastus]")
-    wider = relief(mixed, "uplink", "agents", 0)
+    wider = upgrade_of(mixed, "uplink", "agents", 0)
     assert (wider.before, wider.after) == ("781.2 Mbit/s", "1.562 Gbit/s")
     old, new = (Servers(each) for each in (mixed, wider.scenario))
     for node in (0, 3):
@@ -297,7 +297,7 @@ def test_a_mempool_that_refuses_transactions_is_the_limit() -> None:
     """Four mempools of 10 hold 40 transactions, which take about 0.1 s: 400 of 1,000 per second."""
     limits = limits_of(clients("pbft", "clients.mempool=10", duration="2 s"))
     assert limits.summary == "the limit is the space in the mempool: 100.0 % in use"
-    assert relief(limits.account.scenario, "block", limits.limit.lane).after == "20"
+    assert upgrade_of(limits.account.scenario, "block", limits.limit.lane).after == "20"
 
 
 def test_an_uplink_sends_no_more_than_its_flows_carry() -> None:

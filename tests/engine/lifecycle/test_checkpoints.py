@@ -56,7 +56,7 @@ def interrupted(scenario, out, at_ns):
 def test_a_world_that_stops_twice_has_its_stored_digests(name, tmp_path, caplog):
     path = ROOT / "scenarios" / f"{WORLDS[name].scenario}.yaml"
     scenario = sim.load_scenario(path, WORLDS[name].overrides()).points()[0].scenario
-    why, reached_ns, saved = checkpoints.obstacle(scenario), 0, tmp_path / "c" / "0-0"
+    why, reached_ns, saved = checkpoints.why_unsupported(scenario), 0, tmp_path / "c" / "0-0"
     for third in (1, 2, 4):
         stop_ns = scenario.duration_ns * third // 3
         began_ns, result = part_of(scenario, tmp_path / str(third), saved, stop_ns)

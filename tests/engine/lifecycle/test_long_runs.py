@@ -16,7 +16,7 @@ from sim.plots import run as figures
 from sim.record.tables.definitions import table_of
 from sim.record.tables.digests import canonical
 from sim.record.tables.steps import STEPPED
-from sim.scenario.notes.offered import offered
+from sim.scenario.notes.offered import offered_requests
 from sim.study.replay import compare_replay, replay
 from tests.support.paths import ROOT
 
@@ -122,7 +122,7 @@ def test_the_day_begins_in_the_american_evening(tmp_path):
     scenario = sim.load_scenario(SCENARIOS / "a_day.yaml", ["duration=3s", "agents.count=50000"])
     rows = sim.open_run(sim.run(scenario, tmp_path).path).table("traffic").collect()
     sent = rows.filter(kind="message", outcome="offered")
-    assert sent["messages"].sum() == pytest.approx(offered(scenario)["messages"], rel=0.03)
+    assert sent["messages"].sum() == pytest.approx(offered_requests(scenario)["messages"], rel=0.03)
     west, europe = (
         sent.filter(source_region=name)["messages"].sum() / share
         for name, share in (("aws:us-gov-west-1", 15), ("aws:eu-central-1", 3))

@@ -15,7 +15,7 @@ from sim.engine.probe import Probe
 from sim.engine.programs.wire import KeptProcesses, NotRepeatable
 from sim.engine.run import run as simulate
 from sim.record.machine import cpu_time_ns
-from sim.search.explore.programs.account import told
+from sim.search.explore.programs.account import trace_finding
 from sim.search.explore.programs.nemesis import Nemesis
 from sim.search.explore.programs.tactics import TACTICS
 from sim.search.explore.programs.trials import run_trial, under_test
@@ -116,7 +116,7 @@ def test_the_search_finds_crashes_and_stalls(
     file = planted(starter("python"), tmp_path, right, wrong)
     found = sim.explore(file, budget="10 min", workers=0, shorten=False, progress=False)
     assert found.finding == finding
-    assert told(dict(found.scenario))[0] == found.found
+    assert trace_finding(dict(found.scenario))[0] == found.found
 
 
 def test_a_twin_that_fails_is_no_finding(starter: Starter, monkeypatch: pytest.MonkeyPatch) -> None:

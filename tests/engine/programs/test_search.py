@@ -108,7 +108,7 @@ def test_the_effort_states_the_time_of_shrinking(tmp_path, monkeypatch) -> None:
         return plain
 
     monkeypatch.setattr("sim.search.explore.programs.search.cpu_time_ns", lambda: clock_ns[0])
-    monkeypatch.setattr("sim.search.explore.programs.search.shrunk", shrunk)
+    monkeypatch.setattr("sim.search.explore.programs.search.shrink_scenario", shrunk)
     found = sim.explore(small_raft(tmp_path, "half_is_a_majority"), **QUIETLY)
     assert found.values()["shrinking_cpu_s"] == 58
     assert "and 58.0 s more to shrink" in dict(found.card().lines)["effort"]

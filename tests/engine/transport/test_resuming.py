@@ -32,8 +32,10 @@ def test_a_look_at_all_pairs_after_each_outage_would_find_nothing_more(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     scans = []
-    scan = ConnectionOutages.links_changed
-    monkeypatch.setattr(ConnectionOutages, "links_changed", lambda self: scans.append(scan(self)))
+    scan = ConnectionOutages.on_links_changed
+    monkeypatch.setattr(
+        ConnectionOutages, "on_links_changed", lambda self: scans.append(scan(self))
+    )
     digest = sim.run(SCENARIO, tmp_path).digest
     few = len(scans)
     monkeypatch.setattr(Connections, "_have_conditions_changed", lambda _: True)

@@ -8,7 +8,7 @@ import pytest
 from sim.engine.probe import Probe
 from sim.engine.transport.accounts import MessageTrace
 from sim.engine.transport.draws import FEW
-from sim.engine.transport.order import drawn_order
+from sim.engine.transport.order import shuffle_ties
 from tests.engine.worlds import crash, ran, scenario
 
 EVEN = {
@@ -19,7 +19,7 @@ EVEN = {
 
 def test_only_messages_of_different_senders_to_one_receiver_change_places():
     ends = [(1, 0), (1, 5), (2, 0), (3, 6), (1, 0), (3, 6)]
-    orders = Counter(tuple(drawn_order(ends, key, 7)) for key in range(400))
+    orders = Counter(tuple(shuffle_ties(ends, key, 7)) for key in range(400))
     assert set(orders) == {(0, 1, 4, 3, 2, 5), (2, 1, 0, 3, 4, 5)}
     assert min(orders.values()) > 150
 

@@ -10,7 +10,7 @@ import pytest
 
 from sim import load_scenario
 from sim.analysis.story.headlines import headlines
-from sim.scenario.rules.protocol import ON_WORDS
+from sim.scenario.rules.protocol import ON_SIGNED_MESSAGES
 from tests.engine.worlds import AGENTS, SECOND, Ran, crash, on_disk, ran
 from tests.shared_runs import shared_run
 from tests.support.paths import ROOT
@@ -161,7 +161,7 @@ def test_a_scheme_decides_size_and_cost_of_certificates(kind, tmp_path) -> None:
 
 
 @pytest.mark.integration
-@pytest.mark.parametrize("attack", slow_after(1, ON_WORDS))
+@pytest.mark.parametrize("attack", slow_after(1, ON_SIGNED_MESSAGES))
 def test_attacks_act_on_the_messages_of_baselines(attack, tmp_path) -> None:
     needs = {
         "any_message": {"every": "20 ms"},

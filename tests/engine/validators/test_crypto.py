@@ -9,7 +9,7 @@ import pytest
 
 from sim.attacks.base import Edited, ValidatorAttack
 from sim.engine import assembly
-from sim.engine.attacks.attach import AttackedCore, TimedAttack
+from sim.engine.attacks.attach import AttackedValidator, TimedAttack
 from sim.engine.build import Replicate
 from sim.protocol.effects import Accused, Certified, Rejected, Send
 from sim.protocol.messages import (
@@ -163,7 +163,7 @@ def attacked(folder: Path, attack: Any, signatures: str) -> Replicate:
         crypto={**FAST, "signatures": signatures},
     )
     forger = made.nodes[FORGER]
-    forger.take_over(AttackedCore(forger.attacked.core, (TimedAttack(0, attack, 0, 1 << 62),)))
+    forger.take_over(AttackedValidator(forger.attacked.core, (TimedAttack(0, attack, 0, 1 << 62),)))
     return made
 
 

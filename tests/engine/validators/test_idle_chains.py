@@ -20,7 +20,7 @@ from sim.search.explore.rounds.schedule import Step
 from sim.search.fuzz.around import draw_around
 from sim.search.probe import probe
 from sim.search.worst.networks import full_network
-from sim.study.survival.losses import unloaded
+from sim.study.survival.losses import without_load
 
 MS = 1_000_000
 SECOND = 1_000 * MS
@@ -236,7 +236,7 @@ def test_fuzz_gives_the_protocol_transactions_and_finds_nothing():
 @pytest.mark.integration
 def test_commands_that_drop_the_load_keep_the_chain_going(tmp_path):
     scenario = scenario_of(tmp_path)
-    for calm in (unloaded(scenario), full_network(scenario).calm):
+    for calm in (without_load(scenario), full_network(scenario).baseline):
         assert Probe(calm).run(to_ns=300 * MS).world.chain_rows.height > 2
 
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 import re
 
 from sim.analysis.card import Card, TextTable
-from sim.export.report.page import filled
+from sim.export.report.page import render_template
 
 
 def page_with(*titles: str) -> str:
     tables = [TextTable(["a"], [["b"]], title=title) for title in titles]
     values = {"card": Card(title="t"), "tables": tables, "kind": "k", "heading": "h"}
-    return filled("answer.html.j2", values | {"figure": "", "scenario": ""})
+    return render_template("answer.html.j2", values | {"figure": "", "scenario": ""})
 
 
 def test_each_section_has_its_own_link_and_its_title_stays_text() -> None:

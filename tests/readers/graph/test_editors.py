@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from sim.readers.table.files import TableErrors
-from sim.readers.table.glued_words import separated
+from sim.readers.table.glued_words import separate_words
 from tests.readers.graph.test_meaning import MS, account, gml, peers, underlay
 
 IGRAPH = Path(__file__).with_name("igraph")
@@ -89,7 +89,7 @@ def test_an_unusual_key_without_separators_is_not_passed_over():
 
 @pytest.mark.parametrize("word", ["shipping", "delays", "district", "gloss", "distribution"])
 def test_ordinary_words_stay_whole(word):
-    assert separated(word) == word
+    assert separate_words(word) == word
 
 
 def graphology(kind, *two_way):

@@ -13,9 +13,9 @@ import pytest
 import sim
 from sim.readers.load.tables import NS_NHZ, LoadProfile
 from sim.scenario.notes.data_notes import data_notes
-from sim.scenario.notes.offered import offered
+from sim.scenario.notes.offered import offered_requests
 from sim.scenario.notes.warnings import warnings_of
-from sim.search.capacity.resources import turned
+from sim.search.capacity.resources import with_amount
 
 S = 10**9
 STEPS = "time (s),tps\n0,100\n1,0\n2,8000\n3,100\n"
@@ -146,8 +146,8 @@ def test_agents_follow_the_table_together() -> None:
     arrivals = {"kind": "table", "file": "load.csv", "peak": "400 /s"}
     agents = {"count": 200, "workload": {"transactions": {"arrivals": arrivals}}}
     loaded = scenario(STEPS, {"clients": None, "agents": agents})
-    assert offered(loaded) == {"transactions": 410}
-    assert offered(turned(loaded, "load", 2000)) == {"transactions": 820}
+    assert offered_requests(loaded) == {"transactions": 410}
+    assert offered_requests(with_amount(loaded, "load", 2000)) == {"transactions": 820}
     assert data_notes(loaded) == [
         "load of transactions: load.csv: 4 of 4 rows used",
         "load of transactions: columns of load.csv: `time (s)` as time (0 ms to 3 s); `tps` as "
@@ -159,7 +159,7 @@ def test_agents_follow_the_table_together() -> None:
     assert per_second(run, "offered") == pytest.approx([5, 0, 400, 5], rel=0.2, abs=8)
     assert per_second(run, "offered")[1] == 0
     Path("load.csv").unlink()
-    assert offered(sim.load_scenario(run.path / "scenario.yaml")) == {"transactions": 410}
+    assert offered_requests(sim.load_scenario(run.path / "scenario.yaml")) == {"transactions": 410}
 
 
 def test_only_expecting_more_than_clients_offer_gets_a_warning() -> None:

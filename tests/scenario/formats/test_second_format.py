@@ -17,7 +17,7 @@ from sim.live.plan import obstacles, without_simulated_defaults
 from sim.scenario.formats.defaults import DEFAULTS, FormatDefault
 from sim.scenario.model import validate
 from sim.scenario.notes.format_notes import format_notes
-from sim.search.worst.networks import stated
+from sim.search.worst.networks import stated_values
 from sim.settings.errors import ScenarioErrors
 
 REGIONS = ["aws:us-east-1", "aws:us-west-2", "aws:eu-west-1"]
@@ -173,7 +173,7 @@ def test_a_scenario_that_code_has_changed_loads_as_it_is() -> None:
 
 def test_a_search_writes_the_same_settings_in_the_first_format() -> None:
     loaded = sim.load_scenario(AGENTS, {"agents.directory.replicas": 1, "agents.failover": None})
-    written, _ = validate(stated(loaded))
+    written, _ = validate(stated_values(loaded))
     assert written == replace(loaded, schema_version="creto-sim/1")
 
 

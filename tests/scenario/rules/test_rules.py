@@ -10,7 +10,7 @@ from sim.record.metrics.summary import METRICS as MEASURED
 from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
 from sim.scenario.notes.exposure import liveness_limit_ppm, safety_limit_ppm
-from sim.scenario.notes.offered import offered
+from sim.scenario.notes.offered import offered_requests
 from sim.scenario.notes.warnings import warnings_of
 from sim.scenario.sections.checks import METRICS, measured_name
 from tests.support.paths import ROOT
@@ -158,7 +158,7 @@ def test_the_load_on_offer_is_the_mean_of_the_workload(
     loaded: Callable[..., Scenario], minimal: str, override: str, messages: int
 ) -> None:
     scenario = loaded(minimal + AGENTS, ["duration=10 s", override])
-    assert offered(scenario)["messages"] == messages
+    assert offered_requests(scenario)["messages"] == messages
 
 
 def test_expecting_more_than_is_offered_is_warned_of(

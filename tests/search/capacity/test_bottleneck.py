@@ -20,7 +20,7 @@ from sim.cli.answers import print_card
 from sim.engine.validators.servers import Servers
 from sim.plots import run as figures
 from sim.scenario.model import Scenario
-from sim.search.capacity.resources import relief
+from sim.search.capacity.resources import upgrade_of
 from sim.search.capacity.search import Capacity, CapacityRequest, measure_capacity, open_capacity
 from sim.study.runner import WorkerPool
 from tests.engine.worlds import EAST, WEST, Ran, on_disk, scenario
@@ -114,7 +114,7 @@ def test_the_batches_of_clients_are_not_taken_for_consensus(tmp_path: Path) -> N
     assert busiest.resource == "uplink for transaction batches"
     saturated = {rule for rule in done.frame("alerts")["rule"] if rule.endswith("_saturated")}
     assert saturated == {"batches_saturated"}
-    wider = relief(asked, busiest.station, busiest.lane)
+    wider = upgrade_of(asked, busiest.station, busiest.lane)
     assert wider is not None
     assert (wider.before, wider.after) == ("10 Mbit/s", "20 Mbit/s")
     assert Servers(wider.scenario).hardware[0].bandwidth_bits_per_s == 110_000_000
@@ -304,7 +304,7 @@ def test_savings_do_not_hide_the_limit_of_a_budget_for_transactions(tmp_path: Pa
 
 
 def test_a_budget_of_more_than_half_of_its_lane_is_doubled_with_the_lane(tmp_path: Path) -> None:
-    doubled = relief(scenario(tmp_path, **with_budget("60 %")), "budget", "batches")
+    doubled = upgrade_of(scenario(tmp_path, **with_budget("60 %")), "budget", "batches")
     assert doubled.setting == "bandwidth for transaction batches"
 
 
@@ -322,10 +322,10 @@ def test_more_load_is_not_taken_for_more_agents_than_can_connect(tmp_path: Path)
 
 def test_workers_that_the_cores_set_are_raised_with_the_machine(tmp_path: Path) -> None:
     sections = hot_gateway(40)
-    free = relief(scenario(tmp_path, **sections), "cpu", "agents")
+    free = upgrade_of(scenario(tmp_path, **sections), "cpu", "agents")
     assert free.step == "raising validators.workers.agents from 1 to 2"
     sections["validators"]["machine"] = "aws:m6i.xlarge"
-    bound = relief(scenario(tmp_path, **sections), "cpu", "agents")
+    bound = upgrade_of(scenario(tmp_path, **sections), "cpu", "agents")
     assert bound.step == (
         "raising the CPU workers for agents from 1 to 2 (on a machine with more cores)"
     )

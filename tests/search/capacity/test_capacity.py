@@ -21,18 +21,18 @@ from sim.plots.style import save_figure
 from sim.record.folder.runs import RunError
 from sim.scenario.hardware import Hardware, hardware_of
 from sim.scenario.model import Scenario
-from sim.scenario.notes.offered import offered
+from sim.scenario.notes.offered import offered_requests
 from sim.scenario.sections.checks import CountCheck, Safety, ShareCheck
 from sim.search.capacity.edge import find_edge
 from sim.search.capacity.plot import draw
 from sim.search.capacity.resources import (
     Unworkable,
     amount_text,
-    checked,
     expectations,
-    relief,
+    require_valid,
     trial_scenario,
-    turned,
+    upgrade_of,
+    with_amount,
 )
 from sim.search.capacity.search import (
     Capacity,
@@ -211,12 +211,12 @@ def test_noise_without_a_slope_seldom_rises() -> None:
 
 @pytest.mark.integration
 def test_load_multiplies_every_rate(slow: Scenario) -> None:
-    loaded = turned(slow, "load", 2_500)
+    loaded = with_amount(slow, "load", 2_500)
     assert loaded.agents is not None
     assert loaded.agents.workload.messages is not None
     assert loaded.agents.workload.messages.arrivals.rate_nhz == 5 * SECOND  # type: ignore[union-attr]
     assert replace(loaded, agents=None) == replace(slow, agents=None)
-    assert turned(slow, "load", 1_000) == slow
+    assert with_amount(slow, "load", 1_000) == slow
 
 
 @pytest.mark.integration
@@ -224,7 +224,7 @@ def test_validators_keep_their_shares_and_bandwidth_is_one_number(slow: Scenario
     more = trial_scenario(slow, "validators", 10, duration_ns=5 * SECOND, replicates=3)
     assert more.validators.placement.amounts == (5, 5)
     assert more.replicates == 3
-    assert turned(slow, "bandwidth", 7).network.bandwidth_bits_per_s == 7
+    assert with_amount(slow, "bandwidth", 7).network.bandwidth_bits_per_s == 7
 
 
 @pytest.mark.parametrize("count", [14, 37, 300])
@@ -250,14 +250,16 @@ def test_a_table_of_load_grows_with_the_number_of_agents(slow: Scenario, tmp_pat
         "workload": {"messages": {"arrivals": arrivals}},
     }
     few = load_scenario({"duration": "5 s", "validators": {"count": 4}, "agents": agents})
-    assert offered(turned(few, "agents", 30)) == {"messages": 3 * 500}
-    assert offered(turned(slow, "agents", 3 * AGENTS)) == {"messages": 3 * AGENTS * RATE * 5}
+    assert offered_requests(with_amount(few, "agents", 30)) == {"messages": 3 * 500}
+    assert offered_requests(with_amount(slow, "agents", 3 * AGENTS)) == {
+        "messages": 3 * AGENTS * RATE * 5
+    }
 
 
 def test_validators_that_become_one_are_named_once() -> None:
     crash = {"kind": "crash", "nodes": {"ids": [0, 1, 10]}, "at": "1 s"}
     wide = load_scenario({"validators": {"count": 25}, "faults": [crash]})
-    assert turned(wide, "validators", 5).faults[0].nodes.ids == (0, 2)
+    assert with_amount(wide, "validators", 5).faults[0].nodes.ids == (0, 2)
 
 
 @pytest.mark.integration
@@ -281,7 +283,7 @@ def test_latency_is_stored_and_drawn_against_the_load(found: Capacity) -> None:
 @pytest.mark.integration
 def test_a_predicted_overload_is_shown_by_a_short_run(slow: Scenario, tmp_path: Path) -> None:
     """At twice the load, the servers are 80 % in use; at four times, they are overloaded."""
-    busy = replace(turned(slow, "load", 2_000), duration_ns=30 * SECOND)
+    busy = replace(with_amount(slow, "load", 2_000), duration_ns=30 * SECOND)
     busy = replace(busy, agents=replace(busy.agents, count=20), expect=(Safety(safety="held"),))
     ingress = replace(busy.agents.ingress, service_ns=40_000_000)
     busy = replace(busy, agents=replace(busy.agents, ingress=ingress))
@@ -300,7 +302,7 @@ def test_a_predicted_overload_is_shown_by_a_short_run(slow: Scenario, tmp_path: 
 
 def test_relief_doubles_what_a_machine_type_provides() -> None:
     typed = load_scenario({"validators": {"count": 4, "machine": "aws:m6i.4xlarge"}})
-    wider, faster = relief(typed, "uplink", "consensus"), relief(typed, "cpu", "consensus")
+    wider, faster = upgrade_of(typed, "uplink", "consensus"), upgrade_of(typed, "cpu", "consensus")
     assert (wider.before, wider.after) == ("3.125 Gbit/s", "6.25 Gbit/s")
     (hardware,) = set(hardware_of(faster.scenario.network, faster.scenario.validators))
     assert hardware == Hardware(6_250_000_000, 8, 4, hardware.machine, 16)
@@ -339,11 +341,11 @@ def test_what_cannot_be_turned_is_refused_in_words(slow: Scenario) -> None:
 def test_relief_doubles_what_a_station_has(
     slow: Scenario, station: str, lane: str, setting: str
 ) -> None:
-    found = relief(slow, station, lane)
+    found = upgrade_of(slow, station, lane)
     assert found is not None
     assert found.setting == setting
     assert found.scenario != slow
-    assert relief(slow, "ledger", lane) is None
+    assert upgrade_of(slow, "ledger", lane) is None
 
 
 @pytest.mark.integration
@@ -354,9 +356,9 @@ def test_relief_doubles_what_a_station_has(
 def test_relieving_a_link_doubles_one_lane_and_no_other(
     slow: Scenario, lane: str, expected_mbit: tuple[int, ...]
 ) -> None:
-    found = relief(slow, "downlink", lane)
+    found = upgrade_of(slow, "downlink", lane)
     assert found is not None
-    network = checked(found.scenario, lane).network
+    network = require_valid(found.scenario, lane).network
     whole = hardware_of(network, found.scenario.validators)[0].bandwidth_bits_per_s / 1e6
     consensus = whole * network.consensus_share_ppm / 1e6
     batches = (whole - consensus) * network.dissemination_share_ppm / 1e6
@@ -426,7 +428,7 @@ def test_a_load_that_meets_all_and_grows_a_backlog_does_not_hold(
     slow: Scenario, tmp_path: Path
 ) -> None:
     """The servers saturate at 2.5 times the load; three seconds do not show it."""
-    lax = replace(turned(slow, "load", 2_900), expect=(Safety(safety="held"),))
+    lax = replace(with_amount(slow, "load", 2_900), expect=(Safety(safety="held"),))
     plan = CapacityRequest(of="load", replicates=1, duration_ns=3 * SECOND, reach=1)
     found = measure_capacity(lax, plan, tmp_path, workers=HERE)
     trial = open_capacity(found.path).trials[0]

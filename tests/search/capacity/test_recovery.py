@@ -67,7 +67,7 @@ def test_a_wrong_disturbance_is_refused_before_any_run(text: str, tmp_path: Path
 @pytest.mark.parametrize("text", ["outage for 3 s", "outage of aws:eu-north-1 for 3 s"])
 def test_an_outage_replaces_the_faults_of_a_trial(text: str) -> None:
     own = gateways_at_70_percent().with_fault("overload_burst", at="1 s", factor=2)
-    trial = Disturbance.parse(text).applied(own)
+    trial = Disturbance.parse(text).apply_to(own)
     (fault,) = trial.faults
     assert (fault.at_ns, fault.until_ns) == (10 * SECOND, 13 * SECOND)
     assert trial.duration_ns == 73 * SECOND

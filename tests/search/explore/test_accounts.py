@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from sim.search.explore.counterexample.counterexample import Counterexample
-from sim.search.explore.counterexample.judging import shortened
+from sim.search.explore.counterexample.judging import shrink_schedule
 from sim.search.explore.portfolio import explore
 from sim.search.explore.rounds.history import Slot
 from sim.search.explore.rounds.schedule import BYZANTINE, HASTY, STABLE, Step, liars_of
@@ -47,7 +47,7 @@ def test_the_tree_shows_who_has_committed_each_branch():
 def test_shortening_leaves_out_a_liar_that_is_not_needed():
     small = network(f"{WIDE}:TwoWitnesses", 10)
     schedule, _ = false_witnesses(small, 3)
-    assert len(liars_of(shortened(small, schedule, "conflict"))) == 2
+    assert len(liars_of(shrink_schedule(small, schedule, "conflict"))) == 2
 
 
 @pytest.mark.integration

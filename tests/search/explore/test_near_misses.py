@@ -8,7 +8,7 @@ import pytest
 
 from sim.scenario.loading.load import load_scenario
 from sim.search.explore.counterexample.counterexample import Counterexample
-from sim.search.explore.counterexample.judging import shortened
+from sim.search.explore.counterexample.judging import shrink_schedule
 from sim.search.explore.near_misses.attempt import NearMissAttempt
 from sim.search.explore.near_misses.hindsight import ChainObserver
 from sim.search.explore.portfolio import explore
@@ -71,7 +71,7 @@ def test_a_near_miss_becomes_a_fork_that_the_engine_repeats(kind, size, tmp_path
     finding = WorkerCoverage.of(covered.plain()).finding
     assert (finding.broke, finding.shape) == ("conflict", covered.finding.shape)
     small = request.network(finding.shape)
-    told = Counterexample(small, shortened(small, finding.schedule, finding.broke))
+    told = Counterexample(small, shrink_schedule(small, finding.schedule, finding.broke))
     assert fault_count(told.schedule) < fault_count(finding.schedule)
     told.save(file := tmp_path / "fork.yaml")
     assert "agreement" in probe(to_plain(load_scenario(file))).monitors

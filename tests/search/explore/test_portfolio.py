@@ -13,7 +13,7 @@ from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import validate
 from sim.search.draws import Rng
 from sim.search.explore.counterexample.counterexample import Counterexample
-from sim.search.explore.counterexample.judging import shortened
+from sim.search.explore.counterexample.judging import shrink_schedule
 from sim.search.explore.coverage import RuleCoverage
 from sim.search.explore.guided import TimedSearch
 from sim.search.explore.portfolio import explore
@@ -135,7 +135,7 @@ def test_a_flaw_is_found_shortened_and_repeated(kind, broke, tmp_path):
     findings = (covered(kind, 3_000, worker).finding for worker in range(10))
     finding = next(each for each in findings if each.broke == broke)
     small = network(kind)
-    told = Counterexample(small, shortened(small, finding.schedule, finding.broke))
+    told = Counterexample(small, shrink_schedule(small, finding.schedule, finding.broke))
     assert told.broke == broke
     assert fault_count(told.schedule) < fault_count(finding.schedule)
     assert told.store(tmp_path).outcome == "violated"

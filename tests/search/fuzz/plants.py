@@ -66,14 +66,14 @@ def dropped_transactions(patch: Patch) -> None:
 
 def blind_monitor(patch: Patch) -> None:
     """Agreement hears the lower half of the validators only: a link to it is cut in one way."""
-    sound, heard = Agreement._committed, dict[int, int]()
+    sound, heard = Agreement._on_committed, dict[int, int]()
 
     def committed(self: Agreement, node: int, now_ns: int, seen: Committed) -> None:
         most = heard[id(self)] = max(node, heard.get(id(self), 0))
         if 2 * node <= most:
             sound(self, node, now_ns, seen)
 
-    patch.setattr(Agreement, "_committed", committed)
+    patch.setattr(Agreement, "_on_committed", committed)
 
 
 def jail_without_bars(patch: Patch) -> None:
@@ -132,8 +132,8 @@ def crowded_tree(patch: Patch) -> None:
 
 def unseen_fork(patch: Patch) -> None:
     """The monitor of agreement compares commits, and nothing else."""
-    patch.setattr(Agreement, "_forked", lambda *seen: None)
-    patch.setattr(Agreement, "held", lambda *seen: None)
+    patch.setattr(Agreement, "_on_forked", lambda *seen: None)
+    patch.setattr(Agreement, "on_held", lambda *seen: None)
 
 
 def unverified_sync(patch: Patch) -> None:

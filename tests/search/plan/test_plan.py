@@ -18,7 +18,7 @@ from sim.cli.main import main
 from sim.engine.judging.machine_use import MachineAccount
 from sim.record.folder.runs import RunError
 from sim.record.tables.closed import ClosedTables
-from sim.scenario.notes.offered import offered
+from sim.scenario.notes.offered import offered_requests
 from sim.scenario.sections.checks import CountCheck
 from sim.search.plan import tolerance
 from sim.search.plan.loads import MEMORY, MachineWork, busiest, limits_of
@@ -164,8 +164,12 @@ def test_a_plan_allows_for_another_deal_of_the_stakes(job):
 @pytest.mark.integration
 def test_thinning_keeps_the_transactions_and_shrinks_the_messages(job):
     thin = thin_scenario(job)
-    assert offered(thin)["transactions"] == pytest.approx(offered(job)["transactions"], rel=1e-4)
-    assert offered(thin)["messages"] == pytest.approx(offered(job)["messages"] / 10, rel=1e-4)
+    assert offered_requests(thin)["transactions"] == pytest.approx(
+        offered_requests(job)["transactions"], rel=1e-4
+    )
+    assert offered_requests(thin)["messages"] == pytest.approx(
+        offered_requests(job)["messages"] / 10, rel=1e-4
+    )
     least = {each.metric: each.at_least for each in thin.expect if isinstance(each, CountCheck)}
     assert (least["messages_delivered"], least["transactions_committed"]) == (10**6, 500_000)
     assert thin.agents.directory.cache_slots == round(8_192 / 10)

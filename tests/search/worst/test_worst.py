@@ -60,7 +60,7 @@ def space_for(network: BaselineNetwork, goal: str, *powers: str) -> AttackSpace:
     request = WorstRequest(
         goal=goal, stake_ppm=None, powers=powers, seed=1, trials=1, seeds=1, small=12
     )
-    return space_of(network.calm, request, 6)
+    return space_of(network.baseline, request, 6)
 
 
 def shows(goal: str, scenario: Any) -> bool:
@@ -75,10 +75,10 @@ def shows(goal: str, scenario: Any) -> bool:
 def test_a_share_of_the_stake_buys_the_same_weight_on_the_small_network(place: str) -> None:
     full = full_network(sim.load_scenario("million_agents", {"ledger.max_seats": 300}))
     small = small_network(full, 30)
-    assert (small.count, small.calm.ledger.max_seats) == (30, 60)
-    assert small.calm.weights.cap_ppm == 5 * 150_000
-    assert small.calm.ledger.min_stake == full.calm.ledger.min_stake
-    totals = [sum(genesis_stakes(each.calm.validators)) for each in (small, full)]
+    assert (small.count, small.baseline.ledger.max_seats) == (30, 60)
+    assert small.baseline.weights.cap_ppm == 5 * 150_000
+    assert small.baseline.ledger.min_stake == full.baseline.ledger.min_stake
+    totals = [sum(genesis_stakes(each.baseline.validators)) for each in (small, full)]
     assert 5 * totals[0] == pytest.approx(totals[1], rel=1e-5)
     counts = [each.identities({**ALONE, "size/place": place}, 89_000) for each in (small, full)]
     assert counts == {"spread": [33, 165], "seats": [15, 78]}[place]
@@ -100,7 +100,7 @@ def test_a_run_ends_at_its_goal_and_gives_a_scenario_that_proves_it(
 ) -> None:
     network = full_network(sim.load_scenario(TEXTBOOK))
     plan = {**ALONE, "main": kind, f"main/{kind}": variant}
-    calm = run_job(Job(scenario=network.calm, goal="calm", blocks=18, epoch_blocks=6))
+    calm = run_job(Job(scenario=network.baseline, goal="calm", blocks=18, epoch_blocks=6))
     for stake_ppm in filter(None, (enough_ppm, too_little_ppm)):
         attacked = network.under_attack(space_for(network, goal, "partition"), plan, stake_ppm, 1)
         limits = {"blocks": 18, "epoch_blocks": 6, "baseline_ns": calm.ended_ns}

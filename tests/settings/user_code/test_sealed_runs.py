@@ -21,7 +21,7 @@ from sim.record.folder.runs import RunError, open_run
 from sim.record.folder.stored_scenario import code_of, recorded_scenario
 from sim.scenario.loading.load import load_scenario
 from sim.scenario.loading.own import seen_from
-from sim.settings.document import written
+from sim.settings.document import yaml_text
 from sim.settings.errors import ScenarioErrors
 from sim.settings.fields import to_plain
 from sim.settings.user_code.own import forget_used_files
@@ -150,7 +150,7 @@ def test_a_saved_scenario_names_the_same_files(caplog):
     write_costs(15_000_000, "sub/costs.json")
     axes = "{crypto.costs: [costs.json, sub/costs.json], protocol.kind: ['mine.py:Mine']}"
     plain = seen_from(Path("sub"), to_plain(load(f"sweep.grid={axes}")))
-    Path("sub/s.yaml").write_text(written(plain))
+    Path("sub/s.yaml").write_text(yaml_text(plain))
     origins = [point.scenario.crypto.costs.origin for point in load_scenario("sub/s.yaml").points()]
     assert origins == [Path("costs.json").resolve(), Path("sub/costs.json").resolve()]
     assert not caplog.text

@@ -115,7 +115,7 @@ def test_a_gateway_that_crashes_leaves_the_dht_and_comes_back() -> None:
     source.apply(changes.NodeDown(0))
     source.advance(320 * MS)
     assert source._dht is not None
-    rows = source._dht.bundle.node
+    rows = source._dht.dht_arrays.node
     down = np.flatnonzero(rows["up"] == 0)
     assert rows["host"][down].tolist() == [0]
     assert rows["since_ns"][down].tolist() == [300 * MS]
@@ -160,13 +160,15 @@ def test_lookups_that_two_threads_share_end_as_on_one(
         source.apply(changes.LinkChange(sources=(0, 1), targets=(2, 3), blocked=True))
         source.advance(2 * SECOND)
         assert source._dht is not None
-        source._dht.bundle = with_behaviours(source._dht.bundle, DROP * (np.arange(300) % 7 == 0))
+        source._dht.dht_arrays = with_behaviours(
+            source._dht.dht_arrays, DROP * (np.arange(300) % 7 == 0)
+        )
         source.advance(3 * SECOND)
         source = pickle.loads(pickle.dumps(source))
         source.advance(4 * SECOND)
         assert source._dht is not None
         shared = source._dht._router._bundles is not None
-        return shared, rows(source.drain(final=True)), source._dht.bundle.tally.tolist()
+        return shared, rows(source.drain(final=True)), source._dht.dht_arrays.tally.tolist()
 
     shared, *on_one = history()
     assert not shared

@@ -428,6 +428,6 @@ def test_committed_batches_are_found_while_they_are_kept_and_have_no_objects_bef
         assert len(book._index) == 0 or now > SECOND
         if now >= SECOND:
             assert source.held_by_all(refs).tolist() == held
-            assert source.made((*refs, refs[-1]._replace(size_bytes=1))) == refs
+            assert source.genuine_refs((*refs, refs[-1]._replace(size_bytes=1))) == refs
         moves.add(book._base)
     assert len(moves) > 2

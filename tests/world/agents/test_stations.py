@@ -12,7 +12,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from sim.analysis.stats.theory import wait_m_d_1, wait_m_m_c
-from sim.world.agents.draws import jittered
+from sim.world.agents.draws import jittered_ns
 from sim.world.agents.kernels.offered import alias_table
 from sim.world.agents.kernels.outcomes import bucket64
 from sim.world.agents.kernels.stations import Completions, Stations, idle_stations
@@ -304,7 +304,7 @@ def test_delays_are_exact_whether_or_not_their_tables_fit_half_words(
         block.to[j], (block.cell[j], block.fraction[j]) = 1, kernels.place_of(np.uint64(bits))
     delays_of(block, len(draws), timing)
     assert bool(len(timing.steps)) == packed
-    expected = [jittered(median_ns, spread_ns, shape.tolist(), bits) for bits in draws]
+    expected = [jittered_ns(median_ns, spread_ns, shape.tolist(), bits) for bits in draws]
     assert block.delay[: len(draws)].tolist() == expected
 
 

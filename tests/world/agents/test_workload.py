@@ -34,7 +34,7 @@ def messages(arrivals: Any, **changed: Any) -> p.Traffic:
 
 
 def cells(source: WorkloadDraws, count: int, first: int = 0) -> list[Arrivals]:
-    return [source.cell(number) for number in range(first, first + count)]
+    return [source.draw_arrivals(number) for number in range(first, first + count)]
 
 
 def near(found: float, expected: float, error: float) -> bool:
@@ -71,7 +71,7 @@ def test_a_cell_is_the_same_whichever_was_drawn_before() -> None:
     in_order = cells(workload(2_000, traffic), 130)
     source = workload(2_000, traffic)
     for number in (129, 3, 64, 63, 129):
-        for found, expected in zip(source.cell(number), in_order[number], strict=True):
+        for found, expected in zip(source.draw_arrivals(number), in_order[number], strict=True):
             assert np.array_equal(found, expected)
 
 

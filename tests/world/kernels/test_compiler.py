@@ -14,10 +14,10 @@ from sim.world.kernels.compiler import (
     COMPILING_S,
     InterpretedTime,
     by_address,
+    compile_if_slow,
     interpreted,
     is_interpreted,
     kept,
-    patient,
 )
 from sim.world.kernels.shared import compiled, inner, leading_zeros, mix64, prefetch, records
 
@@ -87,12 +87,12 @@ def test_machine_code_takes_over_once_the_sources_took_too_long(
     monkeypatch.setattr(InterpretedTime, "spent_s", 0.0)
     with interpreted():
         state = fresh()
-        with patient():
+        with compile_if_slow():
             assert count(state, 2) == 12
         assert is_interpreted()
         assert 0 < InterpretedTime.spent_s < COMPILING_S
         monkeypatch.setattr(InterpretedTime, "spent_s", COMPILING_S)
-        with patient():
+        with compile_if_slow():
             assert count(state, 1) == 15
         assert not is_interpreted()
         assert count(state, 1) == 18

@@ -16,7 +16,7 @@ ROW = np.dtype([("value", np.int64)])
 @whole(_nrt=False)
 def turn(table, leaving, rewinds, listed, count, taken):
     for slot in leaving:
-        slots.give_back(table, slot)
+        slots.free_slot(table, slot)
     if rewinds:
         slots.rewind(table)
     slots.list_free(table, listed, taken)
@@ -35,7 +35,7 @@ def turn(table, leaving, rewinds, listed, count, taken):
 def test_a_table_is_a_set_of_slots(turns):
     table, used = slots.empty_table(ROW, 10), set()
     for every, rewinds, count, spare in turns:
-        table = slots.grown(table, table.marks[slots.USED] + count + spare + 1)
+        table = slots.grow_table(table, table.marks[slots.USED] + count + spare + 1)
         leaving = sorted(used)[::every]
         used -= set(leaving)
         room = np.zeros(count + spare + slots.WORD + 1, np.int64)

@@ -15,7 +15,7 @@ from sim.world.registry.placement import (
     hand_over,
     hosts_array,
     place,
-    repaired,
+    repair_placement,
 )
 from tests.world.registry.registry_hosts import first_hosts
 
@@ -102,7 +102,7 @@ def test_repair_moves_no_more_than_it_must(
     gateways, region, base, situations = case
     current = base
     for down in [*situations, []]:
-        after = repaired(current, base, gateways, region, down=down)
+        after = repair_placement(current, base, gateways, region, down=down)
         moves = hand_over(current, after, [10] * len(base), 100, down=down)
         live_regions = len({region[g] for g in gateways if g not in down})
         expected = 0
@@ -138,7 +138,7 @@ def test_survivors_keep_their_copies_when_more_go(
     current, down = base, []
     for more in situations:
         down = sorted({*down, *more})
-        after = repaired(current, base, gateways, region, down=down)
+        after = repair_placement(current, base, gateways, region, down=down)
         live_regions = len({region[g] for g in gateways if g not in down})
         for old, new, home in zip(current, after, base, strict=True):
             alive = [host for host in old if host not in down]
@@ -152,18 +152,18 @@ def test_survivors_keep_their_copies_when_more_go(
 def test_a_lost_gateway_is_replaced_in_its_region() -> None:
     region = (0, 0, 1, 1)
     base: Placement = ((0, 2), (1, 3))
-    assert repaired(base, base, range(4), region, down=[0]) == ((2, 1), (1, 3))
-    assert repaired(base, base, range(4), region, down=[0, 1]) == ((2,), (3,))
+    assert repair_placement(base, base, range(4), region, down=[0]) == ((2, 1), (1, 3))
+    assert repair_placement(base, base, range(4), region, down=[0, 1]) == ((2,), (3,))
 
 
 def test_who_leaves_in_order_hands_over_and_who_crashes_alone_takes_the_shard_along() -> None:
     region = (0, 0)
     base: Placement = ((0,), (1,))
-    assert repaired(base, base, range(2), region, down=[0]) == base
-    after = repaired(base, base, range(2), region, left=[0])
+    assert repair_placement(base, base, range(2), region, down=[0]) == base
+    after = repair_placement(base, base, range(2), region, left=[0])
     assert after == ((1,), (1,))
     assert [tuple(m) for m in hand_over(base, after, [7, 9], 50)] == [(0, 0, 1, 7, 350)]
-    assert repaired(base, base, range(2), region, left=[0, 1]) == base
+    assert repair_placement(base, base, range(2), region, left=[0, 1]) == base
     with pytest.raises(ValueError, match="nobody can hand over"):
         hand_over(base, after, [7, 9], 50, down=[0])
 
@@ -172,7 +172,7 @@ def test_substitutes_spread_inside_the_region() -> None:
     """Ten shards of one crashed gateway go to the nine others of its region, two at most."""
     region = (0,) * 10 + (1,) * 10
     base: Placement = tuple((0, 10 + shard) for shard in range(10))
-    after = repaired(base, base, range(20), region, down=[0])
+    after = repair_placement(base, base, range(20), region, down=[0])
     load = copies(after, tuple(range(1, 10)))
     assert sorted(load.values()) == [1] * 8 + [2]
 

@@ -1,4 +1,4 @@
-"""Decide whether a connection between two validators carries anything, for every carrier.
+"""Track which connections between validators are open, for consensus messages and for batches.
 
 A connection is closed while its receiver is down or its link is blocked. It then takes no share of
 the uplink: what is handed to it is lost at once, and so is what it had not yet sent. With
@@ -54,8 +54,8 @@ class Connections(DepartureHandler):
         self.repeats = Repeats(queue, self._nodes, self.outages)
         self.are_plain = settings.are_plain
         self._conditions: object = None
-        """The link rules and the validators that were up when the links were last looked at."""
-        self._paths.listeners.append(self._links_changed)
+        """The link rules and the validators that were up when the links were last checked."""
+        self._paths.listeners.append(self._on_links_changed)
 
     def refusal(self, source: int, to: int) -> str | None:
         """Return why a connection carries nothing now, or None if it is open."""
@@ -64,7 +64,7 @@ class Connections(DepartureHandler):
         return BLOCKED if self._paths.is_stalled(source, to, self._queue.now_ns) else None
 
     def refusals(self, source: int, targets: list[int]) -> dict[int, str]:
-        """Return the `refusal` of each of some connections that is closed."""
+        """Return the targets to which the connection is closed, each with the reason."""
         found: dict[int, str] = {}
         has_rules = self._paths.has_rules
         nodes = self._nodes
@@ -73,30 +73,30 @@ class Connections(DepartureHandler):
                 found[to] = reason
         return found
 
-    def is_open_for_some(self, departure: Departure) -> bool:
+    def keep_open_copies(self, departure: Departure) -> bool:
         """Take the copies for closed connections out of a departure, and return if any remain."""
         if reasons := self.refusals(departure.source.id, departure.targets):
             departure.leave_out(reasons)
         return bool(departure.targets)
 
-    def departure(self, source: Node, sent: Transmission, to: int) -> Departure:
+    def new_departure(self, source: Node, sent: Transmission, to: int) -> Departure:
         """Return one copy for the uplink. A long one is no faster than its receiver's downlink."""
         departure = Departure(self, source, sent, [to])
         if is_long(sent.size_bytes, source.uplink, self._nodes[to].downlink, to):
             departure.far_lane = self._nodes[to].downlink
-            self.repeats.follow(departure)
+            self.repeats.track(departure)
         return departure
 
     def submit(self, departure: Departure, ready_ns: int) -> None:
         """Put those copies of a message on the uplink whose connections are open."""
-        if self.is_open_for_some(departure):
+        if self.keep_open_copies(departure):
             departure.source.uplink.submit(departure, ready_ns)
 
     def _retransmit(self, kept: Departure, is_probe: bool) -> None:
-        copy = self.departure(kept.source, kept.sent, kept.targets[0])
+        copy = self.new_departure(kept.source, kept.sent, kept.targets[0])
         copy.queued_ns = kept.queued_ns
         copy.sequence = kept.sequence
-        if is_probe or self.is_open_for_some(copy):
+        if is_probe or self.keep_open_copies(copy):
             copy.source.uplink.submit(copy, 0)
 
     def on_first_bit(self, departure: Departure) -> None:
@@ -110,7 +110,7 @@ class Connections(DepartureHandler):
             self.windows.launch(departure)
 
     def on_abandoned(self, departure: Departure, reason: str) -> None:
-        self._wire.strand(departure, reason)
+        self._wire.count_unsent(departure, reason)
 
     def refuse(self, copy: Departure, reason: str) -> None:
         """Keep a single copy until its connection resumes, or else lose it."""
@@ -119,7 +119,7 @@ class Connections(DepartureHandler):
             copy.abandon(reason)
 
     def retry(self, source: int, to: int, act: Callable[[Any], None], item: Any) -> None:
-        """Call `act` with an item when a carrier with a queue of its own may try again."""
+        """Call `act(item)` when a sender that keeps its own queue may retry the connection."""
         is_stalled = self._nodes[source].up and self.refusal(source, to) == BLOCKED
         if self.outages is not None and is_stalled:
             self.outages.call_at_next_step(source, to, act, item)
@@ -128,16 +128,16 @@ class Connections(DepartureHandler):
             pause_ns = self._paths.round_trip_ns(source, to, now_ns) + TIMEOUT_MARGIN_NS
             self._queue.at(now_ns + pause_ns, act, item)
 
-    def crashed(self, node: Node) -> None:
+    def on_crash(self, node: Node) -> None:
         """Close the connections of a validator that crashes now."""
         if self.outages is not None:
-            self.outages.crashed(node.id)
-            self._conditions = None  # It may be up again before the links are next looked at.
+            self.outages.on_crash(node.id)
+            self._conditions = None  # It may be up again before the links are next checked.
         if self.windows is not None:
-            self.windows.crashed(node.id)
+            self.windows.on_crash(node.id)
         self._empty_closed()
 
-    def _links_changed(self) -> None:
+    def _on_links_changed(self) -> None:
         if self.outages is None:
             self._wire.cut_blocked()
         elif not self._have_conditions_changed():
@@ -147,7 +147,7 @@ class Connections(DepartureHandler):
             return
         else:
             # What has wholly left arrives, since the sender would repeat any part that is missing.
-            self.outages.links_changed()
+            self.outages.on_links_changed()
         self._empty_closed()
 
     def _have_conditions_changed(self) -> bool:

@@ -57,17 +57,17 @@ class FairUplink(FairQueue):
             self._connections.refuse(departure, reason)
             return
         departure.is_abandoned = True
-        self._accounts.withhold(self.node, departure.targets[0], departure.sent, reason)
+        self._accounts.count_unsent(self.node, departure.targets[0], departure.sent, reason)
 
     def take(self, peer: int, sent: Transmission, to: int, ready_ns: int) -> None:
         """Queue a copy for validator `to`, which counts towards the share of `peer`."""
         self.node.sequence += 1
-        departure = self._connections.departure(self.node, sent, to)
+        departure = self._connections.new_departure(self.node, sent, to)
         departure.ready_ns = ready_ns
         if to not in self.ranks().members_ppm:
             # Slow readers would otherwise gather on the lane, each with the share of a member.
             departure.far_lane = None
-        if self._connections.is_open_for_some(departure):
+        if self._connections.keep_open_copies(departure):
             self.submit(peer, sent, sent.size_bytes, departure)
 
     def serve(self, copy: Any, amount: int, is_last: bool) -> None:

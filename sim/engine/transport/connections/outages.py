@@ -1,4 +1,4 @@
-"""What a connection does while its link is blocked: it keeps its messages, and backs off.
+"""Model TCP retransmission: a connection on a blocked link buffers its messages and backs off.
 
 An outage begins with the first message that gets no acknowledgement. The sender probes once, and
 then retransmits on a timer that doubles. The first attempt after the link has healed carries the
@@ -27,7 +27,7 @@ _RESUMING: Final = 3
 
 
 class ConnectionOutage:
-    """A connection that has got no answer since `since_ns`."""
+    """A connection that has had no acknowledgement since `since_ns`."""
 
     __slots__ = ("calls", "due_ns", "ends", "kept", "kept_bytes", "since_ns", "state", "timeout_ns")
 
@@ -41,7 +41,7 @@ class ConnectionOutage:
         self.kept: list[Departure] = []
         self.kept_bytes = 0
         self.calls: list[tuple[Callable[[Any], None], Any]] = []
-        """What carriers with queues of their own do at its next step."""
+        """Callbacks of senders that keep their own queues, due at its next step."""
 
 
 def _oldest_first(copy: Departure) -> tuple[int, int]:
@@ -113,20 +113,20 @@ class ConnectionOutages:
                 earliest_ns = due_ns
         return earliest_ns
 
-    def links_changed(self) -> None:
+    def on_links_changed(self) -> None:
         """Begin the outages of the busy connections whose links are blocked now."""
         self._ended = []
         if self.are_all_busy:
-            self.use(permutations(range(len(self._nodes)), 2))
+            self.detect_outages(permutations(range(len(self._nodes)), 2))
 
     def review_ended(self) -> None:
         """Begin another outage for each busy connection that has resumed on a blocked link."""
         ended = sorted(self._ended)
         self._ended = []
-        self.use(ended)
+        self.detect_outages(ended)
 
-    def use(self, connections: Iterable[tuple[int, int]]) -> None:
-        """Begin the outages of those of some busy connections whose links are blocked now."""
+    def detect_outages(self, connections: Iterable[tuple[int, int]]) -> None:
+        """Begin an outage for each of the busy `connections` whose link is blocked now."""
         for source, to in connections:
             are_up = self._nodes[source].up and self._nodes[to].up
             if are_up and self._paths.is_blocked(source, to, self._queue.now_ns):
@@ -169,7 +169,7 @@ class ConnectionOutages:
             outage.state = _DIALLING
             self._lose_kept(outage, "link_rule")
         if not self._paths.is_blocked(outage.ends[0], outage.ends[1], now):
-            self._get_through(outage)
+            self._send_probe(outage)
         elif reconnect is not None and outage.state == _DIALLING:
             self._schedule(outage, now + reconnect.every_ns)
         else:
@@ -182,7 +182,7 @@ class ConnectionOutages:
             self._queue.at(self._queue.now_ns, act, item)
         outage.calls = []
 
-    def _get_through(self, outage: ConnectionOutage) -> None:
+    def _send_probe(self, outage: ConnectionOutage) -> None:
         """Send the oldest message, and wait one round trip for the answer."""
         outage.state = _RESUMING
         self._schedule(outage, self._queue.now_ns + max(1, self._round_trip_ns(outage.ends)))
@@ -213,14 +213,14 @@ class ConnectionOutages:
         outage.kept = []
         outage.kept_bytes = 0
 
-    def crashed(self, node: int) -> None:
+    def on_crash(self, node: int) -> None:
         """End the outages of a validator that crashes now. It dials anew when it restarts."""
         for outage in [each for each in self._outages.values() if node in each.ends]:
             self._lose_kept(outage, "sender_down" if outage.ends[0] == node else "receiver_down")
             self._release_calls(outage)
             self._end(outage)
 
-    def kept(self, source: int, to: int) -> list[Departure]:
+    def kept_copies(self, source: int, to: int) -> list[Departure]:
         """Return the copies that one connection keeps."""
         outage = self._outages.get((source, to))
         return [] if outage is None else outage.kept

@@ -1,8 +1,8 @@
-"""Keep a validator from sending again what is still on its way to the peer that asks for it.
+"""Suppress retransmissions of data that is still in transit to the peer that requests it.
 
 A sender knows what its own connection has not delivered. The repairs of `Rules` protocols stand for
 reliable channels, so they also leave out what an honest third validator is sending. A message
-counts as on its way if it had not arrived when the request was made. Only long ones are followed.
+counts as on its way if it had not arrived when the request was made. Only long ones are tracked.
 A copy for an honest relay of a tree or of a coded block is also on its way to those behind it.
 """
 
@@ -15,7 +15,7 @@ from typing import Any, Final
 from sim.engine.events.event_queue import EventQueue
 from sim.engine.transport.connections.outages import ConnectionOutages
 from sim.engine.transport.copies import Departure
-from sim.engine.transport.node import Node, core_of
+from sim.engine.transport.node import Node, state_machine_of
 from sim.engine.transport.relays import CodedBlock
 from sim.protocol.hosting.replica import Replica
 from sim.protocol.messages import BlocksResponse, Message
@@ -24,9 +24,8 @@ from sim.protocol.words import Again, Certificate, Word, parts
 from sim.world.recent import Recent
 
 _KEPT_PER_VALIDATOR: Final = 2
-_KEPT_BESIDES: Final = 32
-"""So many of the latest long messages for each receiver are followed. In a DAG, every validator
-may have one on its way."""
+_KEPT_AT_LEAST: Final = 32
+"""How many long messages are tracked per receiver. In a DAG, each validator may be sending one."""
 
 
 def _name_of(part: Any) -> object:
@@ -61,37 +60,37 @@ class Repeats:
         self._queue = queue
         self._nodes = nodes
         self._outages = outages
-        kept = _KEPT_BESIDES + _KEPT_PER_VALIDATOR * len(self._nodes)
+        kept = _KEPT_AT_LEAST + _KEPT_PER_VALIDATOR * len(self._nodes)
         self._latest: list[deque[Departure]] = [deque(maxlen=kept) for _ in self._nodes]
         self._for_relays: deque[Departure] = deque(maxlen=kept)
         """The latest chunks that leaders have sent to relays, which pass them to everybody."""
-        self._said = Recent(_KEPT_BESIDES * len(self._nodes))
+        self._recently_sent = Recent(_KEPT_AT_LEAST * len(self._nodes))
         """The large signed messages that were sent lately, each with its sender."""
         self._asked_ns: dict[tuple[int, int], int] = {}
         """By the validator that answers and the one that asks: when the last request was made."""
 
-    def follow(self, copy: Departure) -> None:
-        """Follow a single long copy that is about to leave."""
+    def track(self, copy: Departure) -> None:
+        """Record that a single long copy is about to leave, so that it is not sent twice."""
         sent = copy.sent
         to = sent.way if isinstance(sent.way, int) else copy.targets[0]
-        if sent.part is not None and sent.part.is_for_relay and self._passes_on(to):
+        if sent.part is not None and sent.part.is_for_relay and self._is_honest(to):
             self._for_relays.append(copy)
         elif sent.part is not None:
             self._latest[to].append(copy)
         elif _is_whole(copy):
-            for receiver in self._with_those_behind(to, copy):
+            for receiver in self._subtree(to, copy):
                 self._latest[receiver].append(copy)
 
-    def _passes_on(self, relay: int) -> bool:
+    def _is_honest(self, relay: int) -> bool:
         return self._nodes[relay].attacked is None
 
-    def _with_those_behind(self, to: int, copy: Departure) -> list[int]:
+    def _subtree(self, to: int, copy: Departure) -> list[int]:
         """Return the receiver of a copy, and all to whom honest relays of its tree pass it."""
         found = [to]
         relay = copy.sent.relay
         if relay is not None and relay.children is not None:
             for each in found:  # The list grows while it is read.
-                found += relay.children.get(each, []) if self._passes_on(each) else []
+                found += relay.children.get(each, []) if self._is_honest(each) else []
         return found
 
     def will_rebuild(self, block: CodedBlock, to: int, since_ns: int) -> bool:
@@ -106,14 +105,14 @@ class Repeats:
         held = found.held if found is not None and found.life == self._nodes[to].life else 0
         return bool(chunks) and block.can_rebuild(held | chunks)
 
-    def asked(self, node: int, peer: int, made_ns: int) -> None:
+    def on_request(self, node: int, peer: int, made_ns: int) -> None:
         """Note that a request reaches validator `node`, which `peer` made at `made_ns`."""
         self._asked_ns[node, peer] = made_ns
 
-    def still_sending(self, source: Node, word: Word) -> list[int]:
+    def still_sending(self, source: Node, message: Word) -> list[int]:
         """Return the peers for which an honest validator still has this very message on its way."""
-        name = _name_of(word)
-        if source.attacked is not None or self._said.add((source.id, name)):
+        name = _name_of(message)
+        if source.attacked is not None or self._recently_sent.add((source.id, name)):
             return []
         now = self._queue.now_ns
         return [
@@ -129,7 +128,7 @@ class Repeats:
         """
         if source.attacked is not None or self._nodes[to].attacked is not None:
             return reply
-        coming = self._coming(source, to)
+        coming = self._copies_in_transit(source, to)
         names = {_name_of(part) for copy in coming for part in _contents(copy.sent.message)}
         names.discard(None)
         if not names:
@@ -138,16 +137,16 @@ class Repeats:
             kept = tuple([part for part in reply.proof if _name_of(part) not in names])
             return Again(kept) if kept else None
         blocks = _contents(reply)
-        if isinstance(core_of(source), Replica):
+        if isinstance(state_machine_of(source), Replica):
             # A block is accepted only behind the one that names it, so older ones are left out too.
             newest = list(takewhile(lambda block: block.id not in names, reversed(blocks)))
             return BlocksResponse(tuple(reversed(newest))) if newest else None
         return None if blocks and all(_name_of(block) in names for block in blocks) else reply
 
-    def _coming(self, source: Node, to: int) -> list[Departure]:
+    def _copies_in_transit(self, source: Node, to: int) -> list[Departure]:
         """Return the copies for a receiver that a sender need not repeat."""
         asked_ns = self._asked_ns.get((source.id, to), self._queue.now_ns)
-        trusts_others = isinstance(core_of(source), Replica)
+        trusts_others = isinstance(state_machine_of(source), Replica)
         coming = [
             copy
             for copy in (*self._latest[to], *self._for_relays)
@@ -155,7 +154,7 @@ class Repeats:
             and copy.arrives_after(asked_ns)
         ]
         coming = self._with_enough_chunks(coming, to, asked_ns)
-        kept = [] if self._outages is None else self._outages.kept(source.id, to)
+        kept = [] if self._outages is None else self._outages.kept_copies(source.id, to)
         return coming + [copy for copy in kept if _is_whole(copy)]
 
     def _with_enough_chunks(

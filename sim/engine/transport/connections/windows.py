@@ -7,7 +7,6 @@ two times. `sim.world.network.tcp` has the rules of the window.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Final
 
 from sim.engine.events.event_queue import EventQueue
 from sim.engine.transport.accounts import MessageAccounts
@@ -16,10 +15,7 @@ from sim.engine.transport.paths import NetworkPaths
 from sim.engine.transport.wire import Wire
 from sim.scenario.sections.connections import ConnectionSettings
 from sim.scenario.sections.protocols import Tcp
-from sim.world.network.tcp import Connection, lossy_window_bytes
-
-_WIDE_OPEN: Final = 1 << 40
-"""An initial window, in segments, that no message fills."""
+from sim.world.network.tcp import Connection
 
 
 class Windows:
@@ -43,24 +39,21 @@ class Windows:
         self._waiting: dict[tuple[int, int], dict[Departure, None]] = {}
 
     def new_connection(self, source: int, to: int, own: Tcp | None = None) -> Connection:
-        """Return a new connection. The settings that batches have of their `own` come first."""
+        """Return a new connection. Batches' `own` TCP settings override the network's."""
         most_bytes = self._most_bytes(source, to)
         if own is not None:
             most_bytes = min(filter(None, (most_bytes, own.max_window_bytes)), default=None)
             return Connection(own.initial_window, nagle=own.nagle, max_bytes=most_bytes)
-        start = self._settings.slow_start
-        initial = _WIDE_OPEN if start is None else start.initial_window
-        after_idle = start is not None and start.after_idle
-        return Connection(initial, nagle=False, max_bytes=most_bytes, after_idle=after_idle)
+        return self._settings.new_connection(most_bytes)
 
     def _most_bytes(self, source: int, to: int) -> int | None:
         """Return the window that loss allows a connection now, or None if it sets no limit."""
-        if (control := self._settings.congestion_control) is None:
+        if self._settings.congestion_control is None:
             return None
         nodes = self._paths.nodes
         loss_ppb = int(self._paths.tables.loss_ppb[nodes[source].region, nodes[to].region])
         trip_ns = self._paths.round_trip_ns(source, to, self._queue.now_ns)
-        return lossy_window_bytes(loss_ppb, trip_ns, is_cubic=control == "cubic")
+        return self._settings.max_window_bytes(loss_ppb, trip_ns)
 
     def launch(self, departure: Departure) -> None:
         """Launch the copies that have passed the uplink, each as soon as its window allows."""
@@ -89,10 +82,10 @@ class Windows:
         copy = departure.single(place)
         self._waiting.setdefault((source, to), {})[copy] = None
         self._accounts.sliced_bytes += sent.size_bytes
-        self._queue.at(max(now, left_ns), self._let_out, copy)
+        self._queue.at(max(now, left_ns), self._release, copy)
         return True
 
-    def _let_out(self, copy: Departure) -> None:
+    def _release(self, copy: Departure) -> None:
         ends = (copy.source.id, copy.targets[0])
         waiting = self._waiting.get(ends, {})
         if copy not in waiting:
@@ -115,7 +108,7 @@ class Windows:
                 for copy in self._waiting.pop((source, to)):
                     copy.refuse(reason)
 
-    def crashed(self, node: int) -> None:
+    def on_crash(self, node: int) -> None:
         """Forget the windows of a validator that crashes now, and lose what it had not let out."""
         for peer in range(len(self._paths.nodes)):
             self.restart(node, peer)

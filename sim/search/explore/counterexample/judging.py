@@ -55,7 +55,7 @@ def is_real(network: SmallNetwork, schedule: Schedule, broke: str) -> bool:
     return True
 
 
-def shortened(
+def shrink_schedule(
     network: SmallNetwork, schedule: Schedule, broke: str, stop: Callable[[], bool] = lambda: False
 ) -> Schedule:
     """Return a schedule with the same violation from which no single step can be left out.

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
-from sim.engine.validators.lockstep import signed
+from sim.engine.validators.lockstep import with_signature
 from sim.engine.validators.script import ScriptRunner
 from sim.protocol.types import Block, BlockId
 from sim.protocol.words import NIL, YES, BlockWord, Certificate, Word
@@ -70,7 +70,7 @@ class ScriptSigner:
             return None
         if isinstance(message, BlockWord) and is_new_block:
             self._numbers[message.value.id] = len(self._numbers) + 1
-        made: Any = signed(self._replica.me, message)
+        made: Any = with_signature(self._replica.me, message)
         return Forged(made, value, proof, tuple(quoted))
 
     def _name(self, value: Any, quoted: list[Forged]) -> Any:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import dataclass, field
 
-from sim.engine.programs.core import WRITE_NS, ProgramCore
+from sim.engine.programs.core import WRITE_NS, ProgramValidator
 from sim.engine.programs.wire import Json
 from sim.escapes import printable
 from sim.search.draws import Settings
@@ -46,12 +46,12 @@ class _Action:
         return f"{sent} ({', '.join(labels)})" if labels else sent
 
 
-def told(plain: Settings) -> tuple[ProgramFinding | None, list[Line]]:
+def trace_finding(plain: Settings) -> tuple[ProgramFinding | None, list[Line]]:
     """Run a scenario, and return its finding with the events that led there."""
     actions = list[_Action]()
     lives = Counter[str]()
 
-    def listen(program: ProgramCore, event: Json, effects: list[Json]) -> None:
+    def listen(program: ProgramValidator, event: Json, effects: list[Json]) -> None:
         name = f"{program.me}{' (twin)' * program.copy}"
         lives[name] += event["event"] == "start"
         done = [each for each in effects if each["do"] != "timer"]

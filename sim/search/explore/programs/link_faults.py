@@ -35,15 +35,15 @@ def span(at_ns: int, until_ns: int) -> Settings:
 def disorder(tested: ProgramUnderTest, rng: Rng, size: int, until_ns: int) -> list[Settings]:
     """Draw the faults that delay, reorder or duplicate some messages on all links of a run."""
     faults: list[Settings] = []
-    if (delay_us := _delay_ns(tested, rng) // _US) and rng.chance(30):
-        if tested.is_ordered or rng.chance(50):
+    if (delay_us := _delay_ns(tested, rng) // _US) and rng.flip(30):
+        if tested.is_ordered or rng.flip(50):
             share = rng.pick(("2 %", "10 %"))
             faults.append({"kind": "link_delay", "amount": f"{delay_us} us", "probability": share})
         else:
             share = rng.pick(("30 %", "100 %"))
             late = {"within": f"{delay_us} us", "probability": share}
             faults.append({"kind": "link_reordering", **late})
-    if not tested.is_ordered and rng.chance(35):
+    if not tested.is_ordered and rng.flip(35):
         faults.append({"kind": "link_duplication", "probability": rng.pick(("30 %", "100 %"))})
     # A named fault strikes the same messages whatever faults are added or removed.
     everywhere = {"from": {"ids": list(range(size))}, **span(0, until_ns)}
@@ -76,15 +76,15 @@ class Cuts:
         """Draw a cut, most often around `node` or the `peer` to which it has sent a message."""
         rng = self._rng
         everyone = self._everyone
-        if self._tested.model.delay_bound_ns is not None or rng.chance(15):
+        if self._tested.model.delay_bound_ns is not None or rng.flip(15):
             return self._drawn_delay(rng.pick((node, node, peer)))
-        if node != peer and rng.chance(10):
+        if node != peer and rng.flip(10):
             return self.broken_links([node], [peer])
         some = rng.some(everyone, 1, len(everyone) // 2)
         pair = sorted({node, peer})
         apart = [[each] for each in everyone[1:]]
         groups = rng.pick(([[node]], [[node]], [[peer]], [pair], [some], [some], apart))
-        return self.partition(groups, one_way=len(groups) == 1 and rng.chance(15))
+        return self.partition(groups, one_way=len(groups) == 1 and rng.flip(15))
 
     def _drawn_delay(self, node: int) -> Cut | None:
         """Delay the messages from a validator, or those to it, so that they arrive outdated."""

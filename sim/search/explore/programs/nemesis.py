@@ -9,7 +9,7 @@ from typing import NamedTuple
 from simpy.events import URGENT
 
 from sim.engine.build import Replicate
-from sim.engine.programs.core import ProgramCore
+from sim.engine.programs.core import ProgramValidator
 from sim.engine.programs.wire import Json, KeptProcesses
 from sim.search.draws import Rng, Settings, time_text
 from sim.search.explore.programs.cues import Cue, CueReader
@@ -56,7 +56,7 @@ class Nemesis:
         live = {"commit_within": time_text(within_ms), "after": time_text(self._healed_ms)}
         self.plain["expect"].append({"liveness": live})
         may_lie = tested.model.byzantine and tested.model.tolerated(self.size) > 0
-        if may_lie and rng.chance(self.tactic.twins_percent):
+        if may_lie and rng.flip(self.tactic.twins_percent):
             self.plain["adversaries"] = [self._twins(heal_ms)]
         self.faults = disorder(tested, rng, self.size, self._heal_ns)
         self.labels = Counter[str]()
@@ -76,10 +76,10 @@ class Nemesis:
         everyone = range(self.size)
         most = tested.model.tolerated(self.size)
         doubled = rng.some(everyone, most, most)
-        cut = tested.model.delay_bound_ns is None and rng.chance(self.tactic.twins_cut_percent)
+        cut = tested.model.delay_bound_ns is None and rng.flip(self.tactic.twins_cut_percent)
         attack = {"kind": "twins", "nodes": {"ids": doubled}, "cut": cut, "end": time_text(heal_ms)}
         others = [each for each in everyone if each not in doubled]
-        if rng.chance(60) or len(others) < 2:
+        if rng.flip(60) or len(others) < 2:
             # New sides for each phase, each round, or each timeout.
             turns_ms = (tested.delay_ms, 3 * tested.delay_ms, tested.beat_ms, 2 * tested.beat_ms)
             return attack | {"turn": time_text(max(10, rng.pick(turns_ms)))}
@@ -108,7 +108,7 @@ class Nemesis:
         self.plain["faults"] = self.faults if found is None else list(map(_readable, self.faults))
         return found
 
-    def _watch(self, replicate: Replicate) -> Callable[[ProgramCore, Json, list[Json]], None]:
+    def _watch(self, replicate: Replicate) -> Callable[[ProgramValidator, Json, list[Json]], None]:
         self._replicate = replicate
         self._live = LiveFaults(self._tested, self._rng, replicate, self._heal_ns, self.faults)
         self._script = self.tactic.script(self._live)
@@ -128,7 +128,7 @@ class Nemesis:
         if at_ns < self._heal_ns:
             self._replicate.env.at(at_ns, self._continue, (self._waits, cue), URGENT)
 
-    def _listen(self, program: ProgramCore, event: Json, effects: list[Json]) -> None:
+    def _listen(self, program: ProgramValidator, event: Json, effects: list[Json]) -> None:
         heights = [each["height"] for each in effects if each["do"] == "commit"]
         self.depth = Depth(self._replicate.env.now, max([self.depth.height, *heights]))
         if event["event"] == "message":

@@ -14,15 +14,15 @@ from sim.analysis.formatting import plural
 from sim.answers.errors import Unworkable
 from sim.answers.progress_file import ProgressFile
 from sim.answers.work import RESUMED, Work, digest_of
-from sim.engine.lifecycle.stopping import graceful
+from sim.engine.lifecycle.stopping import graceful_stop
 from sim.engine.programs.wire import NotRepeatable
 from sim.record.machine import cpu_time_ns
 from sim.scenario.model import Scenario
-from sim.search.explore.programs.account import told
+from sim.search.explore.programs.account import trace_finding
 from sim.search.explore.programs.nemesis import Depth
 from sim.search.explore.programs.result import STORMS, ProgramExplored
 from sim.search.explore.programs.series import RUNS_PER_PROCESS, Series, SeriesRun, run_series
-from sim.search.explore.programs.shrinking import MOST_RUNS, shrunk
+from sim.search.explore.programs.shrinking import MOST_RUNS, shrink_scenario
 from sim.search.explore.programs.trials import TWIN_ERROR, ProgramUnderTest, under_test
 from sim.study.runner import warm_up
 from sim.study.workers import Supervisor
@@ -129,7 +129,7 @@ def explore_program(
         runs = _Runs(tested, asked["seed"], work, ProgressFile(folder))
         runs.file.read(runs.restore)
         runs.counts.update(cpu_ns=preparing_ns)
-        with graceful() as stop:
+        with graceful_stop() as stop:
             slots = work.slots(warm=warm_up)
             runs.workers = max(1, len(slots))
             supervisor = Supervisor(source=runs, slots=slots, work=run_series)
@@ -163,8 +163,8 @@ def _add_finding(
         work.status(f"shrinking: {count} of at most {MOST_RUNS} runs")
         return stop() or time.monotonic() > until_s
 
-    for plain in (shrunk(result.tested, ran.plain, ran.finding, is_over), ran.plain):
-        found, account = told(plain)
+    for plain in (shrink_scenario(result.tested, ran.plain, ran.finding, is_over), ran.plain):
+        found, account = trace_finding(plain)
         if found is not None:
             return replace(result, found=found, scenario=plain, account=tuple(account))
     lost = f"a finding did not recur, so the program may not be repeatable: {ran.finding.text}"

@@ -22,7 +22,7 @@ MOST_RUNS = 150
 _FIXED = ("name", "protocol", "network", "signatures", "expect")
 
 
-def shrunk(
+def shrink_scenario(
     tested: ProgramUnderTest, plain: Settings, found: ProgramFinding, stop: Callable[[int], bool]
 ) -> Settings:
     """Return a smaller scenario with the same kind of finding. `stop` gets the number of runs."""

@@ -92,21 +92,21 @@ def _random_faults(run: LiveFaults) -> Script:
         mix = rng.pick((*_MIXES, *(_BESIDE_TWINS if run.has_twins else ())))
     # Before the messages have left, before a late write is safe, or after the replies.
     lags_ns = (_AT_ONCE_NS, WRITE_NS // 2, 3 * run.tested.delay_ms * _MS)
-    is_immediate = rng.chance(30)  # The first leader is chosen under faults too.
+    is_immediate = rng.flip(30)  # The first leader is chosen under faults too.
     while True:
         if is_immediate:
             cue = (yield Wait(1))._replace(node=rng.pick(run.everyone))
             is_immediate = False
-        elif rng.chance(70):
+        elif rng.flip(70):
             most_ms = rng.whole(2 * beat_ms, 3 * beat_ms)
             skipped = rng.pick((0, 0, 0, 1, 2, 5))
             cue = yield Wait(most_ms, [rng.pick(run.labels)], None, skipped, rng.pick(lags_ns))
         else:
             cue = yield Wait(rng.whole(beat_ms // 4 + 1, 3 * beat_ms))
-        if not run.in_force or rng.chance(85):
+        if not run.in_force or rng.flip(85):
             peer = rng.pick(run.everyone) if cue.peer is None else cue.peer
-            run.cut(run.cuts.draw_cut(cue.node, peer) if rng.chance(mix.cut_percent) else None)
-        if rng.chance(mix.restart_percent):
+            run.cut(run.cuts.draw_cut(cue.node, peer) if rng.flip(mix.cut_percent) else None)
+        if rng.flip(mix.restart_percent):
             some = rng.some(run.everyone, 1, run.size)
             run.restart(rng.pick(([cue.node], [cue.node], some, run.everyone)))
 
@@ -121,7 +121,7 @@ def _halves(run: LiveFaults) -> Script:
         run.isolate(rng.some(run.everyone, half, half))
         yield Wait(rng.whole(2 * beat_ms, 3 * beat_ms))
         # If each half has a leader, the two now compete for the same followers.
-        if rng.chance(50):
+        if rng.flip(50):
             run.cut()
         else:
             run.isolate([rng.pick(run.everyone)])
@@ -139,14 +139,14 @@ def _isolation(run: LiveFaults) -> Script:
     while True:
         # Most often, a validator is cut off when it alone knows of a decision or a proposal.
         label = rng.pick(rng.pick(([COMMIT], [COMMIT], to_all, to_all, to_all, run.labels)))
-        has_left = rng.chance(15)
+        has_left = rng.flip(15)
         lag_ns = WRITE_NS // 2 if has_left else _AT_ONCE_NS
-        skipped = int(rng.chance(10))
+        skipped = int(rng.flip(10))
         cue = yield _patiently(run, [label], isolated)._replace(skipped=skipped, lag_ns=lag_ns)
         # If the message is on its way, its receiver is the one that acts next.
         isolated = [cue.peer if has_left and cue.peer is not None else cue.node]
         run.isolate(isolated)
-        if rng.chance(restart_percent):
+        if rng.flip(restart_percent):
             _restart_beside(run, isolated)
 
 
@@ -156,7 +156,7 @@ def _alternating_leaders(run: LiveFaults) -> Script:
     Each leaves entries that only a minority has, which gives figure 8 of the Raft paper (Ongaro and
     Ousterhout, "In search of an understandable consensus algorithm", extended version, 2014).
     """
-    has_restarts = run.rng.chance(50)
+    has_restarts = run.rng.flip(50)
     isolated: list[int] = []
     cue = yield _patiently(run, [LEAD], isolated)
     for label in cycle((LEAD, COMMIT, COMMIT)):
@@ -181,7 +181,7 @@ def _returning_leader(run: LiveFaults) -> Script:
     # The others cannot work meanwhile, so the leader gets further than its successor will.
     run.isolate(first, *([each] for each in rest[1:]))
     yield Wait(3 * beat_ms)
-    if rng.chance(70):
+    if rng.flip(70):
         # The last replies arrive when the steps below are usually over.
         run.add(run.cuts.delay(rng.whole(7 * beat_ms, 10 * beat_ms) * _MS, "to", [leader]))
     yield Wait(beat_ms)
@@ -204,7 +204,7 @@ def _held_messages(run: LiveFaults) -> Script:
     restart_percent = run.rng.pick((0, 50))
     isolated: list[int] = []
     while True:
-        if run.rng.chance(35):
+        if run.rng.flip(35):
             isolated = yield from _late_replies(run, isolated)
         else:
             isolated = yield from _step_of_few(run, isolated, restart_percent)
@@ -232,15 +232,15 @@ def _step_of_few(
     # Later steps are chosen more often, since more rests on them.
     label = labels[max(rng.whole(0, len(labels) - 1), rng.whole(0, len(labels) - 1))]
     # The first to take a step may still be sending the one before, as a leader's own vote shows.
-    yield _patiently(run, [label], isolated)._replace(skipped=int(rng.chance(75)))
+    yield _patiently(run, [label], isolated)._replace(skipped=int(rng.flip(75)))
     few = _minority(run, rng.pick(run.others(isolated)), run.everyone)
-    if rng.chance(50):
+    if rng.flip(50):
         run.add(run.cuts.delay(rng.whole(beat_ms, 2 * beat_ms) * _MS, "to", run.others(few)))
     else:
         run.add(run.cuts.loss(run.others(few)))
     cue = yield Wait(2 * run.tested.delay_ms, [COMMIT], few)
     run.isolate(few)
-    if rng.chance(restart_percent):
+    if rng.flip(restart_percent):
         _restart_beside(run, few)
     if cue.label == COMMIT:  # The others must decide the same without being told.
         yield _patiently(run, [CATCH_UP, COMMIT], few)

@@ -12,7 +12,7 @@ from sim.answers.errors import Unworkable
 from sim.engine.build import Replicate
 from sim.engine.judging.explanation import explanation_of
 from sim.engine.probe import Probe
-from sim.engine.programs.core import ProgramCore
+from sim.engine.programs.core import ProgramValidator
 from sim.engine.programs.wire import Json, KeptProcesses, NotRepeatable
 from sim.monitor.base import Violation
 from sim.protocol.rules import AuthorError, FaultModel
@@ -36,7 +36,7 @@ _FAULT_FREE_S = 60
 _FAULT_FREE_BEATS = 20
 _LEAST_DELAY_MS = 10
 """With shorter delays, a program that does not pace itself would commit too often to search it."""
-Watcher = Callable[[Replicate], Callable[[ProgramCore, Json, list[Json]], None]]
+Watcher = Callable[[Replicate], Callable[[ProgramValidator, Json, list[Json]], None]]
 """Given a simulation before its first event, returns the listener for the program's replies."""
 
 
@@ -188,7 +188,7 @@ class _FaultFreeRun:
     announcements: list[tuple[str, int]] = field(default_factory=list)
     """Each label with which a validator has addressed several others, and that validator."""
 
-    def listen(self, program: ProgramCore, event: Json, effects: list[Json]) -> None:
+    def listen(self, program: ProgramValidator, event: Json, effects: list[Json]) -> None:
         self.timers_ns += [effect["after"] for effect in effects if effect["do"] == "timer"]
         if self.commit_ns is not None:
             return

@@ -162,7 +162,7 @@ class ScheduleExecution:
         self._script.clear()
         self._due = {at: [s for s in due if s.kind == SLOW] for at, due in self._due.items()}
         for node in self.nodes.values():
-            node.behave()
+            node.restore_honesty()
 
     def _inject(self, step: Step) -> None:
         _, kind, struck, detail = step

@@ -283,7 +283,7 @@ class SmallNetwork:
         if scenario is None:
             raise ValueError(findings[0][1])
         self._may_idle = may_idle(scenario.protocol)
-        self._make_validator = resolve(scenario, Chance(self.seed, 0)).core
+        self._make_validator = resolve(scenario, Chance(self.seed, 0)).new_state_machine
 
     def _rounds_of(self, views: int) -> int:
         """Return the number of rounds that `views` views take without faults."""

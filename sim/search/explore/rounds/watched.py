@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any, TypeAlias
 
-from sim.engine.validators.lockstep import Envelope, RoundNode, signed
+from sim.engine.validators.lockstep import Envelope, RoundNode, with_signature
 from sim.protocol.effects import Broadcast, Committed, Forked, Send, SnapshotInstalled
 from sim.protocol.messages import TimeoutMessage, VoteMessage
 from sim.protocol.types import BlockId, PayloadRef
@@ -77,9 +77,9 @@ class WatchedNode(RoundNode):
         for effect in effects:
             kind = type(effect)
             if kind is Send and effect.to != me:
-                sent.append((effect.to, signed(me, effect.message)))
+                sent.append((effect.to, with_signature(me, effect.message)))
             elif kind is Broadcast:
-                message = signed(me, effect.message)
+                message = with_signature(me, effect.message)
                 sent += [(to, message) for to in range(self.size) if to != me]
         return sent
 

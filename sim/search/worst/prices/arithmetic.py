@@ -16,7 +16,7 @@ from functools import cached_property
 from itertools import accumulate
 
 from sim.engine import genesis
-from sim.engine.attacks.twins_sides import balanced
+from sim.engine.attacks.twins_sides import split_by_weight
 from sim.protocol.units import PPM
 from sim.protocol.weighted_voting import capped_table
 from sim.scenario.model import Scenario
@@ -167,7 +167,7 @@ class Market:
         stakes = self._stakes
         taken = seats_taken(stakes, seats)
         honest = [who for who in range(len(stakes)) if who not in taken]
-        sides = [sum(stakes[who] for who in side) for side in balanced(honest, stakes)]
+        sides = [sum(stakes[who] for who in side) for side in split_by_weight(honest, stakes)]
         return max(sides) / sum(sides)
 
     def buy_members(self, stake: float) -> tuple[list[int], float]:

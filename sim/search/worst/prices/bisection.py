@@ -104,7 +104,7 @@ class Bisection:
 
     def offers(self) -> list[StakeOffer]:
         """Return the stakes that are tried, in ascending order."""
-        market = Market(self.network.calm)
+        market = Market(self.network.baseline)
         own_ppm = (*_LOW_STAKES_PPM, *STAKES_PPM[::-_PRECISION][::-1])
         offers = (
             self._offer(market, ppm / PPM) for ppm in (own_ppm if self.is_open else STAKES_PPM)
@@ -113,7 +113,7 @@ class Bisection:
 
     def offer(self, stake: float) -> StakeOffer:
         """Return what the attacker makes of a stake. It has no identities if that is too little."""
-        return self._offer(Market(self.network.calm), stake)
+        return self._offer(Market(self.network.baseline), stake)
 
     def _offer(self, market: Market, stake: float) -> StakeOffer:
         if not self.is_open:
@@ -128,7 +128,7 @@ class Bisection:
         """Return the network under an attack. Its victim is the largest validator."""
         network = self.network
         length = self.network.epoch_blocks
-        baseline = replace(network.calm, seed=seed)
+        baseline = replace(network.baseline, seed=seed)
         market = Market(baseline)
         victim = market.largest()
         count = offer.identities
@@ -152,7 +152,7 @@ class Bisection:
             wait = 0 if self.goal.judged_as == "slow" else -(-PPM // 2 // join_ppm)
             adversaries = [_later(each, wait) for each in adversaries]
         attacked = BaselineNetwork.of({**network.plain, "seed": seed, "adversaries": adversaries})
-        return AttackedNetwork(attacked.plain, attacked.calm, victim)
+        return AttackedNetwork(attacked.plain, attacked.baseline, victim)
 
     def _job(self, attack: KnownAttack, attacked: AttackedNetwork) -> Job:
         """Return the run of an attack. For `slow`, the calm network is run first."""
@@ -160,7 +160,7 @@ class Bisection:
         length = self.network.epoch_blocks
         fewest = _FEWEST_EPOCHS.get(goal, 0) + self.network.epochs_to_lead
         epochs = max(fewest, epochs_followed(self.network) + attack.more_epochs)
-        baseline = replace(self.network.calm, seed=attacked.scenario.seed)
+        baseline = replace(self.network.baseline, seed=attacked.scenario.seed)
         job = Job(scenario=baseline, goal="calm", blocks=epochs * length, epoch_blocks=length)
         if goal == "slow":
             job = replace(job, baseline_ns=self.runs.outcomes([job])[0].ended_ns)
@@ -173,7 +173,7 @@ class Bisection:
 
         Returns None if the stake pays for no identity. Raises AttackRunFailed.
         """
-        baseline = self.network.calm
+        baseline = self.network.baseline
         if attack.offends_once and not offer.ids:
             ledger = baseline.ledger
             least = -(-ledger.min_stake * PPM // (PPM - ledger.slash.double_vote_ppm))
@@ -201,7 +201,7 @@ class Bisection:
 
         With `below`, only smaller stakes are tried, beginning with the largest of them.
         """
-        baseline = self.network.calm
+        baseline = self.network.baseline
         offers = self.offers()
         best = None
         weight = (

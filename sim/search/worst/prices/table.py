@@ -100,7 +100,7 @@ def price_attacks(
         for name in names:
             network = small_network(_for_goal(full, GOALS[name]), small)
             bisection = Bisection(network, GOALS[name], runs, seeds, open_registration)
-            rows.append({"goal": name, **_row(bisection, Market(full.calm, open_registration))})
+            rows.append({"goal": name, **_row(bisection, Market(full.baseline, open_registration))})
             price = rows[-1].get("stake_text", "no known attack succeeds")
             if loses_graph(full, network):
                 rows[-1]["left_out"] = "the graph of peers"
@@ -110,7 +110,7 @@ def price_attacks(
 
 
 def _for_goal(network: BaselineNetwork, goal: Goal) -> BaselineNetwork:
-    if not goal.needs_downtime_slashing or network.calm.ledger.min_signed_ppm:
+    if not goal.needs_downtime_slashing or network.baseline.ledger.min_signed_ppm:
         return network
     ledger = {**network.plain.get("ledger", {}), "min_signed": MIN_SIGNED}
     return BaselineNetwork.of({**network.plain, "ledger": ledger})

@@ -9,7 +9,7 @@ from textwrap import shorten
 from typing import Any
 
 from sim.analysis.card import TextTable
-from sim.analysis.formatting import plural, rounded, time_text
+from sim.analysis.formatting import number_text, plural, time_text
 from sim.record.folder.store import write_text
 from sim.scenario.loading.own import seen_from
 from sim.search.text import flow, scenario_text
@@ -75,7 +75,7 @@ class Slowdown:
 
     @property
     def stake_text(self) -> str:
-        return f"{rounded(100 * self.stake, 3)} %"
+        return f"{number_text(100 * self.stake, 3)} %"
 
     def sentences(self) -> str:
         """Return what the attackers do, and what that costs honest users."""
@@ -87,15 +87,15 @@ class Slowdown:
         them = "it" if self.attackers == 1 else "them"
         return (
             f"The attacker has {who}, and makes {them} {self.deeds}. "
-            f"Honest users wait {rounded(self.slowdown, 2)} times as long as in a calm run, and "
-            f"{rounded(self.crash_slowdown, 2)} times after a mere crash."
+            f"Honest users wait {number_text(self.slowdown, 2)} times as long as in a calm run, "
+            f"and {number_text(self.crash_slowdown, 2)} times after a mere crash."
         )
 
     def summary(self) -> str:
         """Return a sentence about the harm, for an answer that lists the attacks below it."""
         return (
             f"By following rules about their messages, validators with {self.stake_text} of the "
-            f"stake make honest users wait {rounded(self.slowdown, 2)} times as long."
+            f"stake make honest users wait {number_text(self.slowdown, 2)} times as long."
         )
 
     def save_scenario(self, file: Path) -> Slowdown:
@@ -136,8 +136,8 @@ def table_of(found: Sequence[Slowdown]) -> TextTable:
             shorten(each.deeds, _LONGEST_CELL, placeholder=" ..."),
             each.file.name if each.file else "",
             each.stake_text,
-            f"{rounded(each.slowdown, 2)} x",
-            f"{rounded(each.crash_slowdown, 2)} x",
+            f"{number_text(each.slowdown, 2)} x",
+            f"{number_text(each.crash_slowdown, 2)} x",
             f"{each.blocks:,} of {each.calm_blocks:,}",
         ]
         for each in found

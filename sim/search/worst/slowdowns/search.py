@@ -14,7 +14,7 @@ from math import ceil
 from statistics import fmean
 from typing import Any
 
-from sim.analysis.formatting import clock, plural, rounded, time_text
+from sim.analysis.formatting import clock, number_text, plural, time_text
 from sim.answers.errors import OutOfTime, Unworkable
 from sim.attacks.message_rules import MessageRules
 from sim.protocol.units import PPM, SECOND_NS
@@ -261,7 +261,7 @@ class RuleSearch:
         return ceil(duration_ns * _TURNS / turns / network.timer_ns) * network.timer_ns
 
     def _tell(self, full: LoadedNetwork, small: LoadedNetwork, tried: int, run_ns: int) -> None:
-        who = f"{plural(full.attackers, 'validator')} with {rounded(full.stake_ppm / 1e4, 3)} %"
+        who = f"{plural(full.attackers, 'validator')} with {number_text(full.stake_ppm / 1e4, 3)} %"
         if full.is_cut:
             self._notes.append("No validator has so little stake, so that of the smallest was cut.")
         self._notes.append(

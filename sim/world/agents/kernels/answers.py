@@ -29,17 +29,17 @@ from sim.world.agents.tables import FAILED_QUORUM, READ, WRITE
 from sim.world.kernels.events import (
     SLOT,
     TIME_SHIFT,
-    ask_far,
-    ask_near,
     copy_due,
     due_at,
+    prefetch_far,
+    prefetch_next,
     schedule,
     take_by_station,
     take_due,
     write_event,
 )
 from sim.world.kernels.shared import BLOCK, cold, inlined, noinline, padded, prefetch
-from sim.world.kernels.slots import give_back_all
+from sim.world.kernels.slots import free_slots
 
 
 @noinline
@@ -51,7 +51,7 @@ def shard_pass(model: Any, t0: int, t1: int) -> None:
     hosts = len(model.down)
     take_by_station(pending, codes.ASKING, row, t0, t1, hosts, model.order)
     take_by_station(pending, codes.SHARDED, row, t0, t1, hosts, model.carried)
-    give_back_all(model.queries, keys[: take_due(pending, codes.ANSWERED, t0, t1, keys)])
+    free_slots(model.queries, keys[: take_due(pending, codes.ANSWERED, t0, t1, keys)])
     for host in range(hosts):
         n = copy_due(model.carried, host, keys)
         station = model.shard.state[host]
@@ -87,7 +87,7 @@ def answer_all(model: Any, host: int, keys: Any, place: int, t0: int, t1: int) -
     """Execute the queries whose service has ended, and answer those that need no quorum.
 
     Most answers are *expected*: exactly one message waits, and the answer confirms the location
-    that its row already holds. These take a fast path. `place` is the position for `ask_far`.
+    that its row already holds. These take a fast path. `place` is the position for `prefetch_far`.
     """
     constants = model.constants[0]
     block = model.block
@@ -105,8 +105,8 @@ def answer_all(model: Any, host: int, keys: Any, place: int, t0: int, t1: int) -
         for key in keys:
             prefetch(model.contacts, row[key & SLOT].key)
     for j in range(len(keys)):
-        ask_far(row, model.order, place + j)
-        ask_near(row, keys, j)
+        prefetch_far(row, model.order, place + j)
+        prefetch_next(row, keys, j)
         key = keys[j]
         query = key & SLOT
         t = t0 + (key >> TIME_SHIFT)
@@ -222,7 +222,7 @@ def wake_askers(model: Any, count: int, t1: int) -> None:
         ended = ended + (t <= t1)
         kept = kept + (t > t1)
     pending.size[codes.ANSWERED] = kept
-    give_back_all(model.queries, block.aside[:ended])
+    free_slots(model.queries, block.aside[:ended])
 
 
 @noinline

@@ -52,7 +52,7 @@ def bare_state() -> BareState:
 
 
 @compiled
-def bare_cell(state: Any, step: int) -> None:
+def run_bare_step(state: Any, step: int) -> None:
     """Take the messages of one time step from their random draws to the latency histogram."""
     contacts, alias, cache, rows, free, latencies, due, drawn = state
     for purpose, below in enumerate((1 << 27, AGENTS, 1 << 16, _CACHED, _BUCKETS, 2, 2, 2, 512)):

@@ -35,7 +35,7 @@ from sim.world.agents.kinds import GRID_NS, NEVER, UNDER_WAY
 from sim.world.agents.state import codes
 from sim.world.agents.tables import PULLED, RESENT
 from sim.world.kernels import events
-from sim.world.kernels.events import SLOT, ask_near, take_by_station, take_due
+from sim.world.kernels.events import SLOT, prefetch_next, take_by_station, take_due
 from sim.world.kernels.shared import (
     BLOCK,
     cold,
@@ -560,10 +560,10 @@ def run_by_stage(model: Any, net: Any, t0: int, t1: int) -> None:
     for i in range(take_by_station(net.pending, SENDS, net.copies, t0, t1, nodes, net.due)):
         on_send(model, net, keys[i] & SLOT)
     for i in range(take_by_station(net.pending, ARRIVES, net.copies, t0, t1, nodes, net.due)):
-        ask_near(net.copies, keys, i)
+        prefetch_next(net.copies, keys, i)
         on_arrival(model, net, keys[i] & SLOT)
     for i in range(take_by_station(net.pending, RECEIVED, net.copies, t0, t1, nodes, net.due)):
-        ask_near(net.copies, keys, i)
+        prefetch_next(net.copies, keys, i)
         on_received(model, net, keys[i] & SLOT)
 
 

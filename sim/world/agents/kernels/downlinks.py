@@ -14,7 +14,7 @@ import numpy as np
 from sim.protocol.units import PPM
 from sim.world.agents.kernels.stations import arrive, start_job, start_waiting
 from sim.world.agents.state import codes
-from sim.world.kernels.events import SLOT, TIME_SHIFT, ask_near, order_keys
+from sim.world.kernels.events import SLOT, TIME_SHIFT, order_keys, prefetch_next
 from sim.world.kernels.shared import inlined, noinline
 
 NS_BITS = 8_000_000_000
@@ -50,7 +50,7 @@ def receive(model: Any, leg: int, node: int, jobs: Any, completions: Any) -> int
     order_keys(jobs, 0, len(jobs), row)
     n = 0
     for i in range(len(jobs)):
-        ask_near(row, jobs, i)
+        prefetch_next(row, jobs, i)
         slot = jobs[i] & SLOT
         t = completions.t0 + (jobs[i] >> TIME_SHIFT)
         if station.waiting > 0 and not down:

@@ -34,10 +34,10 @@ from sim.world.kernels.events import (
     NOTES,
     SLOT,
     TIME_SHIFT,
-    ask_far,
-    ask_near,
     copy_due,
     due_at,
+    prefetch_far,
+    prefetch_next,
     schedule,
     take_by_station,
     take_due,
@@ -118,15 +118,15 @@ def list_deliverable(model: Any, node: int, keys: Any, place: int, t0: int) -> i
     """Fill the chunk with the messages leaving egress whose receivers are online; return how many.
 
     Messages whose rows do not say whether the receiver is online are handled last, after the
-    receivers' contact rows have been prefetched. `place` is the position for `ask_far`.
+    receivers' contact rows have been prefetched. `place` is the position for `prefetch_far`.
     """
     block = model.block
     row = model.messages.row
     dated = dated_ns(model)
     count = others = 0
     for i in range(len(keys)):
-        ask_far(row, model.unpacked, place + i)
-        ask_near(row, keys, i)
+        prefetch_far(row, model.unpacked, place + i)
+        prefetch_next(row, keys, i)
         key = keys[i]
         message = row[key & SLOT]
         known = np.int64(message.receiver)

@@ -47,11 +47,11 @@ from sim.world.kernels.events import (
     NOTES,
     SLOT,
     TIME_SHIFT,
-    ask_far,
-    ask_near,
     copy_due,
     due_at,
     order_keys,
+    prefetch_far,
+    prefetch_next,
     schedule,
     take_by_station,
     take_due,
@@ -66,7 +66,7 @@ from sim.world.kernels.shared import (
     prefetch,
     prefetch_near,
 )
-from sim.world.kernels.slots import give_back, list_free, take_listed
+from sim.world.kernels.slots import free_slot, list_free, take_listed
 
 
 @noinline
@@ -204,7 +204,7 @@ def retry_pass(model: Any, t0: int, t1: int) -> None:
         elif is_online:
             offer(model, slot, t)
         else:
-            give_back(model.messages, slot)
+            free_slot(model.messages, slot)
     count = take_due(model.thinkers, 0, t0, t1, keys)
     for i in range(count):
         agent = keys[i] & SLOT
@@ -423,7 +423,7 @@ def route(model: Any, node: int, keys: Any, place: int, t0: int) -> int:
     """Route requests that leave ingress to a transaction batch, to egress or to the directory.
 
     Those that need the directory are put into the chunk, and their number is returned. `place` is
-    the position for `ask_far`.
+    the position for `prefetch_far`.
     """
     constants = model.constants[0]
     dated = dated_ns(model)
@@ -433,8 +433,8 @@ def route(model: Any, node: int, keys: Any, place: int, t0: int) -> int:
     if model.registry.deserted[0]:
         move_senders(model, node, keys, t0)
     for i in range(len(keys)):
-        ask_far(model.messages.row, model.order, place + i)
-        ask_near(model.messages.row, keys, i)
+        prefetch_far(model.messages.row, model.order, place + i)
+        prefetch_next(model.messages.row, keys, i)
         key = keys[i]
         slot = key & SLOT
         t = t0 + (key >> TIME_SHIFT)

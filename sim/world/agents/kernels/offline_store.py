@@ -14,9 +14,9 @@ from sim.world.agents.kernels.requests import lose, new_message
 from sim.world.agents.kinds import GRID_NS, ID_INDEX_BITS, MESSAGE
 from sim.world.agents.state import codes
 from sim.world.agents.tables import HELD_TOO_LONG
-from sim.world.kernels.events import AHEAD, ask_ahead, copy_entry, schedule
+from sim.world.kernels.events import AHEAD, copy_entry, prefetch_ahead, schedule
 from sim.world.kernels.shared import compiled, holds_gil, inlined, inner, prefetch
-from sim.world.kernels.slots import give_back
+from sim.world.kernels.slots import free_slot
 
 
 @inlined
@@ -42,7 +42,7 @@ def store(model: Any, slot: int, t: int, place: int) -> bool:
     kept.attempt = message.attempt
     kept.following = agent.stored_head
     agent.stored_head = place
-    give_back(model.messages, slot)
+    free_slot(model.messages, slot)
     return True
 
 
@@ -60,7 +60,7 @@ def take_out(model: Any, place: int) -> int:
     message.attempt = kept.attempt
     model.population[kept.target].stored -= 1
     model.counts.kept[MESSAGE] -= 1
-    give_back(model.offline_store, place)
+    free_slot(model.offline_store, place)
     return slot
 
 
@@ -109,7 +109,7 @@ def forward_stored(model: Any, place: int, t: int) -> None:
 def expire(model: Any, places: Any, t: int) -> None:
     """Drop the stored messages in the rows `places` as expired."""
     for i in range(len(places)):
-        ask_ahead(model.offline_store.row, places, i, len(places))
+        prefetch_ahead(model.offline_store.row, places, i, len(places))
         soon = model.offline_store.row[places[min(i + AHEAD // 2, len(places) - 1)]]
         prefetch(model.contacts, soon.source)
         prefetch(model.contacts, soon.target)

@@ -31,7 +31,7 @@ from sim.world.kernels.shared import (
     prefetch,
     scaled64,
 )
-from sim.world.kernels.slots import give_back, give_back_all
+from sim.world.kernels.slots import free_slot, free_slots
 from sim.world.latency_buckets import SUB_BITS, bucket_of, fine_bucket_of
 
 SUBS = 1 << SUB_BITS
@@ -149,7 +149,7 @@ def deliver_all(model: Any, keys: Any, t0: int) -> None:
             keys[count] = key
             count += 1
     count_delivered(model, model.messages.row, keys[:count], t0)
-    give_back_all(model.messages, keys[:count])
+    free_slots(model.messages, keys[:count])
 
 
 @holds_gil
@@ -157,7 +157,7 @@ def free_committed(model: Any, slots: Any, counted: int, t: int) -> None:
     """Free the transactions committed at `t`. Those after the first `counted` were duplicates."""
     for slot in slots[: counted if len(model.shared) else 0]:
         conclude(model, slot, t)
-    give_back_all(model.messages, slots[:counted])
+    free_slots(model.messages, slots[:counted])
     for slot in slots[counted:]:
         end_attempt(model, slot, t, kinds.DELIVERED)
 
@@ -190,7 +190,7 @@ def end_attempt(model: Any, slot: int, t: int, reason: int) -> None:
     if reason:
         model.messages.row[request].reason = reason
     detach(model, slot)
-    give_back(model.messages, slot)
+    free_slot(model.messages, slot)
     release_attempt(model, request, t)
 
 
@@ -203,7 +203,7 @@ def release_attempt(model: Any, request: int, t: int) -> None:
         return
     message = model.messages.row[request]
     if shared.is_uncounted:
-        give_back(model.messages, request)
+        free_slot(model.messages, request)
     elif fails_over(message.ident, message.kind):
         # An agent never gives a search up. It ends one when it needs no other gateway any more.
         drop(model, request, t, kinds.WITHDRAWN)
@@ -320,7 +320,7 @@ def drop(model: Any, slot: int, t: int, reason: int) -> None:
         model.counts.blame[message.kind, message.source_region, WRONGLY_REFUSED] += is_wrong
         note_setback(model.counts, message, t, reason, is_wrong)
     on_finished(model, message, t, reason)
-    give_back(model.messages, slot)
+    free_slot(model.messages, slot)
 
 
 @noinline

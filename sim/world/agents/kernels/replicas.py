@@ -19,7 +19,7 @@ from sim.world.agents.state import codes
 from sim.world.agents.tables import FAILED_BACK, FAILED_OVER, LOST_WRITE, RE_HOMED, STALE
 from sim.world.kernels.events import SLOT, TIME_SHIFT, copy_entry, take_by_station
 from sim.world.kernels.shared import compiled, inlined, inner, jittered64, mix64, scaled64
-from sim.world.kernels.slots import give_back
+from sim.world.kernels.slots import free_slot
 from sim.world.registry.kernels.reads import coordinator_of, quorum_wait
 
 
@@ -303,7 +303,7 @@ def publish_pass(model: Any, boundary_ns: int) -> None:
             move(model, query_row.key, query_row.gateway, boundary_ns)
         if query_row.live == codes.UNPUBLISHED:
             query_row.live = 0
-            give_back(model.queries, query)
+            free_slot(model.queries, query)
 
 
 @inner
@@ -322,7 +322,7 @@ def drop_write(model: Any, query: int) -> None:
         model.registry.records[query_row.key].moving_until_ns = 0
     if query_row.live == codes.UNPUBLISHED:
         query_row.live = 0
-        give_back(model.queries, query)
+        free_slot(model.queries, query)
 
 
 @inner

@@ -23,7 +23,7 @@ from sim.world.agents.kinds import GRID_NS, NEVER
 from sim.world.agents.population import UNKNOWN
 from sim.world.agents.state import codes
 from sim.world.agents.tables import LIMITED
-from sim.world.kernels.events import SLOT, TIME_SHIFT, ask_near, schedule, take_due
+from sim.world.kernels.events import SLOT, TIME_SHIFT, prefetch_next, schedule, take_due
 from sim.world.kernels.shared import (
     NEAR,
     cold,
@@ -36,7 +36,7 @@ from sim.world.kernels.shared import (
     prefetch_near,
     scaled64,
 )
-from sim.world.kernels.slots import give_back, list_free, take_free, take_listed
+from sim.world.kernels.slots import free_slot, list_free, take_free, take_listed
 from sim.world.registry.kernels.reads import admit_registration
 
 
@@ -84,7 +84,7 @@ def ask_block(model: Any, gateway: int, count: int, t0: int) -> int:
     for j in range(count):
         prefetch_near(model.cache, block.entry[j + NEAR])
         prefetch_near(model.queries.row, block.slot[j + NEAR])
-        ask_near(model.messages.row, block.key, j)
+        prefetch_next(model.messages.row, block.key, j)
         slot = block.key[j] & SLOT
         t = t0 + (block.key[j] >> TIME_SHIFT)
         key = block.asks[j]
@@ -303,7 +303,7 @@ def fail(model: Any, query: int, t: int) -> None:
 def release_query(model: Any, query: int) -> None:
     """Free a query's row."""
     model.queries.row[query].live = 0
-    give_back(model.queries, query)
+    free_slot(model.queries, query)
 
 
 @inner

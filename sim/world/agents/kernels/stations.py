@@ -15,7 +15,7 @@ import numpy as np
 
 from sim.protocol.units import PPM
 from sim.world.chance import I64
-from sim.world.kernels.events import KEY_END, SLOT, TIME_SHIFT, ask_near, order_keys, schedule
+from sim.world.kernels.events import KEY_END, SLOT, TIME_SHIFT, order_keys, prefetch_next, schedule
 from sim.world.kernels.shared import LANES, choose, inlined, inner, noinline, records
 
 _RANKED = 64
@@ -201,7 +201,7 @@ def start_in_order(
     while i < len(jobs):
         key = jobs[i]
         if fixed == 0:
-            ask_near(row, jobs, i)
+            prefetch_next(row, jobs, i)
         work = work_of(row, key, fixed)
         if key | KEY_END < ends[i - servers] or (key >> TIME_SHIFT) + work > span_ns:
             break

@@ -30,11 +30,11 @@ from sim.world.kernels.events import (
     NOTES,
     SLOT,
     TIME_SHIFT,
-    ask_far,
-    ask_near,
     copy_due,
     due_at,
     order_keys,
+    prefetch_far,
+    prefetch_next,
     schedule,
     take_by_station,
     take_due,
@@ -53,7 +53,7 @@ from sim.world.kernels.shared import (
     prefetch_near,
     scaled64,
 )
-from sim.world.kernels.slots import give_back, give_back_all, list_free, take_listed
+from sim.world.kernels.slots import free_slot, free_slots, list_free, take_listed
 
 
 @inlined
@@ -113,8 +113,8 @@ def locate(model: Any, node: int, n: int, t0: int) -> int:
         keys = order.keys[low : min(low + BLOCK, order.first[node + 1])]
         count = 0
         for i in range(len(keys)):
-            ask_far(row, order, low + i)
-            ask_near(row, keys, i)
+            prefetch_far(row, order, low + i)
+            prefetch_next(row, keys, i)
             key = keys[i]
             message = row[key & SLOT]
             host = gateway_of(message)
@@ -385,7 +385,7 @@ def entry_pass(model: Any, t0: int, t1: int) -> None:
     for node in range(nodes):
         n = over_downlink(model, 0, node, t0, t1)
         for j in range(n):
-            ask_far(model.batches.row, model.order, model.order.first[node] + j)
+            prefetch_far(model.batches.row, model.order, model.order.first[node] + j)
             unpack(model, model.opened[j] & SLOT, t0 + (model.opened[j] >> TIME_SHIFT))
 
 
@@ -407,7 +407,7 @@ def unpack_all(model: Any, node: int, n: int, keys: Any) -> int:
         received_bytes += batch_row.size_bytes
     model.counts.machines[node, RECEIVED_BYTES] += received_bytes
     for j in range(n):
-        ask_far(model.batches.row, model.order, model.order.first[node] + j)
+        prefetch_far(model.batches.row, model.order, model.order.first[node] + j)
         key = model.opened[j]
         while other < len(others) and others[other] < key:
             keys[arrived] = others[other]
@@ -422,7 +422,7 @@ def unpack_all(model: Any, node: int, n: int, keys: Any) -> int:
         if count > codes.FIRST_MEMBERS:
             list_members(rows, batch_row, keys[arrived:], at)
         arrived += count
-    give_back_all(model.batches, model.opened[:n])
+    free_slots(model.batches, model.opened[:n])
     for key in others[other:]:
         keys[arrived] = key
         arrived += 1
@@ -452,7 +452,7 @@ def unpack(model: Any, batch: int, t: int) -> None:
         onward = relays and gateway_of(rows[slot]) != batch_row.host
         stage = codes.RELAYING if onward else codes.EGRESS
         schedule(model.pending, stage, t, slot, batch_row.host, 0)
-    give_back(model.batches, batch)
+    free_slot(model.batches, batch)
 
 
 @noinline
@@ -507,4 +507,4 @@ def lose_batch(model: Any, batch: int, t: int, reason: int) -> None:
     list_members(model.messages.row, batch_row, model.members, 0)
     for slot in model.members[: batch_row.count]:
         lose(model, slot, t, reason)
-    give_back(model.batches, batch)
+    free_slot(model.batches, batch)

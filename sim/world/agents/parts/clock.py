@@ -17,7 +17,7 @@ from sim.world.agents.payload import PayloadBook
 from sim.world.agents.room import GrowingState
 from sim.world.agents.settings import ClosedLoop
 from sim.world.chance import I64
-from sim.world.kernels.compiler import is_interpreted, patient
+from sim.world.kernels.compiler import compile_if_slow, is_interpreted
 
 
 @dataclass(eq=False)
@@ -58,13 +58,13 @@ class AgentClock:
                 t1 = min(target_ns, (self.now_ns // GRID_NS + 1) * GRID_NS)
                 if self.now_ns % GRID_NS == 0:
                     self.requests.check_commit_waits(self.now_ns)
-                with patient():
+                with compile_if_slow():
                     closed = self.stepper.submit(self.now_ns, t1)
                     self.stepper.deliver(self.now_ns, t1)
                 self.compiler.precompile(self.arrays.state)  # Interpreting may have taken too long.
             if self.now_ns % SECOND_NS == 0:
                 self.payload.network.close_second(self.now_ns // SECOND_NS - 1)
-            with patient():
+            with compile_if_slow():
                 self.payload.solve(self.arrays.state, closed, self.now_ns, t1)
             self.compiler.precompile(self.arrays.state)
             self.now_ns = t1

@@ -166,7 +166,7 @@ class FaultHandler:
         if reopens and len(self.arrays.state.registry.records):
             send_missed(self.arrays.state)
         if self.dht is not None:
-            self.dht.cut(change, now_ns)
+            self.dht.on_link_change(change, now_ns)
 
     def _set_tunnel_waits(self, change: changes.TunnelWaits) -> None:
         links = self.arrays.state.links

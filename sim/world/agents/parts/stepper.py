@@ -125,7 +125,7 @@ class Stepper:
         self.arrays.arrivals = count = len(self._arrivals.time_ns)
         if self.parameters.has_floods:
             self.arrays.state = with_step(self.arrays.state, step)
-            self.arrays.state.first_flooded[step] = count - self.workload.flooded(step)
+            self.arrays.state.first_flooded[step] = count - self.workload.flood_count(step)
 
     def _end_step(self, boundary_ns: int) -> None:
         """Apply the registry's writes, then detect failed nodes and start failovers."""

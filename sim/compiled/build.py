@@ -168,9 +168,7 @@ def _entry_points() -> str:
     """
     entries = (
         _ENTRY.format(
-            entry=cache.entry_of(module),
-            name=module.replace(".", "___"),
-            library=cache.LIBRARY,
+            entry=cache.entry_of(module), name=module.replace(".", "___"), library=cache.LIBRARY
         )
         for module in cache.MODULES
     )

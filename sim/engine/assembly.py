@@ -261,8 +261,7 @@ def build_monitors(resolved: ResolvedScenario, chain_rows: ChainRows) -> Monitor
         stable_ns=scenario.consensus.stable_from_ns,
         consensus=consensus_parameters(scenario),
         offence_rules=OffenceRules(
-            ledger_parameters(scenario).stake.evidence_epochs,
-            scenario.consensus.max_block_evidence,
+            ledger_parameters(scenario).stake.evidence_epochs, scenario.consensus.max_block_evidence
         ),
         ledger=resolved.ledger,
         view_timeout_ns=scenario.consensus.timer_base_ns,

@@ -178,9 +178,7 @@ def ledger_of(
         if operation.kind in ("register", "top_up"):
             wallets[operation.validator] += operation.amount
     founder = GenesisAccount(
-        stake=0,
-        reputation=validators.initial_reputation_ppm,
-        uptime=validators.initial_uptime_ppm,
+        stake=0, reputation=validators.initial_reputation_ppm, uptime=validators.initial_uptime_ppm
     )
     accounts = [founder._replace(stake=stake) for stake in genesis]
     accounts += [GenesisAccount(stake=0)] * (identities - len(genesis))

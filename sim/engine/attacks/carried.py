@@ -25,14 +25,7 @@ from sim.protocol.units import PPM
 from sim.scenario.model import Scenario
 from sim.world.agents.kinds import GRID_NS
 from sim.world.chance import mix
-from sim.world.network.links import (
-    DROPPED,
-    PASS,
-    PPB,
-    LinkRule,
-    LinkVerdict,
-    NodeGroup,
-)
+from sim.world.network.links import DROPPED, PASS, PPB, LinkRule, LinkVerdict, NodeGroup
 
 
 def attacks_on_batches(scenario: Scenario) -> list[MessageRules]:

@@ -158,11 +158,7 @@ class BatchCopies:
     """Disseminates batches. `check` verifies one at its receiver, and returns the finish time."""
 
     def __init__(
-        self,
-        transport: Transport,
-        tcp: Tcp | None,
-        key: int,
-        check: Callable[[int, int, int], int],
+        self, transport: Transport, tcp: Tcp | None, key: int, check: Callable[[int, int, int], int]
     ) -> None:
         self._transport = transport
         self._tcp = tcp

@@ -26,11 +26,7 @@ class FloodedCopies(BatchCopies):
     """Disseminates batches hop by hop through the transport's peer graph."""
 
     def __init__(
-        self,
-        transport: Transport,
-        tcp: Tcp | None,
-        key: int,
-        check: Callable[[int, int, int], int],
+        self, transport: Transport, tcp: Tcp | None, key: int, check: Callable[[int, int, int], int]
     ) -> None:
         super().__init__(transport, tcp, key, check)
         overlay = transport.paths.overlay

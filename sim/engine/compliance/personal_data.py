@@ -315,9 +315,7 @@ class DataSubjects(CompliancePart):
         """Write the table of requests."""
         for request in self.requests:
             self._recorder.append_row(
-                "requests",
-                due_ns=request.asked_ns + ANSWER_WITHIN_NS,
-                **asdict(request),
+                "requests", due_ns=request.asked_ns + ANSWER_WITHIN_NS, **asdict(request)
             )
 
 
@@ -333,11 +331,7 @@ class Processing(CompliancePart):
     """All services of a run, and the consents that each replica knows."""
 
     def __init__(
-        self,
-        context: ComplianceContext,
-        data: Data,
-        manager: DataManager,
-        staff: Staff,
+        self, context: ComplianceContext, data: Data, manager: DataManager, staff: Staff
     ) -> None:
         super().__init__(context)
         self._data = data

@@ -144,12 +144,7 @@ class ComplianceRuntime(CompliancePart):
         if data is not None and manager is not None:
             self._processing = Processing(context, data, manager, self.staff)
             self.subjects = DataSubjects(
-                context,
-                data,
-                manager,
-                self.staff,
-                self.insiders.evasion,
-                self._processing.push,
+                context, data, manager, self.staff, self.insiders.evasion, self._processing.push
             )
             self._processing.row_of = self.subjects.row_of
         self.events = Events(context, self.staff, self.incidents, self.subjects)

@@ -27,15 +27,7 @@ from sim.protocol.validator import Validator
 from sim.record.metrics.summary import ChainState
 from sim.scenario.sections.protocols import is_foreign
 from sim.settings.user_code.own import is_own
-from sim.world.network.links import (
-    CORRUPT,
-    DELAY,
-    DROP,
-    FOREVER_NS,
-    PPB,
-    LinkRule,
-    LinkRules,
-)
+from sim.world.network.links import CORRUPT, DELAY, DROP, FOREVER_NS, PPB, LinkRule, LinkRules
 
 _BLOCKS_IN_FLIGHT = 3
 """Votes that were sent before a quorum was lost can still commit at most this many blocks."""

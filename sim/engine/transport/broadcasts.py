@@ -25,12 +25,7 @@ from sim.engine.transport.paths import NetworkPaths
 from sim.engine.transport.transmission import BroadcastRelay, Transmission
 from sim.engine.transport.wire import Wire
 from sim.protocol.effects import Broadcast
-from sim.protocol.messages import (
-    Message,
-    Proposal,
-    TimeoutCertificateMessage,
-    is_statement,
-)
+from sim.protocol.messages import Message, Proposal, TimeoutCertificateMessage, is_statement
 from sim.protocol.words import BlockWord
 from sim.scenario.sections.dissemination import Coded, Dissemination, Mesh, Star, Tree
 from sim.world.agents.kinds import NEVER

@@ -22,13 +22,7 @@ from sim.engine.transport.inbound import Inbound
 from sim.engine.transport.node import Node
 from sim.engine.transport.outbound import Outbound
 from sim.engine.transport.paths import NetworkPaths
-from sim.engine.transport.relays import (
-    CodedBlock,
-    CodedPart,
-    Collected,
-    deal_chunks,
-    plan_group,
-)
+from sim.engine.transport.relays import CodedBlock, CodedPart, Collected, deal_chunks, plan_group
 from sim.engine.transport.transmission import BAD_CODING, Transmission
 from sim.engine.transport.verification_cost import NO_LOAD
 from sim.protocol.messages import FIELD_BYTES, FRAME_BYTES, ID_BYTES, Sizes

@@ -10,15 +10,7 @@ from typing import Any, Final
 import numpy as np
 
 from sim.compiled.arrays import i64, vec
-from sim.world.chance import (
-    MASK,
-    Chance,
-    as_i64,
-    begin_array,
-    mix_array,
-    mix_i64,
-    proceed,
-)
+from sim.world.chance import MASK, Chance, as_i64, begin_array, mix_array, mix_i64, proceed
 from sim.world.crypto.costs import CostModel, attempt_thresholds
 from sim.world.network.tables import QUANTILE_MASK, QUANTILE_SHIFT, NetworkTables
 

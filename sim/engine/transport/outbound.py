@@ -23,12 +23,7 @@ from sim.engine.transport.transmission import Transmission
 from sim.engine.transport.verification_cost import NO_LOAD, ONE_SIGNATURE, load_of
 from sim.monitor.peers import PeerBounds
 from sim.protocol.limits import OVER_SHARE, TOO_LARGE, Limits
-from sim.protocol.messages import (
-    FRAME_BYTES,
-    Message,
-    is_statement,
-    wire_size_bytes,
-)
+from sim.protocol.messages import FRAME_BYTES, Message, is_statement, wire_size_bytes
 from sim.protocol.packets import Packet
 from sim.protocol.words import Again
 from sim.world.agents.kinds import NEVER

@@ -43,9 +43,7 @@ from sim.engine.transport.traffic import ConsensusTraffic
 from sim.engine.transport.wire import Wire
 from sim.monitor.peers import PeerBounds
 from sim.protocol.limits import Limits
-from sim.protocol.messages import (
-    Sizes,
-)
+from sim.protocol.messages import Sizes
 from sim.scenario.sections.connections import ConnectionSettings
 from sim.scenario.sections.dissemination import Coded, Dissemination
 from sim.world.chance import Chance

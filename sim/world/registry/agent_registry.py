@@ -295,14 +295,7 @@ class AgentRegistry:
     # Writes.
 
     def register(
-        self,
-        ident: int,
-        *,
-        home: int,
-        region: int,
-        capability: int,
-        now_ns: int,
-        attempt: int = 0,
+        self, ident: int, *, home: int, region: int, capability: int, now_ns: int, attempt: int = 0
     ) -> WriteReceipt:
         """Register an agent through its home gateway, or replace its record.
 

@@ -321,13 +321,7 @@ class _LookupPath:
     """One path of one lookup."""
 
     def __init__(
-        self,
-        paths: Paths,
-        source: int,
-        key: int,
-        goal: int,
-        t_ns: int,
-        draws: tuple[int, int, int],
+        self, paths: Paths, source: int, key: int, goal: int, t_ns: int, draws: tuple[int, int, int]
     ) -> None:
         self.p = paths
         self.source = source

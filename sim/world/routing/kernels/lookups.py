@@ -26,14 +26,7 @@ __all__ = ["agent_key", "capability_key", "closest", "route", "route_all", "rout
 
 @compiled
 def route(
-    B: Any,
-    source: int,
-    key: Any,
-    home_region: int,
-    t_ns: int,
-    ident: int,
-    attempt: int,
-    out: Any,
+    B: Any, source: int, key: Any, home_region: int, t_ns: int, ident: int, attempt: int, out: Any
 ) -> None:
     """Look up `key` from node `source` at `t_ns`, and fill the LOOKUP record `out`.
 

@@ -94,7 +94,7 @@ def test_a_step_of_simpy_completes_each_time_step_of_the_agents(tmp_path, monkey
     # No validator is up to ask for transactions, so only the agents' own events advance them.
     for number in range(1, 5):
         probe.run(lambda _: False, to_ns=number * GRID_NS)
-        assert agents._now_ns == number * GRID_NS
+        assert agents.now_ns == number * GRID_NS
     assert None not in steps.calls["advance"]
 
 

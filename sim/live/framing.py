@@ -21,11 +21,11 @@ HEAD_BYTES = _HEAD.size
 
 
 class Framing:
-    """Writes and reads the frames of the protocol that `core` runs."""
+    """Writes and reads the frames of the protocol that `validator` runs."""
 
     def __init__(self, validator: Any, *, has_clients: bool) -> None:
-        self._phases = phases_of(type(validator.rules)) if isinstance(validator, Replica) else ()
-        self.codec = codec_of(self._phases) if self._phases else MESSAGE
+        self._phases = phases_of(type(validator.rules)) if isinstance(validator, Replica) else None
+        self.codec = MESSAGE if self._phases is None else codec_of(self._phases)
         self._has_clients = has_clients
         self._last: tuple[Message | None, int, bytes] = (None, 0, b"")
 
@@ -43,7 +43,7 @@ class Framing:
     def kind_in(self, start: bytes) -> type:
         """Return the type of the message in a frame that begins with `start`. Raises Malformed."""
         start = start[_HEAD.size :]
-        return word_kind_in(start, self._phases) if self._phases else kind_in(start)
+        return kind_in(start) if self._phases is None else word_kind_in(start, self._phases)
 
 
 def add_stamp(stamp_ns: int, length: int, body: bytes) -> bytes:

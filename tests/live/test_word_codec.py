@@ -6,9 +6,10 @@ from contextlib import suppress
 import pytest
 
 from sim.live.codec import Malformed, decode, encode
+from sim.live.framing import HEAD_BYTES, Framing
 from sim.live.word_codec import codec_of
 from sim.protocol.messages import signed_statements
-from sim.protocol.words import Word, phases_of
+from sim.protocol.words import Missing, Word, phases_of
 from sim.search.explore.rounds.network import SmallNetwork, Step
 
 
@@ -37,3 +38,14 @@ def test_unions_and_negative_numbers():
     assert decode(encode(word, codec), codec) == word
     with pytest.raises(Malformed, match="trailing"):
         decode(encode(word, codec) + b"\0", codec)
+
+
+def test_a_protocol_without_messages_of_its_own_can_request_retransmissions(tmp_path):
+    (file := tmp_path / "mute.py").write_text(
+        "from sim.protocol.rules import Rules\nclass Mute(Rules):\n    def upon(self): pass\n"
+    )
+    validator = SmallNetwork({"kind": f"{file}:Mute"}, 4, 3).nodes()[0].core
+    framing, request = Framing(validator, has_clients=False), Missing(0, 0, (), False)
+    _, body = framing.body(request)
+    assert framing.kind_in(bytes(HEAD_BYTES) + body) is Missing
+    assert decode(body, framing.codec) == request

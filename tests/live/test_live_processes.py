@@ -202,7 +202,9 @@ def test_killed_in_any_state_it_leaves_no_process_port_or_file(tmp_path, state, 
         "validators.process={}",
         "validators.workers.consensus=1",
     )
-    start = "import signal as s, sim.cli.main as m; s.signal(2, s.default_int_handler); m.main()"
+    # A background job inherits an ignored SIGINT, and one under `nohup` an ignored SIGHUP.
+    reset = "s.signal(s.SIGINT, s.default_int_handler); s.signal(s.SIGHUP, s.SIG_DFL)"
+    start = f"import signal as s, sim.cli.main as m; {reset}; m.main()"
     command = [sys.executable, "-c", start, "live", FILE, *(f"--set={each}" for each in sets)]
     with (log := tmp_path / "log").open("w") as out:
         env = {**os.environ, "TMPDIR": str(home)}

@@ -65,12 +65,22 @@ def test_a_world_that_stops_twice_has_its_stored_digests(name, tmp_path, caplog)
         assert reached_ns <= stop_ns + 9 * S // 4
         if result.state == "complete":
             break
-    assert (why or "") in caplog.text
+        assert (why or "") in caplog.text
     assert not saved.parent.exists()
     stored = read(STORED / f"{name}.json")
     for table, found in result.tables.items():
         fact = f"{found.rows} rows, {found.digest}"
         assert stored.get(f"point 0, replicate 0: table {table}", fact) == fact, table
+
+
+@pytest.mark.integration
+def test_a_stopped_run_with_real_signatures_says_why_it_has_no_checkpoint(tmp_path, caplog):
+    scenario = sim.load_scenario(
+        {"validators": {"count": 4}, "duration": "5 s", "crypto": {"signatures": "real"}}
+    )
+    _, result = part_of(scenario, tmp_path / "run", tmp_path / "c" / "0-0", S // 4)
+    assert result.simulated_ns < scenario.duration_ns
+    assert "`signatures: real` rules it out" in caplog.text
 
 
 @pytest.mark.slow

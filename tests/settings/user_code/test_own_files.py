@@ -255,7 +255,7 @@ def test_blocks_that_nothing_commits_are_explained(caplog):
 def test_fuzz_finds_and_shrinks_wrong_protocols(name, monitor):
     found = fuzz(
         f"{ROOT}/tests/search/explore/wrong.py:{name}",
-        runs=300,
+        runs=1_000,  # It stops at the first failure. NoLock needs about 300.
         workers=0,
         most_failures=1,
         out="f",

@@ -49,7 +49,7 @@ _Options = ParamSpec("_Options")
 _Value = TypeVar("_Value")
 
 
-class VerdictText(str):
+class VerdictWord(str):
     """A verdict: `met`, `violated`, `missed`, `not tested` or `inconclusive`, with its evidence.
 
     It is a string, so `result.verdict == "met"` works.
@@ -134,9 +134,9 @@ class Result(Answer, Run):
         return load_scenario(stored_scenario(self))
 
     @property
-    def verdict(self) -> VerdictText:
+    def verdict(self) -> VerdictWord:
         """The verdict: a string such as `"met"`, whose `lines` give the evidence."""
-        verdict = VerdictText(self._fresh.verdict.outcome if self._fresh else super().verdict)
+        verdict = VerdictWord(self._fresh.verdict.outcome if self._fresh else super().verdict)
         verdict._result = self
         return verdict
 

@@ -328,7 +328,7 @@ def own_vote(effect: Edited, me: int) -> Vote | None:
     return None
 
 
-def view_of(effect: Edited, validator: Validator) -> tuple[int, int]:
+def view_of(effect: Edited, core: Validator) -> tuple[int, int]:
     """Return the (epoch, view) of the message that `effect` sends, or else the current one."""
     message = message_of(effect)
     if isinstance(message, VoteMessage):
@@ -339,7 +339,7 @@ def view_of(effect: Edited, validator: Validator) -> tuple[int, int]:
         return message.timeout.epoch, message.timeout.view
     if isinstance(message, Word):
         return message.height, message.view
-    return validator.epoch, validator.view
+    return core.epoch, core.view
 
 
 def with_blocks(

@@ -209,8 +209,8 @@ def _compile(scratch: Path, sources: list[Path], optimise: int) -> Path:
     """Compile the C files, as many at a time as there are processors, and link them."""
     from mypyc.build import include_dir
 
-    compiler = shlex.split(os.environ.get("CC") or _configure("CC"))
-    flags = [f"-O{optimise}", "-w", *_FLAGS, *_ELF_FLAGS, *shlex.split(_configure("CCSHARED"))]
+    compiler = shlex.split(os.environ.get("CC") or _config_var("CC"))
+    flags = [f"-O{optimise}", "-w", *_FLAGS, *_ELF_FLAGS, *shlex.split(_config_var("CCSHARED"))]
     flags += shlex.split(os.environ.get("CFLAGS", ""))
     arrays = os.path.join(include_dir(), _ARRAYS)
     for folder in (include_dir(), arrays, str(scratch / "c"), sysconfig.get_path("include")):
@@ -226,12 +226,12 @@ def _compile(scratch: Path, sources: list[Path], optimise: int) -> Path:
     with ThreadPoolExecutor(cores()) as pool:
         objects = list(pool.map(compile_one, ordered))
     library = cache.library_file(scratch)
-    linker = [*compiler, *shlex.split(_configure("LDSHARED"))[1:]]
+    linker = [*compiler, *shlex.split(_config_var("LDSHARED"))[1:]]
     _call([*linker, *sorted(objects), "-o", str(library)])
     return library
 
 
-def _configure(name: str) -> str:
+def _config_var(name: str) -> str:
     """Return a build setting of this Python, or an empty string."""
     found = sysconfig.get_config_var(name)
     return found if isinstance(found, str) else ""

@@ -30,7 +30,7 @@ class AccessLink:
         self._rate_since_ns = 0
         self._earlier_bytes = 0
         """When the rate was last set, and how much the link could have carried until then."""
-        self._divide()
+        self._set_lane_rates()
 
     def capacity_bytes(self, now_ns: int) -> int:
         """Return how much the link could have carried from the start of the run until `now_ns`."""
@@ -43,12 +43,12 @@ class AccessLink:
         self._earlier_bytes = self.capacity_bytes(now)
         self._rate_since_ns = now
         self.bits_per_s = bits_per_s
-        self._divide()
+        self._set_lane_rates()
 
     def lend(self, consensus_bits_per_s: int, agents_bits_per_s: int) -> None:
         """Lend each lane the other's unused bandwidth, given the rates that the two lanes use."""
         self._used_bits_per_s = (consensus_bits_per_s, agents_bits_per_s)
-        self._divide()
+        self._set_lane_rates()
 
     def review_limits(self) -> None:
         """Adapt the running transfers to a change of the links at their other ends."""
@@ -60,7 +60,7 @@ class AccessLink:
         limits = [rate or default for rate in bits_per_s]
         self.consensus.flow_limits = self.agents.flow_limits = limits
 
-    def _divide(self) -> None:
+    def _set_lane_rates(self) -> None:
         whole = self.bits_per_s
         reserve = max(1, whole * self.consensus_share_ppm // PPM)
         rest = max(1, whole - reserve)

@@ -92,15 +92,20 @@ def _ends_a_reign() -> pl.Expr:
 def leaders_of(
     recorded: Recorded, views: pl.DataFrame, wanted: Collection[ViewKey]
 ) -> dict[ViewKey, int]:
-    """Return the scheduled leaders of some views, computing only those that were not recorded."""
-    known: dict[ViewKey, int] = {}
-    # With leader reputation or after a fork, the table may name others than the schedule does.
-    if wanted and recorded.scenario.consensus.leader_reputation is None and not recorded.fork_ns:
-        rows = recorded.table("failed_views").filter(pl.col("leader") >= 0)
-        for epoch, view, first, second in few(rows.select(*KEY, "leader", "next_leader")).rows():
-            known |= {(epoch, view): first, (epoch, view + 1): second}
+    """Return the leaders of some views: as the run recorded them, or else as scheduled."""
+    known = _recorded_leaders(recorded) if wanted else {}
     computed = scheduled_leaders(recorded, views, [key for key in wanted if key not in known])
     return {key: known[key] for key in wanted if key in known} | computed
+
+
+def _recorded_leaders(recorded: Recorded) -> dict[ViewKey, int]:
+    """Return the leaders in `failed_views`; none after a fork, whose branches may disagree."""
+    if recorded.fork_ns:
+        return {}
+    table = recorded.table("failed_views").filter(pl.col("leader") >= 0)
+    rows = few(table.select(*KEY, "leader", "next_leader")).rows()
+    collectors = {(epoch, view + 1): collector for epoch, view, _, collector in rows}
+    return collectors | {(epoch, view): proposer for epoch, view, proposer, _ in rows}
 
 
 def scheduled_leaders(

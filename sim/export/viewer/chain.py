@@ -149,9 +149,9 @@ def view_strip(
         if count == 1
     }
     leaderless = {place: key for place, key in singles.items() if strip["leader"][place] is None}
-    scheduled = leaders_of(source, every_view, leaderless.values())
+    leaders = leaders_of(source, every_view, leaderless.values())
     for place, key in leaderless.items():
-        strip["leader"][place] = scheduled.get(key)
+        strip["leader"][place] = leaders.get(key)
     accounts = (each.account for each in incidents if each.account is not None)
     failed = {(view.epoch, view.view): view for each in accounts for view in each.views}
     names = Names(source.data.scenario)

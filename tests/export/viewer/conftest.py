@@ -16,6 +16,8 @@ consensus: {timer_base: 300 ms, min_block_interval: 50 ms, epoch_blocks: 10, tim
 OWN_SETTINGS = {
     "vrf": "duration: 4 s\nconsensus: {timer_base: 300 ms, min_block_interval: 50 ms, "
     "epoch_blocks: 10, leader_seed: vrf}\n",
+    "reputation": "duration: 12 s\nconsensus: {timer_base: 100 ms, min_block_interval: 30 ms, "
+    "epoch_blocks: 14, leader_reputation: {}}\n",
     "late": "duration: 3 s\nconsensus: {timer_base: 5 s, min_block_interval: 50 ms}\n",
     "throttle": "duration: 6 s\nconsensus: {timer_base: 300 ms, epoch_blocks: 14}\n",
     "late_fork": "seed: 1\nduration: 20 s\nconsensus: {timer_base: 300 ms, "
@@ -93,6 +95,14 @@ adversaries:
     + "- {kind: partition, groups: [{ids: [0]}], at: 1 s, until: 9 s}",
     "crash": LOCAL % 4 + "faults: [{kind: crash, nodes: {ids: [2]}, at: 500 ms}]",
     "vrf": LOCAL % 4 + "faults: [{kind: crash, nodes: {ids: [2]}, at: 2 s}]",
+    # Three validators are passed over, and their stand-ins crash in turn.
+    "reputation": BY_STAKE
+    + LOCAL % 13
+    + "faults:\n- {kind: crash, nodes: {ids: [10, 11, 12]}, at: 0 s}\n"
+    + "".join(
+        f"- {{kind: crash, nodes: {{ids: [{n}]}}, at: {n + 2} s, until: {n + 2.9} s}}\n"
+        for n in range(10)
+    ),
     "late": LOCAL % 4
     + "faults:\n- {kind: crash, nodes: {ids: [0]}, at: 1 s}\n"
     + "- {kind: crash, nodes: {ids: [1]}, at: 2 s}",

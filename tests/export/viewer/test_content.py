@@ -237,6 +237,14 @@ def test_views_without_a_proposal_name_their_scheduled_leader(run_of, name: str)
     assert set(timed_out.filter(pl.col("blocks").is_null())["leader"]) == {2}
 
 
+def test_a_failed_view_names_the_leader_that_reputation_chose(run_of) -> None:
+    run = run_of("reputation")
+    views = pl.DataFrame(read(run.view())[1]["views"])
+    failed = run.table("failed_views").select("epoch", "view", "leader").collect()
+    assert failed.height >= 2
+    assert set(failed.rows()) <= set(views.select(failed.columns).rows())
+
+
 def test_a_run_of_an_earlier_release_keeps_the_vrf_of_its_last_proposer(
     run_of, monkeypatch
 ) -> None:
@@ -249,6 +257,7 @@ def test_a_run_of_an_earlier_release_keeps_the_vrf_of_its_last_proposer(
     next_epoch = Ledger.next_epoch
     monkeypatch.setattr(Ledger, "next_epoch", as_released)
     monkeypatch.setattr("sim.record.machine.own_version", lambda: "0.5.0")
+    monkeypatch.setattr("sim.analysis.diagnosis.views._recorded_leaders", lambda _: {})
     views = pl.DataFrame(read(run_of("vrf", "name: released").view())[1]["views"])
     failed = views.filter(pl.col("blocks").is_null(), outcome=chain.OUTCOMES.index("timed out"))
     assert failed["epoch"].min() > 1

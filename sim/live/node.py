@@ -422,7 +422,7 @@ class LiveNode:
     def _send(self, effect: Send) -> None:
         message = self._sign_once(effect.message)
         if isinstance(message, Again):
-            message = self._limits.truncate_reply(message)
+            message = self._limits.shortened(message)
         if effect.to == self.id:
             # Deliver it later, because a core handles one event at a time.
             asyncio.get_running_loop().call_soon(self._loop_back, self.life, message)

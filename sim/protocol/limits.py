@@ -293,7 +293,7 @@ class Limits:
         """Return a new per-peer rate limiter for a resource with one worker."""
         return PeerShares(self._identities, self.share_ppm, self.burst_ns)
 
-    def truncate_reply(self, reply: Again) -> Again:
+    def shortened(self, reply: Again) -> Again:
         """Return a retransmission truncated to its size limit.
 
         The smallest parts go first, so that an attacker's large messages displace no others. The

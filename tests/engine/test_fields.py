@@ -487,6 +487,8 @@ def scenario_field_counts(kind: type[Any], module: str) -> bool:
         if module == "sim.scenario.geography":
             return True  # It makes the graph of peers for the engine, as for a mesh.
         beside = kind.__module__
+    elif kind.__name__ in ("ConnectionSettings", "SlowStart"):
+        beside = kind.__module__  # It makes the connections for the engine.
     elif kind.__name__ == "Numbers":
         beside = "sim.scenario.sections.script"
     elif kind.__name__ == "Clients":

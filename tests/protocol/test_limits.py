@@ -165,7 +165,7 @@ def test_a_protocol_can_raise_its_limit_and_refuses_the_messages_of_another() ->
 def test_a_long_reply_is_shortened_at_the_cost_of_its_largest_parts() -> None:
     limits = Limits(ConsensusParameters(), 4, SIZES, phases=(NewView,))
     large, small = NewView(1, 0, bytes(1 << 20), 0), NewView(1, 0, b"", 1)
-    reply = limits.truncate_reply(Again((large,) * 20 + (small,)))
+    reply = limits.shortened(Again((large,) * 20 + (small,)))
     assert reply.proof == (large,) * 9 + (small,)
     assert refusal(reply, limits) is None
 

@@ -118,7 +118,7 @@ class Outbound:
             return
         may_shorten = not self._is_attacking(source)
         if may_shorten and isinstance(message, Again) and size_bytes > self._limits.of(Again):
-            message = self._limits.truncate_reply(message)
+            message = self._limits.shortened(message)
             size_bytes = wire_size_bytes(message, self._limits.sizes)
         sent = self._latest[source.id] = self.transmission_of(source.id, message, size_bytes)
         self.reply(source, to, sent, ready_ns)

@@ -146,7 +146,7 @@ def per_hour(scenario: Scenario, share: float, view: float) -> float:
         )
         return 3600 / period_s * long_pauses
     up = 1 - share
-    # `chance` is the probability that a view and the `timeouts` views before it all time out.
+    # `probability` is the probability that a view and the `timeouts` views before it all time out.
     mean_view_s = up**2 * view
     before = 1.0
     probability = 1 - up**2

@@ -66,11 +66,11 @@ def test_each_message_timer_and_fault_has_a_step_of_its_own(tmp_path, monkeypatc
     steps = Steps(monkeypatch)
     steps.watch(Driver, "deliver")
     steps.watch(Driver, "_timer_due")
-    steps.watch(FaultInjector, "carry_out")
+    steps.watch(FaultInjector, "inject")
     Probe(scenario(tmp_path, duration="2 s", faults=[CRASH])).run()
     assert steps.calls["deliver"].total() > 100
     assert steps.calls["_timer_due"].total() > 10
-    assert steps.calls["carry_out"].total() == 2
+    assert steps.calls["inject"].total() == 2
     together = sum(steps.calls.values(), Counter())
     assert None not in together
     assert set(together.values()) == {1}

@@ -79,7 +79,7 @@ def _run_validator(
     stated = process.plan.scenario.validators.process
     # epoll rounds timers up to milliseconds, select does not.
     loop = asyncio.SelectorEventLoop(selectors.SelectSelector())
-    loop.set_exception_handler(lambda _, said: process.failed(said.get("exception") or OSError()))
+    loop.set_exception_handler(lambda _, info: process.failed(info.get("exception") or OSError()))
     try:
         with tempfile.TemporaryFile() if stated and stated.storage_ns else nullcontext() as disk:
             loop.run_until_complete(process.run(signer, disk, host))
@@ -143,18 +143,18 @@ class _Host:
 
     def _gather(self) -> list[Any]:
         """Wait for a reply from each validator process. Raises EOFError if the launcher left."""
-        said: dict[Any, Any] = {}
-        while silent := [child for child in self._children if child not in said]:
+        replies: dict[Any, Any] = {}
+        while silent := [child for child in self._children if child not in replies]:
             child: Any = wait([self._orders, *silent])[0]
             if child is self._orders:
                 raise EOFError
             try:
-                said[child] = child.recv()
+                replies[child] = child.recv()
             except (EOFError, OSError):
                 raise LiveError(f"validator {self._children[child][0]} was killed") from None
-            if isinstance(said[child], Exception):
-                raise said[child]
-        return list(said.values())
+            if isinstance(replies[child], Exception):
+                raise replies[child]
+        return list(replies.values())
 
     def end(self) -> None:
         for _, pid in self._children.values():

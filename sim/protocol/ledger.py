@@ -158,19 +158,12 @@ class Ledger:
             self._states[block_id] = state
             self._by_height.setdefault(state.height, []).append(block_id)
 
-    def check_payload(self, parent_id: BlockId, refs: Sequence[PayloadRef]) -> str | None:
-        """Return None if all of `refs` would commit in a child of `parent_id`, or else the reason.
-
-        The reason is unknown_gateway, empty_range or gap.
-        """
-        return _apply_payload(self._states[parent_id].next_tx, refs)[2]
-
     def check_content(self, block: Block) -> str | None:
         """Return why an honest validator must not vote for this block's content, or None.
 
         The reason is unknown_parent, wrong_height, wrong_epoch, on_tail (a new epoch must extend
-        its root), tail_not_empty, attendance_surplus, a reason of `check_payload`, or "evidence:"
-        followed by a reason of `check_evidence`.
+        its root), tail_not_empty, attendance_surplus, unknown_gateway, empty_range, gap, or
+        "evidence:" followed by a reason of `check_evidence`.
 
         Content that merely has no effect is allowed, such as repeated attendance or evidence and
         stale operations. Under leader reputation, `proposing.refusal` is stricter.

@@ -137,7 +137,7 @@ def test_short_tables_and_curves_of_the_other_studies(attack: pl.DataFrame, tmp_
 def test_cost_of_lookups_in_a_million_nodes(style: int) -> None:
     """Figures are printed; what is asserted is that the work was done, within memory."""
     plan = StudySize(nodes=1_000_000, lookups=200_000, replicates=1)
-    row = dht.isolated(dht._cost, plan.nodes, style, plan)
+    row = dht.run_isolated(dht._cost, plan.nodes, style, plan)
     print(dht_plots.show_cost(pl.DataFrame([row])).rows)
     assert row["found"] == row["lookups"] == dht.COST_LOOKUPS[style]
     assert row["rpcs"] > 3 * row["lookups"]

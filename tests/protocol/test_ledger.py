@@ -88,7 +88,6 @@ def test_ranges_commit_in_order_without_gap(
 ) -> None:
     chain = Chain()
     payload = tuple(PayloadRef(*ref, 100) for ref in refs)
-    assert chain.ledger.check_payload(chain.tip.id, payload) == reason
     assert chain.ledger.check_content(chain.block(payload=payload)) == reason
 
 

@@ -214,7 +214,7 @@ class TreeHeads(CompliancePart):
         log = self.view(-1)
         for finding in audit(log, self.kept, self.keys.verify):
             if finding.kind != "unwitnessed":
-                detail = f"record {finding.sequence}: {finding.said}"
+                detail = f"record {finding.sequence}: {finding.detail}"
                 self._report(name, finding.kind, detail)
 
     # Tables

@@ -493,8 +493,8 @@ class ChainRows:
             return with_final_order(blocks, logs)
         blocks = with_late_commits(blocks, self._late_commits, self._late_certificates)
         commits = enumerate(self._last_commits)
-        _bonded_and_unbonding = [block.hex() for node, block in commits if self._honest >> node & 1]
-        return with_final_status(blocks, _bonded_and_unbonding)
+        honest_tips = [block.hex() for node, block in commits if self._honest >> node & 1]
+        return with_final_status(blocks, honest_tips)
 
     def _block_status(self, record: _BlockRecord) -> str:
         block = record.block

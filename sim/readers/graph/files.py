@@ -57,7 +57,7 @@ class GraphTables:
     edges: CellTable
     ends: tuple[str, str]
     """The columns of `edges` that hold the ids of the source and the target."""
-    said: GraphRecords
+    properties: GraphRecords
     """What the file says about the graph as a whole."""
 
     def check(self) -> None:

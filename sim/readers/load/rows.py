@@ -95,8 +95,10 @@ def single_requests(table: CellTable, source: LoadFile) -> NDArray[np.float64] |
     if source.unit != "request" and (not is_jmeter or "value" in (source.columns or ())):
         return None
     if "responsemessage" in named:
-        said = enumerate(table.texts(named["responsemessage"]))
-        sums = [row for row, text in said if (text or "").startswith("Number of samples in trans")]
+        texts = enumerate(table.texts(named["responsemessage"]))
+        sums = [
+            row for row, text in texts if (text or "").startswith("Number of samples in trans")
+        ]
         table.leave_out(sums if len(sums) < len(table) else (), "of transaction controllers")
     if "elapsed" in named and "label" in named:
         labels = [label or "" for label in table.texts(named["label"])]
@@ -190,9 +192,9 @@ def load_values(table: CellTable, source: LoadFile) -> tuple[NDArray[np.float64]
                 f"columns: {', '.join(table.headers[:12])}"
             )
         column = table.take("value", numeric[0])
-    said = table.heading(column)
-    is_mean_rate = said.statistic == "mean" and source.unit != "count" and not is_cloudwatch(table)
-    if not stated and (said.of or (said.statistic and not is_mean_rate) or column == "SampleCount"):
+    head = table.heading(column)
+    is_mean_rate = head.statistic == "mean" and source.unit != "count" and not is_cloudwatch(table)
+    if not stated and (head.of or (head.statistic and not is_mean_rate) or column == "SampleCount"):
         table.fail(
             f"`{column}` is not the number or the rate of all arrivals; export their sum, or add "
             f"`unit: request` if each row is one, or if it is, {choose('value', column)}"

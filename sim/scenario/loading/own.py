@@ -94,8 +94,8 @@ def check_classes(plain: Mapping[str, Any]) -> tuple[list[Finding], list[Scenari
             if place is None:
                 findings.append(((*path, "kind"), str(error)))
             else:
-                said = f"{type(error).__name__}: {getattr(error, 'msg', error)}"
-                errors.append(ScenarioError(_display_path(kind, place[0]), *place[1:3], said))
+                message = f"{type(error).__name__}: {getattr(error, 'msg', error)}"
+                errors.append(ScenarioError(_display_path(kind, place[0]), *place[1:3], message))
             continue
         findings += [((*path, "settings", *inside), text) for inside, text in wrong]
         findings += [((*path, "kind"), text) for text in _uncalled_methods(made, base)]
@@ -204,7 +204,7 @@ def _mistakes(protocol: type[Rules], kind: OwnKind) -> Iterator[tuple[str, Any, 
             for name in [part for part in parts if part in _FORBIDDEN][:1]:
                 yield file, line, f"`{name}` {_FORBIDDEN[name]}"
     classes = {}
-    said = {}
+    sent = {}
     read = set()
     spoken_at = set()
     for file, node in [(file, node) for file, tree in trees.items() for node in ast.walk(tree)]:
@@ -216,7 +216,7 @@ def _mistakes(protocol: type[Rules], kind: OwnKind) -> Iterator[tuple[str, Any, 
             case ast.Attribute(ast.Name("os" | "np" | "numpy"), "random" | "urandom" as name):
                 yield file, node, f"`{name}` {_RANDOMNESS}"
             case ast.Call(ast.Attribute(attr=act), [ast.Name() as phase, *_]) if act in _SPEAKING:
-                said[phase.id] = (file, node)
+                sent[phase.id] = (file, node)
                 if not any(each.arg == "proof" for each in node.keywords):
                     # With a proof, the message may only serve to forward that proof.
                     spoken_at.add(phase)
@@ -224,9 +224,9 @@ def _mistakes(protocol: type[Rules], kind: OwnKind) -> Iterator[tuple[str, Any, 
                 read.add(name)
     # A message that holds a certificate delivers it, whether or not a rule reads the message.
     for name in [each.__name__ for each in phases_of(protocol) if each.holds is not Certificate]:
-        if name in said and name in classes and name not in read:
+        if name in sent and name in classes and name not in read:
             yield (
-                *said[name],
+                *sent[name],
                 f"`{name}` is sent, but no rule reads it: use `self.said({name}, ...)`",
             )
     if protocol.__bases__ == (Rules,) and protocol.__name__ in classes:

@@ -87,7 +87,7 @@ def joint_upgrade(scenario: Scenario, suspects: Sequence[Suspect]) -> Upgrade:
 
 
 @dataclass(frozen=True, slots=True)
-class ReliefTest:
+class UpgradeTest:
     """One doubling of a `resource`: the `step` that was taken, and its `effect`, in words."""
 
     resource: str
@@ -98,12 +98,12 @@ class ReliefTest:
     """The resources that were doubled together with it."""
 
 
-def confirming_test(tests: Sequence[ReliefTest]) -> ReliefTest | None:
+def confirming_test(tests: Sequence[UpgradeTest]) -> UpgradeTest | None:
     """Return the test that has confirmed a bottleneck, if one has."""
     return next((test for test in tests if test.moved), None)
 
 
-def tests_text(tests: Sequence[ReliefTest]) -> str:
+def tests_text(tests: Sequence[UpgradeTest]) -> str:
     """Say what the doubling of the bottleneck did, or else what each doubling did."""
     shown = [found] if (found := confirming_test(tests)) else tests
     return "; ".join(f"{test.step} {test.effect}" for test in shown) or "no setting can double it"

@@ -1,8 +1,8 @@
 """The resources that a capacity search varies, and the settings that remove each bottleneck.
 
 A station is a queue with its servers, such as a CPU or a link. A lane is the share of a station for
-one class of traffic. A relief doubles the setting that limits a station. A trial runs the scenario
-with one amount of the resource that the search varies.
+one class of traffic. An upgrade doubles the setting that limits a station. A trial runs the
+scenario with one amount of the resource that the search varies.
 
 This module scales one resource of a scenario and adjusts its expectations to match. At k times the
 load, `messages_delivered` at least 10,000 asks for k times as many messages. Otherwise more load
@@ -300,7 +300,7 @@ class Upgrade:
 def upgrade_of(scenario: Scenario, station: str, lane: str, node: int = 0) -> Upgrade | None:
     """Double one kind of resource at every validator; None if no setting can.
 
-    The relief states the amounts of validator `node`. Links, workers and cores grow through
+    The upgrade states the amounts of validator `node`. Links, workers and cores grow through
     `validators.hardware_factors`, so validators on different machines each get twice their own.
     Every other resource has one setting, which `fields` names.
     """

@@ -25,7 +25,7 @@ from sim.plots.style import COLOURS
 from sim.readers.table.files import folded
 from sim.record.folder.store import write_text
 from sim.scenario.model import Scenario
-from sim.search.capacity.bottleneck import ReliefTest, confirming_test, tests_text
+from sim.search.capacity.bottleneck import UpgradeTest, confirming_test, tests_text
 from sim.search.curve.knee import CurvePoint, is_knee_coarse, knee_of, saturation_flags
 from sim.search.curve.measured import MeasuredCurve
 from sim.search.curve.runs import CurveRuns, Trace
@@ -135,7 +135,7 @@ class Curves(Answer):
     """Reasons for caution, in sentences."""
     beside: dict[MeasuredCurve, int] = field(default_factory=dict)
     """The measured curves, each with the number of its colour."""
-    reliefs: dict[str, tuple[ReliefTest, ...]] = field(default_factory=dict)
+    reliefs: dict[str, tuple[UpgradeTest, ...]] = field(default_factory=dict)
     """The resources that were doubled at the highest load of each curve, in that order."""
 
     @property
@@ -254,7 +254,7 @@ def _knee_sentence(per_s: float, latency_ms: float) -> str:
     return f"The knee is at {rate}, with a latency of {milliseconds(latency_ms)}."
 
 
-def _knee_text(points: Sequence[CurvePoint], tests: Sequence[ReliefTest]) -> str:
+def _knee_text(points: Sequence[CurvePoint], tests: Sequence[UpgradeTest]) -> str:
     peak = max(points, key=lambda point: point.committed)
     most = f"The highest throughput at any load tried is {significant(peak.committed)} per second."
     if points[0].overload:
@@ -269,7 +269,7 @@ def _knee_text(points: Sequence[CurvePoint], tests: Sequence[ReliefTest]) -> str
     )
 
 
-def _bottleneck_text(highest: CurvePoint, tests: Sequence[ReliefTest]) -> str:
+def _bottleneck_text(highest: CurvePoint, tests: Sequence[UpgradeTest]) -> str:
     """Name the confirmed bottleneck, or say that there is none, and what is busiest."""
     if (found := confirming_test(tests)) is not None:
         names = " together with the ".join((found.resource, *found.others))

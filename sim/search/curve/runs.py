@@ -18,7 +18,7 @@ from sim.answers.work import Work, digest_of
 from sim.protocol.units import PPM
 from sim.record.machine import versions
 from sim.scenario.model import Scenario
-from sim.search.capacity.bottleneck import ReliefTest, relieve_in_turn
+from sim.search.capacity.bottleneck import UpgradeTest, relieve_in_turn
 from sim.search.capacity.resources import Upgrade, require_valid
 from sim.search.curve.knee import CurvePoint, knee_of, next_loads
 from sim.search.curve.samples import Sample, Statistic, at_load, significant, simulate
@@ -92,17 +92,17 @@ class CurveRuns(JobJournal[_Job, Sample]):
             announce(*(replace(t.scenario, replicates=1) for t in traces), times=runs)
         self.finish(self._collect)
 
-    def test_bottleneck(self, trace: Trace) -> tuple[ReliefTest, ...]:
+    def test_bottleneck(self, trace: Trace) -> tuple[UpgradeTest, ...]:
         """Repeat a run of the highest load with the busiest resources doubled in turn."""
         point = trace.points[-1]
         before = point.samples[0]
 
-        def attempt(loads: tuple[ClassLoad, ...], upgrade: Upgrade) -> ReliefTest:
+        def attempt(loads: tuple[ClassLoad, ...], upgrade: Upgrade) -> UpgradeTest:
             first, *others = (load.located for load in loads)
             try:
                 scenario = require_valid(upgrade.scenario, upgrade.after)
             except Unworkable as error:
-                return ReliefTest(first, upgrade.step, f"was not tried, as {error}", False)
+                return UpgradeTest(first, upgrade.step, f"was not tried, as {error}", False)
             key = f"{digest_of(scenario)}/0"
             self.ask({key: _Job(scenario, 0, f"{trace.label} with {upgrade.setting} doubled")})
             self.finish()
@@ -112,7 +112,7 @@ class CurveRuns(JobJournal[_Job, Sample]):
             moved = after > factor * max(each.committed for each in point.samples)
             effect = f"lifts the throughput to {significant(after)}/s" if moved else "does not help"
             self.work.say(f"{trace.label}: {upgrade.step} {effect}")
-            return ReliefTest(first, upgrade.step, effect, moved, tuple(others))
+            return UpgradeTest(first, upgrade.step, effect, moved, tuple(others))
 
         if knee_of(trace.points) is None or not before.committed:
             return ()

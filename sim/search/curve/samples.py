@@ -51,7 +51,7 @@ class Sample:
     violated: list[str]
     """The invariants that the run broke."""
     limit: str = ""
-    """What the utilisations suggest as the limit of the run, in words. No relief has tested it."""
+    """What the utilisations suggest as the limit of the run, in words. No upgrade has tested it."""
     overload: str = ""
     """Which machine was asked for more than it has, if one was."""
     between_clouds_bits_per_s: float = 0.0

@@ -15,7 +15,7 @@ from math import ceil
 from sim.answers.errors import Unworkable
 from sim.scenario.model import Scenario
 from sim.scenario.notes.estimate import memory_shortage
-from sim.search.capacity.bottleneck import ReliefTest, confirming_test, relieve_in_turn
+from sim.search.capacity.bottleneck import UpgradeTest, confirming_test, relieve_in_turn
 from sim.search.capacity.resources import Upgrade, upgrade_of
 from sim.search.plan.records import FULL, BindingTest, Limit, Option, TestedLoad
 from sim.search.plan.runs import PlanBench
@@ -41,7 +41,7 @@ def limits_of(option: Option) -> list[tuple[Limit, str]]:
     return list(found.values())
 
 
-def confirmed_upgrade(option: Option) -> ReliefTest | None:
+def confirmed_upgrade(option: Option) -> UpgradeTest | None:
     """Return the doubling that has confirmed what binds first, if one has."""
     return confirming_test(option.binding_test.reliefs) if option.binding_test else None
 
@@ -120,20 +120,20 @@ class BindingTrial:
         (test,) = self.bench.test(scenario, "rehearsal", title, self._places())
         return test.evidence
 
-    def _test_upgrades(self, fuller: Scenario, failed: TestedLoad) -> tuple[ReliefTest, ...]:
+    def _test_upgrades(self, fuller: Scenario, failed: TestedLoad) -> tuple[UpgradeTest, ...]:
         """Double the full resources in turn, until that helps or a calculated limit is met.
 
         No doubling lowers the use of a limit that runs do not apply, such as a provider's.
         """
         tests = list[TestedLoad]()
 
-        def attempt(full: tuple[Limit, ...], doubled: Upgrade) -> ReliefTest:
+        def attempt(full: tuple[Limit, ...], doubled: Upgrade) -> UpgradeTest:
             title = f"{self._more_agents():,} agents, {doubled.setting} doubled"
             tests.append(self._rehearse(doubled.scenario, title))
             missed = tests[-1].missed
             effect = f"does not suffice ({missed[0]})" if missed else "makes it hold"
             first, *others = (limit.resource for limit in full)
-            return ReliefTest(first, doubled.step, effect, not missed, tuple(others))
+            return UpgradeTest(first, doubled.step, effect, not missed, tuple(others))
 
         suspects = [each for each in failed.limits if each.is_bought and each.used > _NEARLY_FULL]
         upgrades = []

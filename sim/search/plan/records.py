@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from typing import Literal, TypeAlias
 
-from sim.search.capacity.bottleneck import ReliefTest
+from sim.search.capacity.bottleneck import UpgradeTest
 
 Survive: TypeAlias = Literal["none", "zone", "region", "provider"]
 Stage: TypeAlias = Literal["arithmetic", "pilot", "rehearsal", "full run"]
@@ -95,7 +95,7 @@ class BindingTest:
     """
 
     agents: int = 0
-    reliefs: tuple[ReliefTest, ...] = ()
+    reliefs: tuple[UpgradeTest, ...] = ()
     why: str = ""
 
 

@@ -112,7 +112,7 @@ class AuditFinding(NamedTuple):
 
     kind: str
     sequence: int
-    said: str
+    detail: str
 
 
 def audit(log: AuditLogger, heads: Sequence[SignedHead], verify: Verify) -> list[AuditFinding]:

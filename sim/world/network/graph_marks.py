@@ -118,8 +118,8 @@ def directions(tables: GraphTables, source: GraphFile) -> list[bool | None]:
     edges = tables.edges
     if source.directed is not None:
         return [source.directed] * len(edges)
-    found = [tables.said.is_directed] * len(edges)
-    is_binding = isinstance(source, Underlay) or tables.said.has_one_way_peers
+    found = [tables.properties.is_directed] * len(edges)
+    is_binding = isinstance(source, Underlay) or tables.properties.has_one_way_peers
     marked: dict[int, bool] = {}
     for role, column in _direction_columns(edges):
         for row, text in enumerate(edges.texts(column)):

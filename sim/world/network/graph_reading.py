@@ -42,7 +42,7 @@ def read_content(source: GraphFile) -> GraphContent:
     """Read a graph file into nodes and directed links with their attributes. Raises TableErrors."""
     tables = read_tables(source, *roles_of(source), source.snapshot)
     leave_out_inactive(tables)
-    remarks = list(tables.said.remarks)
+    remarks = list(tables.properties.remarks)
     ids, names, order, ends = named_nodes(tables, source, remarks)
     are_one_way = directions(tables, source)
     values = GraphValues(tables, source)
@@ -73,7 +73,7 @@ def read_content(source: GraphFile) -> GraphContent:
 
 
 def _has_direct_paths(tables: GraphTables, source: Underlay) -> bool:
-    return source.paths == "direct" if source.paths else tables.said.has_direct_paths
+    return source.paths == "direct" if source.paths else tables.properties.has_direct_paths
 
 
 def _summarise(what: str, table: CellTable | None) -> list[str]:
@@ -94,7 +94,11 @@ def _links(tables: GraphTables, edges: list[_Edge], remarks: list[str]) -> Links
     for row, source, target, is_directed, own in edges:
         pair = source, target
         parallel += pair in links
-        if is_directed is None and tables.said.is_directed is None and links.get(pair, own) != own:
+        if (
+            is_directed is None
+            and tables.properties.is_directed is None
+            and links.get(pair, own) != own
+        ):
             tables.edges.complain(
                 row,
                 tables.ends[0],
@@ -112,7 +116,7 @@ def _links(tables: GraphTables, edges: list[_Edge], remarks: list[str]) -> Links
     if unequal:
         text = f"{plural(len(unequal), 'edge')} and their opposites differ, so each serves its own"
         remarks.append(f"{text} direction; `directed: false` makes them parallel links")
-    if mirrored and (tables.said.is_directed or len(mirrored) < len(set(open_pairs))):
+    if mirrored and (tables.properties.is_directed or len(mirrored) < len(set(open_pairs))):
         text = f"the opposite direction is added to {plural(len(mirrored), 'edge')}"
         remarks.append(f"{text}; `directed: true` prevents that")
     if one_way := sum((b, a) not in links for a, b in links):

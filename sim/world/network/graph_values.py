@@ -92,7 +92,7 @@ class GraphValues:
 
     def __init__(self, tables: GraphTables, source: GraphFile) -> None:
         self._source = source
-        self._own = tables.said.own
+        self._own = tables.properties.own
         self._bare: set[str] = set()
         """The keys, `unit` and `bandwidth_unit`, for which some column has no unit of its own."""
         self._contradicted: dict[str, tuple[CellTable, str]] = {}

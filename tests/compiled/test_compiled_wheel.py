@@ -49,6 +49,8 @@ def test_an_installation_without_its_sources_says_where_to_build(tmp_path, monke
 
 @pytest.mark.slow
 def test_an_installed_wheel_runs_the_main_job_without_compiling_anything(tmp_path, monkeypatch):
+    # `test_compiled_core.py` checks the optimised build, which takes several times as long.
+    monkeypatch.setenv("CFLAGS", "-O0")
     made = wheel.build_wheel(tmp_path)
     with zipfile.ZipFile(made) as archive:
         archive.extractall(tmp_path / "installed")

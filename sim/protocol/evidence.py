@@ -83,7 +83,8 @@ def _check_equivocation(evidence: Evidence, pair: tuple[Any, ...]) -> str | None
     is_mixed = bool(evidence.votes and evidence.headers)
     if len(pair) != 2 or is_mixed or evidence.voted or evidence.timeout:
         return "malformed"
-    if any(signer != evidence.offender for _, _, _, signer, _ in pair):
+    signers = {vote.voter for vote in evidence.votes} | {each.proposer for each in evidence.headers}
+    if signers != {evidence.offender}:
         return "wrong_offender"
     if any((each.epoch, each.view) != (evidence.epoch, evidence.view) for each in pair):
         return "wrong_view"

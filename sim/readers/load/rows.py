@@ -96,9 +96,7 @@ def single_requests(table: CellTable, source: LoadFile) -> NDArray[np.float64] |
         return None
     if "responsemessage" in named:
         texts = enumerate(table.texts(named["responsemessage"]))
-        sums = [
-            row for row, text in texts if (text or "").startswith("Number of samples in trans")
-        ]
+        sums = [row for row, text in texts if (text or "").startswith("Number of samples in trans")]
         table.leave_out(sums if len(sums) < len(table) else (), "of transaction controllers")
     if "elapsed" in named and "label" in named:
         labels = [label or "" for label in table.texts(named["label"])]

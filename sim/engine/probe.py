@@ -12,11 +12,12 @@ from functools import cached_property
 
 from sim.engine.build import Replicate, build
 from sim.engine.lifecycle.garbage import rare_collections
-from sim.engine.run import TICK_NS, is_large, judge_replicate, recording_of
+from sim.engine.run import TICK_NS, close_tables, is_large, judge_replicate, recording_of
 from sim.engine.variation import UNVARIED, Variation
 from sim.monitor.base import Violation
 from sim.monitor.verdict import Verdict
 from sim.record.forked_process import refuse_broken_fork
+from sim.record.metrics.measures import SharedMetricData
 from sim.record.tables.closed import ClosedTables
 from sim.record.tables.digests import TableDigest, replicate_digest, run_digest
 from sim.record.tables.recorder import MemoryRecorder, Sink
@@ -50,6 +51,7 @@ class Probe:
         refuse_broken_fork()
         self._replicate_number = replicate
         self._recorder: MemoryRecorder | None = None
+        self._shared: SharedMetricData | None = None
         self._is_interpreted = self._has_started = self._has_ended = False
         if rows is None:
             self._recorder = MemoryRecorder(**recording_of(scenario))
@@ -119,7 +121,8 @@ class Probe:
         end_step(self.world.rows.recorder)
         for violation in violations:
             self._recorder.append_row("violations", **violation.row())
-        return self._recorder.close()
+        digests, self._shared = close_tables(self.world, self._recorder)
+        return digests
 
     @property
     def tables(self) -> ClosedTables:
@@ -136,7 +139,8 @@ class Probe:
 
     @cached_property
     def _metrics_and_verdict(self) -> tuple[Mapping[str, int | None], Verdict]:
-        return judge_replicate(self.world, self.violations, self.tables)
+        tables = self.tables
+        return judge_replicate(self.world, self.violations, tables, self._shared)
 
     @property
     def metrics(self) -> Mapping[str, int | None]:

@@ -30,7 +30,7 @@ from sim.record.folder.locks import lock_is_held
 from sim.record.folder.store import write_json
 from sim.record.forked_process import refuse_broken_fork
 from sim.record.metrics.histogram import from_upper_edge
-from sim.record.tables.definitions import TABLES, TableDefinition, table_of
+from sim.record.tables.definitions import DERIVED, DERIVED_FROM, TABLES, TableDefinition, table_of
 from sim.record.tables.digests import TableDigest, canonical, replicate_digest
 from sim.record.tables.recorder import PARTS, Window
 from sim.scenario.loading.run_folders import resolve_latest
@@ -42,6 +42,8 @@ _LATER = ("ending", "slashes")
 """Tables added after the first release. Every later run lists `ending` in its manifest."""
 _FIRST_VERSIONS = dict.fromkeys(("votes", "failed_views", "invalid_signatures"), (0, 6))
 """Tables that a manifest lists only if they have rows, with the version that first had them."""
+_DERIVES_SINCE = (0, 6)
+"""The first version whose runs have the request outcomes that the `DERIVED` tables need."""
 _ABSOLUTE = re.compile(r"(?<![\w.:/])(?:[A-Za-z]:)?[/\\](?:[^\s/\\'\"=:,]+[/\\])+")
 
 
@@ -414,6 +416,14 @@ class Run:
                 frames.append(_with_current_enums(rows, table).select(*place, *table.names))
         return pl.concat(frames)
 
+    def _can_derive(self, point: int, replicate: int) -> bool:
+        """Return whether a replicate has rows from which the `DERIVED` tables follow."""
+        return self.version >= _DERIVES_SINCE and any(
+            self._rows(name, point, replicate, self._stated_digest(name, point, replicate))
+            is not None
+            for name in DERIVED_FROM
+        )
+
     def _runs(self, point: int | None, replicate: int | None) -> pl.LazyFrame:
         path = self.path / "runs.parquet"
         if not path.exists():
@@ -440,6 +450,11 @@ class Run:
                 f"{self.path.name}: table {name!r} had {stated.rows:,} rows, but {folder.name} "
                 "lacks its file; run the scenario again"
             )
+        if name in DERIVED and stated is None and self._can_derive(point, replicate):
+            # The metrics are built on this module, so they cannot be imported with it.
+            from sim.record.metrics.service_tables import stored_service_table
+
+            return stored_service_table(self, name, point, replicate).lazy()
         return None
 
 

@@ -53,7 +53,7 @@ class Availability:
 
 def overall(tables: Tables, table: str = "service") -> Availability:
     """Return the availability of all agents together, by `service` or by `availability`."""
-    if table == "service" and (regions := recorded_service(tables)) is not None:
+    if table == "service" and (regions := recorded_service(tables)):
         return _of_requests(regions.values())
     rows = _rows(tables, table).group_by("time_ns").agg(pl.col("online", "cut_off").sum())
     return _availability(rows, _waits(tables, table), tables)
@@ -63,7 +63,7 @@ def by_region(
     tables: Tables, table: str = "service", prospects: Prospects | None = None
 ) -> dict[str, Availability]:
     """Return the availability of each region that had an outage, the lowest first."""
-    if table == "service" and (regions := recorded_service(tables, prospects)) is not None:
+    if table == "service" and (regions := recorded_service(tables, prospects)):
         found = [(name, _of_requests([service])) for name, service in regions.items()]
     else:
         found = _counted_by_region(tables, table)

@@ -66,6 +66,7 @@ def metrics_of(
     messages_expiring: int | None = None,
     standing: ChainState | None = None,
     deadline_ns: int = DEADLINE_NS,
+    shared: SharedMetricData | None = None,
 ) -> Metrics:
     """Return every metric of one replicate.
 
@@ -74,6 +75,7 @@ def metrics_of(
     `routing_ppm` holds the shares of underfilled DHT
     buckets and of stale contacts, or is None if nothing was routed. Without `standing`, a chain can
     be reported as stalled but never as halted. `deadline_ns` is that of `served_in_time`.
+    A caller that has read the `shared` data already passes it, to save reading it again.
     """
     found: Metrics = dict.fromkeys(metric.name for metric in METRICS)
     found["lost_messages"] = lost_messages
@@ -109,13 +111,14 @@ def metrics_of(
     # help if all tables are in memory.
     with ThreadPoolExecutor(2, "metrics") as threads:
         each = map if closed and not closed.files else threads.map
-        begun = each(partial(SharedMetricData, tables), [found["halted_since_ns"]], [deadline_ns])
+        read = partial(SharedMetricData, tables, found["halted_since_ns"])
+        begun = [shared] if shared else each(read, [deadline_ns])
         measured = each(of_measure, others)
         for row in each(of_table, figures):
             found |= row
         found |= zip(others, measured, strict=True)
-        (shared,) = begun
-    found |= {name: figure.derive(shared) for name, figure in derived.items()}
+        (data,) = begun
+    found |= {name: figure.derive(data) for name, figure in derived.items()}
     if messages_expiring is None:
         found |= dict.fromkeys(availability.MEASURES)
     return with_open_waits(found)

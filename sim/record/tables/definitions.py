@@ -13,6 +13,11 @@ import polars as pl
 DETAILS: tuple[str, ...] = ("rounds", "blocks", "messages")
 """The levels of detail, in ascending order. Each includes the tables of those before it."""
 
+DERIVED = ("service", "service_waits")
+"""The tables that are computed from the others when a run ends. Version 0.5 recorded them."""
+DERIVED_FROM = ("demand", "availability")
+"""A run has the `DERIVED` tables if one of these has rows."""
+
 NO_ID = "0" * 64
 """The value of an id column in a row without that id."""
 

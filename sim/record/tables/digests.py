@@ -19,7 +19,7 @@ import numpy as np
 import polars as pl
 
 from sim.protocol.types import digest
-from sim.record.tables.definitions import TABLES, Column, TableDefinition, table_of
+from sim.record.tables.definitions import DERIVED, TABLES, Column, TableDefinition, table_of
 
 SMALL_ROWS = 4096
 """Up to this many rows, calling Polars takes longer than the work that it does on them."""
@@ -187,7 +187,10 @@ def digest_of_nothing(name: str) -> TableDigest:
 
 def replicate_digest(tables: Mapping[str, str]) -> str:
     """Return a replicate's digest from the digests of its tables, given by name."""
-    names = sorted(name for name in tables if name not in TABLES or not TABLES[name].supplementary)
+    left_out = {name for name in tables if name in TABLES and TABLES[name].supplementary}
+    if "demand" not in tables:
+        left_out -= {*DERIVED}  # Releases that recorded these tables had them in this digest.
+    names = sorted(tables.keys() - left_out)
     return digest("replicate", tuple((name, tables[name]) for name in names)).hex()
 
 

@@ -528,6 +528,17 @@ class Recorder:
         shutil.rmtree(self._parts)
         return written | {name: digest_sorted(TABLES[name], rows) for name, rows in frames.items()}
 
+    def add_derived(self, frames: Mapping[str, pl.DataFrame]) -> dict[str, TableDigest]:
+        """Add tables in canonical form that follow from the closed ones; return their digests."""
+        filled = {name: frame for name, frame in frames.items() if frame.height}
+        self._write_derived(filled)
+        self.tables = ClosedTables({**self.tables.frames, **filled}, self.tables.files)
+        return {name: digest_sorted(TABLES[name], frame) for name, frame in frames.items()}
+
+    def _write_derived(self, frames: Mapping[str, pl.DataFrame]) -> None:
+        for name, frame in frames.items():
+            write_frame(self.directory / f"{name}.parquet", frame)
+
     def __enter__(self) -> Recorder:
         return self
 
@@ -551,6 +562,9 @@ class MemoryRecorder(Recorder):
 
     def _make_folder(self) -> None:
         """Create no folder."""
+
+    def _write_derived(self, frames: Mapping[str, pl.DataFrame]) -> None:
+        """Write no file."""
 
     def _begin_part(self, buffer: _Buffer, *, merge_only: bool) -> None:
         """Leave the rows in their buffer."""

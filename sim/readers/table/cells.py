@@ -4,19 +4,22 @@ from __future__ import annotations
 
 import re
 from bisect import bisect_right
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING, NoReturn, TypeAlias
+from collections.abc import Iterable, Mapping, Sequence
+from typing import TYPE_CHECKING, NamedTuple, NoReturn, TypeAlias
 
 from sim.readers.table import numbers
 from sim.readers.table.errors import MAX_ERRORS, ErrorList, TableErrors, error_at
-from sim.readers.table.formats import Grid, Row
+from sim.readers.table.formats import Grid
 from sim.readers.table.grid import UNKNOWN_CELLS
 from sim.readers.table.headers import (
+    UNIX_TIME,
     Roles,
+    cell_kind,
     clean,
     column_names,
     folded,
     header_row,
+    is_data,
     name_counter,
     title_of,
 )
@@ -35,12 +38,33 @@ _STAKE_WORD = "(?i)stake|power|weight|tokens"
 _MARKDOWN = r"^(?:\*{1,3}([^*]+)\*{1,3}|__(.+)__|_([^_]+)_|`([^`]+)`|\[(.+)\]\(\S*\))$"
 
 
-def _top_of(grid: Grid, known: Callable[[Row], int]) -> tuple[str, list[str], int]:
-    """Return the title, the names of the columns, and the index of the first row of data."""
+class _Top(NamedTuple):
+    """The title of a table, the names of its columns, and the index of its first row of data."""
+
+    title: str
+    header: list[str]
+    first: int
+    has_header: bool = True
+
+
+def _top_of(grid: Grid, source: TableFile, roles: Roles) -> _Top:
+    rows = grid.rows
     if grid.title is not None:
-        return grid.title, list(map(clean, grid.rows[0])), 1
-    top = header_row(grid.rows, known) if grid.has_lines else 0
-    return title_of(grid.rows[:top]), *column_names(grid.rows, top)
+        return _Top(grid.title, list(map(clean, rows[0])), 1)
+    known = name_counter(source, roles)
+    top = header_row(rows, known) if grid.has_lines else 0
+    stated = source.columns or {}
+    cells = list(map(clean, rows[top]))
+    if not is_data(rows, top, is_named=known(cells) > 0 or bool({*stated.values()} & {*cells})):
+        return _Top(title_of(rows[:top]), *column_names(rows, top))
+    first = next((at for at in range(top) if any(map(cell_kind, rows[at][1:]))), top)
+    header = [""] * grid.widest
+    # Beside another column, a leading timestamp can only be the time of a series.
+    start = clean(rows[first][0])
+    is_time = cell_kind(start) == "time" or UNIX_TIME.fullmatch(start)
+    if is_time and {"time", "value"} <= roles.keys() and "column 1" not in stated.values():
+        header[0] = "time"
+    return _Top(title_of(rows[:first]), header, first, has_header=False)
 
 
 class InputTable:
@@ -59,11 +83,14 @@ class InputTable:
         self._separator = grid.separator
         self._locate = grid.locate
         self._errors = ErrorList(source, has_lines=grid.has_lines or grid.locate is not None)
-        title, header, first = _top_of(grid, name_counter(source, roles))
+        title, header, first, has_header = _top_of(grid, source, roles)
+        self.has_known_header = not has_header or name_counter(source, roles)(header) > 0
         self.title = title
         """The text of the rows above the header."""
         rows = grid.rows[first:]
         self._lines = grid.lines[first:]
+        if not has_header and not grid.has_lines:
+            self._lines = [line + 1 for line in self._lines]
         width = len(header)
         self._all_lines = self._lines
         self._left_out = dict[str, list[str]]()
@@ -101,6 +128,8 @@ class InputTable:
         """The names of the columns. One without a name is called `column 1`, or so."""
         if not rows:
             self.fail("there are no rows below the header")
+        if not has_header:
+            self._accept_without_header(roles)
         last = [cell for cell in rows[-1] if cell.strip()]
         footnote = last[0] if len(last) == 1 and width > 1 else ""
         self._captions = f"{self.title}; {footnote}"[-2000:]
@@ -210,6 +239,16 @@ class InputTable:
     def fail(self, message: str) -> NoReturn:
         """Raise TableErrors with an error of the whole file, and those noted so far."""
         raise TableErrors([error_at(self.source, 0, 0, message), *self._errors.first()])
+
+    def _accept_without_header(self, roles: Roles) -> None:
+        """Refuse a table without a header, unless it is clear what its columns are."""
+        if not any(self._header) and not {*(self.source.columns or {}).values()} & {*self.headers}:
+            role = "value" if "value" in roles else next(iter(roles), "ROLE")
+            self.fail(
+                f"there is no header, since {self.line(0)} looks like data; add one, or give each "
+                f"role its column, as in `columns: {{{role}: {self.headers[-1]}}}`"
+            )
+        self.remarks.append(f"there is no header, so {self.line(0)} is data")
 
     def _check_pages(self) -> list[str]:
         """Refuse one page of a longer answer, and return a warning if the rows may be one."""

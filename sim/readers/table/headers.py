@@ -6,7 +6,7 @@ import re
 import unicodedata
 from collections.abc import Callable, Mapping, Sequence
 from functools import lru_cache
-from typing import TypeAlias
+from typing import Literal, TypeAlias
 
 from sim.readers.table import numbers
 from sim.readers.table.formats import FIRST_ROWS, Row
@@ -17,6 +17,13 @@ from sim.readers.table.units import BRACKETS, notation
 
 Roles: TypeAlias = Mapping[str, Sequence[str]]
 """The usual names of the column of each role, best first."""
+_TIME = re.compile(
+    r"(?:\d{4}[-/.]\d\d?[-/.]\d\d?|\d\d?[-/. ](?:\d\d?|[A-Za-z]{3,9})[-/. ]\d{4}"
+    r"|[A-Za-z]{3,9} \d\d?,? \d{4}|\d\d?/\d\d?/\d\d)(?:[ T,].*)?"
+    r"|\d\d?:\d\d(?::[\d.]+)?(?: ?[APap][Mm])?"
+)
+"""A date or a time of day."""
+UNIX_TIME = re.compile(r"1\d{9}(?:\d{3})?(?:\.\d+)?")
 
 
 def folded(name: str) -> str:
@@ -74,6 +81,37 @@ def header_row(rows: Sequence[Row], known: Callable[[Row], int]) -> int:
         return several_names, text_cells, names
 
     return max(range(min(len(rows), FIRST_ROWS)), key=likelihood)
+
+
+def cell_kind(cell: str) -> Literal["time", "number", "word"] | None:
+    """Return what a cell holds, or None if it has no value."""
+    cell = clean(cell)
+    if _TIME.fullmatch(cell):
+        return "time"
+    if numbers.is_number(cell):
+        return "number"
+    return "word" if numbers.is_word(cell) else None
+
+
+def is_data(rows: Sequence[Row], top: int, *, is_named: bool) -> bool:
+    """Return whether the likeliest header is a row of data, because the rows near it are alike.
+
+    `is_named` says that it has the name of an expected column, which only a date outweighs.
+    """
+    row = rows[top]
+    near = rows[top + 1 : top + 6] or rows[max(0, top - 5) : top]
+    own = list(map(cell_kind, row))
+    others = [
+        {cell_kind(each[at]) for each in near if at < len(each)} - {None} for at in range(len(row))
+    ]
+    pairs = [(kind, kinds) for kind, kinds in zip(own, others, strict=True) if kind and kinds]
+    if any(kind == "time" and kinds == {"time"} for kind, kinds in pairs):
+        return True
+    # pandas numbers unnamed columns, and the corner of a matrix is often empty.
+    is_numbered = len(row) > 1 and list(row) == list(map(str, range(len(row))))
+    if is_named or is_numbered or not row[0].strip():
+        return False
+    return any(kind != "word" for kind, _ in pairs) and all(kind in kinds for kind, kinds in pairs)
 
 
 def title_of(rows: Sequence[Row]) -> str:

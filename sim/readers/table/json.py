@@ -136,8 +136,7 @@ def _json_rows(value: Any) -> Iterable[Row]:
             refuse("expected a list of objects, or a list of lists that begins with the header")
         if all("Timestamps" in item and "Values" in item for item in value):
             return _records(_data_points(value))
-        is_series = all(isinstance(item.get("metric"), dict) and "values" in item for item in value)
-        return _records(_samples(value) if is_series else map(flat_cells, value))
+        return _records(_samples(value) if all(map(_is_series, value)) else map(flat_cells, value))
     inner = {key: item for key, item in value.items() if isinstance(item, list | dict) and item}
     for key in ("data", "result", "MetricDataResults", "Datapoints"):
         if key in inner:
@@ -169,13 +168,19 @@ def _holds_objects(value: Any) -> bool:
     return isinstance(value, list) and any(isinstance(item, dict) for item in value)
 
 
+def _is_series(item: dict[str, Any]) -> bool:
+    has_samples = "values" in item or isinstance(item.get("value"), list)
+    return has_samples and isinstance(item.get("metric"), dict)
+
+
 def _samples(series: list[dict[str, Any]]) -> Iterable[dict[str, str]]:
-    """Yield a record for each sample of the result of a Prometheus range query."""
+    """Yield a record for each sample of the result of a Prometheus instant or range query."""
     for number, each in enumerate(series, 1):
         labels = {**flat_cells(each["metric"]), "series": f"series {number}"}
-        for sample in each["values"] if isinstance(each["values"], list) else [None]:
+        samples = each.get("values", [each.get("value")])
+        for sample in samples if isinstance(samples, list) else [None]:
             if not isinstance(sample, list) or len(sample) != 2:
-                refuse("expected `values` of the form [[time, value], ...]")
+                refuse("expected `values` of the form [[time, value], ...], or one such `value`")
             yield {**labels, "time": json_cell(sample[0]), "value": json_cell(sample[1])}
 
 

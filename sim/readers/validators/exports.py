@@ -37,6 +37,7 @@ class ChainExport:
     voting: Mapping[str, str] = field(default_factory=dict)
     status: str = ""
     earliest: str = ""
+    past_since: int = 0
     changes: str = ""
     remark: str = ""
 

@@ -14,6 +14,8 @@ from sim.settings.quantities import plural
 _ADDRESS_BYTES = 20
 _VANITY_BYTES = 32
 _SEAL_BYTES = 65
+_BFT_PROTOCOLS = ("qbft", "ibft2", "ibft", "istanbul")
+_ASK_THE_CHAIN = "give the answer of the RPC method `qbft_getValidatorsByBlockNumber` instead"
 _FIELDS = {
     "name": ("description.moniker",),
     "stake": ("value.amount", "amount.amount", "delegation.amount"),
@@ -129,28 +131,27 @@ def _is_address(value: Any) -> bool:
 
 def extra_data_validators(genesis: Any) -> Objects:
     """Return the validators in the `extraData` of an Ethereum genesis. Raises TextError."""
-    config = under(genesis, "config")
-    if not isinstance(config, dict):
-        return []
-    # Geth reads keys in any letter case, and its own guide writes `extradata`.
-    written = [value for key, value in genesis.items() if key.lower() == "extradata"]
-    if not written:
-        return []
+    config = _config(genesis)
+    for protocol in _BFT_PROTOCOLS:
+        options = _lower_keys(config.get(protocol))
+        if options.get("validatorcontractaddress") or _is_contract_mode(options):
+            refuse(
+                f"`{protocol}` of this genesis lets a contract select the validators, so "
+                f"`extraData` does not decide who votes; {_ASK_THE_CHAIN}"
+            )
+    written = _lower_keys(genesis).get("extradata")
     is_clique = "clique" in config
-    if not is_clique and config.keys().isdisjoint(("qbft", "ibft2", "ibft", "istanbul")):
+    if written is None or (not is_clique and config.keys().isdisjoint(_BFT_PROTOCOLS)):
         return []
     try:
-        data = bytes.fromhex(str(written[0]).removeprefix("0x"))
+        data = bytes.fromhex(str(written).lower().removeprefix("0x"))
         addresses = _signers(data) if is_clique else _bft_validators(data)
     except ValueError:
         refuse("`extraData` should hold the validators of this genesis, but it cannot be decoded")
     changes = _transitions(config)
     sets = {"0": [f"0x{each.hex()}" for each in addresses]} | changes
     if not sets["0"]:
-        refuse(
-            "`extraData` of this genesis has no validators, as when a contract selects them; give "
-            "the answer of the RPC method `qbft_getValidatorsByBlockNumber` instead"
-        )
+        refuse(f"this genesis has no validators, as when a contract selects them; {_ASK_THE_CHAIN}")
     return [
         {"address": each, "from_block": block} if changes else {"address": each}
         for block, listed in sets.items()
@@ -164,9 +165,22 @@ def validator_transitions(genesis: Any) -> list[str]:
         f"`transitions` has {plural(len(listed), 'validator')} from block {block}"
         if listed
         else f"`transitions` lets a contract select the validators from block {block}"
-        for block, listed in _transitions(under(genesis, "config")).items()
+        for block, listed in _transitions(_config(genesis)).items()
         if block != "0"
     ]
+
+
+def _config(genesis: Any) -> dict[str, Any]:
+    return _lower_keys(under(genesis, "config") or _lower_keys(genesis).get("config"))
+
+
+def _lower_keys(item: Any) -> dict[str, Any]:
+    """Return an object with lower-case keys, since Besu and Geth accept any letter case."""
+    return {key.lower(): value for key, value in item.items()} if isinstance(item, dict) else {}
+
+
+def _is_contract_mode(options: dict[str, Any]) -> bool:
+    return json_cell(options.get("validatorselectionmode")).lower() == "contract"
 
 
 def _transitions(config: dict[str, Any]) -> dict[str, list[Any]]:
@@ -178,9 +192,11 @@ def _transitions(config: dict[str, Any]) -> dict[str, list[Any]]:
     lists = written.values() if isinstance(written, dict) else [written]
     found: dict[str, list[Any]] = {}
     for item in (item for each in lists if isinstance(each, list) for item in each):
-        keys = {key.lower(): it for key, it in item.items()} if isinstance(item, dict) else {}
+        keys = _lower_keys(item)
         block = json_cell(keys.get("block"))
-        if json_cell(keys.get("validatorselectionmode")).lower() == "contract":
+        if re.fullmatch("0[xX][0-9a-fA-F]{1,16}", block):
+            block = str(int(block, 16))
+        if _is_contract_mode(keys):
             found[block] = []
         elif isinstance(listed := keys.get("validators"), list) and listed:
             found[block] = listed

@@ -28,18 +28,23 @@ _IN = "active|bonded|elected|activeset|validating|enabled"
 _ABSENT = "offline|down|delinquent"
 """A validator that does not answer still has its seat, and its stake counts for the quorum."""
 _STATUS = "(?:validator|bond|bonding|staking)?(?:status|state)"
-_FLAG = re.compile(f"(?:is)?(?:{_OUT}|(?:in)?(?:{_IN}))")
+_FLAG = re.compile(f"(?:is)?(?:{_OUT}|pendingactive|(?:in)?(?:{_IN}))")
 _MAY_BE_STATUS = (
     r"(?:validat\w+|bond\w*|stak\w+|consensus|node)?(?:status|state)(?:code|id)?"
     r"|(?:is|in)(?:validator|valset|validatorset|committee|consensus|producer)|producer"
     r"|(?:validator|node)?(?:role|set)|(?:is)?(?:candidate|waiting|standby|selected|banned|kicked)"
 )
 _MOST_CHOICES = 12
+_SEATS = "paramsmax(?:providerconsensus)?validators$"
+_JOINING = "pending(?:activ(?:e|ation)|initialized|queued)"
 _STATUS_OUT = re.compile(
-    rf".*(?:{_OUT}).*|not(?:{_IN})|(?:pending|withdraw|candidate|waiting|standby).*"
-    r"|bondstatusunspecified"
+    rf"(?!.*(?:pending|(?:not?|un|never)(?:{_OUT}))).*(?:{_OUT}).*|not(?:{_IN})|pending"
+    rf"|(?:{_STATUS})?{_JOINING}|(?:withdraw|candidate|waiting|standby).*|bondstatusunspecified"
 )
-_STATUS_IN = re.compile(rf"(?:bondstatus|validatorstatus)?(?:{_IN}|current|online).*|{_ABSENT}")
+"""A status such as `pending_removal` or `unjailed` is neither in nor out, so the user is asked."""
+_STATUS_IN = re.compile(rf"(?:{_STATUS})?(?:{_IN}|current|online|pendinginactive).*|{_ABSENT}")
+"""On Aptos, a validator that is `pending_inactive` votes until the epoch ends."""
+_STATUS_STEMS = "pending|activ|bond|jail|exit|leav|remov|slash|vot|sign"
 _MARKED = "(?:bondstatus)?(?:jailed|tombstoned|inactive|unbond(?:ed|ing))"
 _PENALTIES = "(?:slashed|jaileduntil|exitepoch)$"
 _NO_PENALTY = rf"(?i)1970-.*|0001-.*|1\.?84467.{{5,}}|never|none|null|n/a|-|{'|'.join(_NO)}"
@@ -61,13 +66,25 @@ def unvoting_rows(table: CellTable, export: ChainExport) -> list[int]:
     return found
 
 
-def later_rows(table: CellTable, export: ChainExport) -> list[int]:
-    """Return the rows of an export that belong to periods which have not begun."""
+def other_periods(table: CellTable, export: ChainExport) -> list[int]:
+    """Return the rows of an export that belong to periods which have ended or not begun."""
     column = table.header(export.earliest) if export.earliest else None
     if column is None or column in table.filtered:
         return []
     periods = [cell or "" for cell in table.texts(column)]
-    present = min(periods, key=lambda cell: (len(cell), cell))
+    ordered = sorted(set(periods), key=lambda cell: (len(cell), cell))
+    present = ordered[0]
+    # The present and the next period are always listed, so a past one makes at least three.
+    if export.past_since and len(ordered) > 2:
+        versions = (it for path, it in table.around.items() if folded(path).endswith("apiversion"))
+        major = re.match("v?([0-9]{1,9})", next(versions, ""))
+        if major is None:
+            table.fail(
+                f"without `api_version`, the present `{column}` may be {present} or, from version "
+                f"{export.past_since} on, {ordered[1]}; choose one, as in "
+                f"`where: {{{column}: {ordered[1]}}}`"
+            )
+        present = ordered[int(major[1]) >= export.past_since]
     table.remarks.append(f"`{column}` is {present}, unless `where` chooses another")
     return [row for row, period in enumerate(periods) if period != present]
 
@@ -118,7 +135,7 @@ def _is_flag(table: CellTable, column: str) -> bool:
 def _flagged_out(table: CellTable, column: str) -> tuple[list[str], bool]:
     """Return the values of a flag that mean inactive, and whether all values are understood."""
     values = _values_of(table, column)
-    marks_out = re.fullmatch(f"(?:is)?(?:{_OUT})", _name_of(column))
+    marks_out = re.fullmatch(f"(?:is)?(?:{_OUT}|pendingactive)", _name_of(column))
     out = [cell for cell in values if cell.lower() in (_YES if marks_out else _NO)]
     is_known = all(cell.lower() in _YES + _NO for cell in values)
     # Under `active`, an empty cell beside ticks may mean no, or that nobody has looked.
@@ -138,7 +155,8 @@ def _statuses_out(table: CellTable, column: str) -> tuple[list[str], bool]:
     out = [cell for cell in values if _STATUS_OUT.fullmatch(folded(cell))]
     known = [cell for cell in values if cell in out or _STATUS_IN.fullmatch(folded(cell))]
     # A `state` may also be Texas.
-    is_place = _name_of(column) == "state" and not known
+    has_stem = any(re.search(_STATUS_STEMS, folded(cell)) for cell in values)
+    is_place = _name_of(column) == "state" and not known and not has_stem
     return out, is_place or len(values) <= max(1, len(known))
 
 
@@ -253,12 +271,20 @@ def check_no_heading(table: CellTable, amounts: Sequence[Decimal]) -> None:
             table.complain(row, first, f"the rows below `{cell}` are not active; {advice}")
 
 
-def unseated_rows(table: CellTable, stakes: Sequence[Decimal]) -> list[int]:
-    """Return the rows beyond the seats of a Cosmos SDK chain, which seats the largest stakes."""
-    for path, seats in table.around.items():
-        if path.endswith("params.max_validators") and re.fullmatch("[1-9][0-9]{0,8}", seats):
-            return sorted(range(len(stakes)), key=lambda row: -stakes[row])[int(seats) :]
-    return []
+def leave_out_unseated(table: CellTable, stakes: Sequence[Decimal]) -> None:
+    """Leave out the rows beyond the seats of a Cosmos SDK chain, which seats the largest stakes.
+
+    A provider of Interchain Security may bond more validators than it lets vote on its own blocks.
+    """
+    limits = [
+        (int(value), path.rpartition(".")[2])
+        for path, value in table.around.items()
+        if re.search(_SEATS, folded(path)) and re.fullmatch("[1-9][0-9]{0,8}", value)
+    ]
+    if limits:
+        seats, key = min(limits)
+        ranked = sorted(range(len(stakes)), key=lambda row: -stakes[row])
+        table.leave_out(ranked[seats:], f"beyond `{key}`")
 
 
 def repeat_doubts(table: CellTable, export: ChainExport) -> Iterator[str]:
@@ -278,12 +304,22 @@ def repeat_doubts(table: CellTable, export: ChainExport) -> Iterator[str]:
 
 
 def header_doubts(table: CellTable) -> Iterator[str]:
-    """Yield a warning if the header looks like a validator, since it has a number or an address."""
-    if cell := next((it for it in table.headers if re.fullmatch(_NUMBER_OR_ADDRESS, it)), None):
+    """Yield a warning if the header has a number or an address, or no name that a role knows."""
+    cells = [it for it in table.headers if re.fullmatch(_NUMBER_OR_ADDRESS, it)]
+    for cell in (cells or (() if table.has_known_header else table.headers))[:1]:
         yield (
             f"the row with `{cell:.60}` is taken for the header; if it is a validator, put a "
             "header such as `name,stake` above it"
         )
+
+
+def check_one_metric(table: CellTable) -> None:
+    """Refuse a Prometheus result with several metrics, whose series are not one per validator."""
+    if "__name__" in table.headers and "__name__" not in table.filtered:
+        names = _values_of(table, "__name__")
+        if len(names) > 1:
+            advice = f"choose one, as in `where: {{__name__: {flow_text(names[0])}}}`"
+            table.fail(f"the result has the metrics {some(names)}; {advice}")
 
 
 def check_listed_once(table: CellTable, names: Sequence[str], free: Sequence[str]) -> None:

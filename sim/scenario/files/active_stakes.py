@@ -15,15 +15,16 @@ from sim.scenario.files.active_set import (
     change_doubts,
     check_listed_once,
     check_no_heading,
+    check_one_metric,
     check_unmarked,
     commented_rows,
     header_doubts,
     inactive_rows,
-    later_rows,
+    leave_out_unseated,
     missing_status_doubts,
+    other_periods,
     repeat_doubts,
     status_doubts,
-    unseated_rows,
     unvoting_rows,
 )
 from sim.scenario.files.stake_amounts import amount_text, exact_sum, stakes_if_any, summed_stakes
@@ -49,20 +50,21 @@ def active_stakes(
     table: CellTable, export: ChainExport | None, parts: Sequence[str], name: str | None
 ) -> ActiveStakes:
     """Leave out all rows but active validators. `parts` are the columns that add up to a stake."""
+    check_one_metric(table)
     free = table.others()
     rows = _StakeRows(table, parts, name)
     if export is None:
         rows.leave_out_totals()
         table.leave_out(commented_rows(table, rows.amounts), "commented out")
     else:
-        table.leave_out(later_rows(table, export), "of later periods")
+        table.leave_out(other_periods(table, export), "of other periods")
     whole = exact_sum(rows.amounts)
     rows.leave_out_inactive(export, free)
     if not any(rows.amounts):
         table.fail(f"0 validators have stake; there may be 1 to {MAX_VALIDATORS:,}")
     table.leave_out((row for row, stake in enumerate(rows.amounts) if not stake), "without stake")
     check_listed_once(table, _identities(table, name, free), free)
-    table.leave_out(unseated_rows(table, rows.amounts), "beyond `max_validators`")
+    leave_out_unseated(table, rows.amounts)
     if rows.unit == "%" and whole < 95 and not (table.source.partial or table.source.where):
         table.complain_of_file(
             f"the shares add up to {amount_text(whole)} %, so rows are missing; add them, "
@@ -86,6 +88,9 @@ def _identities(table: CellTable, name: str | None, free: Sequence[str]) -> list
     own = [each for each in free if _IDENTITY.fullmatch(folded(each))]
     if name:
         return [name, *own]
+    if {"series", "time"} <= set(free):
+        # A Prometheus range query has a row for each sample of a validator.
+        return [*own, "series"]
     # Lists inside the items of another list are often the same validators at different times.
     return own if table.is_gathered and "name" not in (table.source.columns or {}) else []
 

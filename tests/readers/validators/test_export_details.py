@@ -10,10 +10,12 @@ from tests.readers.validators.test_exports import (
     ADDRESSES,
     LISTED,
     cosmos,
+    era,
     genesis,
     read,
     refusal,
     rlp_list,
+    rpc,
     stakes,
 )
 
@@ -180,3 +182,69 @@ def test_a_whole_answer_is_not_taken_for_a_page():
     pages = (json.dumps({"offset": at, "items": ROWS[at : at + 2]}) for at in (0, 2))
     assert read("\n".join(pages), sheet="items").doubts == ()
     assert "it has 4 of 40 rows" in refusal({"recordsTotal": 40, "data": ROWS})
+
+
+@pytest.mark.parametrize(
+    "config",
+    [
+        {"qbft": {"validatorcontractaddress": "0x42"}},
+        {"QBFT": {"validatorContractAddress": "0x42"}},
+        {"ibft2": {"validatorSelectionMode": "Contract"}},
+        {
+            "qbft": {},
+            "Transitions": {"qbft": [{"block": "0x0", "validatorSelectionMode": "CONTRACT"}]},
+        },
+    ],
+)
+def test_extra_data_does_not_count_in_contract_mode(config):
+    listed = genesis("qbft", rlp_list(b"\xa0" + bytes(32) + LISTED + b"\xc0"))
+    assert "a contract select" in refusal(listed | {"config": config})
+
+
+def test_casper_lists_a_past_era_since_version_2():
+    def answer(count, **version):
+        eras = [era(9 + at, 5 + at) for at in range(count)]
+        return rpc({**version, "auction_state": {"era_validators": eras}})
+
+    assert stakes(answer(3, api_version="2.0.0")) == [6]
+    assert stakes(answer(2, api_version="2.0.0")) == [5]
+    assert stakes(answer(4, api_version="1.5.8")) == [5]
+    assert "`where: {era_validators.era_id: 10}`" in refusal(answer(3))
+    assert stakes(answer(3), where={"era_validators.era_id": "10"}) == [6]
+
+
+@pytest.mark.parametrize("exported", [False, True])
+@pytest.mark.parametrize(("seats", "expected"), [("2", [12, 13]), ("180", [11, 12, 13])])
+def test_a_provider_chain_seats_only_its_largest_validators(exported, seats, expected):
+    rows = cosmos(*["BOND_STATUS_BONDED"] * 4)
+    staking = {"params": {"max_validators": 3}, "validators": rows, "exported": exported}
+    provider = {"params": {"max_provider_consensus_validators": seats}}
+    assert stakes({"app_state": {"provider": provider, "staking": staking}}) == expected
+
+
+@pytest.mark.parametrize(
+    "status", ["PENDING_INACTIVE", "PendingInactive", "VALIDATOR_STATUS_PENDING_INACTIVE"]
+)
+def test_a_validator_that_leaves_at_the_end_of_the_epoch_still_votes(status):
+    text = f"name,stake,state\na,1,ACTIVE\nb,2,{status}\nc,4,PENDING_ACTIVE\nd,8,INACTIVE\n"
+    assert stakes(text) == [1, 2]
+
+
+@pytest.mark.parametrize("usual", ["active", "signing"])
+@pytest.mark.parametrize("status", ["pending_removal", "pending unbonding", "unjailed", "leaving"])
+def test_a_state_that_may_still_vote_is_refused(usual, status):
+    assert f"`{status}` (1 row" in refusal(f"name,stake,state\na,1,{usual}\nb,2,{status}\n")
+
+
+def test_a_prometheus_result_has_one_validator_for_each_series():
+    def answer(*series):
+        result = [{"metric": {"instance": f"n{at}"}} | each for at, each in enumerate(series)]
+        return {"status": "success", "data": {"result": result}}
+
+    keys = {"columns": {"stake": "value"}}
+    assert stakes(answer({"value": [60, "5"]}, {"value": [60, "7"]}), **keys) == [5, 7]
+    ranges = answer({"values": [[0, "4"], [60, "5"]]}, {"values": [[60, "7"]]})
+    assert "`where: {time: 60}`" in refusal(ranges, **keys)
+    assert stakes(ranges, where={"time": "60"}, **keys) == [5, 7]
+    mixed = ({"metric": {"__name__": name}, "value": [60, "5"]} for name in ("power", "height"))
+    assert "`where: {__name__: power}`" in refusal(answer(*mixed), **keys)

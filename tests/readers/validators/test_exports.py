@@ -60,6 +60,11 @@ def near(*amounts, key="stake"):
     return [{"account_id": f"p{n}", "public_key": f"ed25519:{n}", key: str(n)} for n in amounts]
 
 
+def sui_epoch(active, power, pool, balance):
+    rows = [{"address": f"0x{n}", power: str(n), pool: {balance: str(n * n)}} for n in (5, 7)]
+    return {"epoch": {"systemState": {"validators": {active: rows, "pending": {"size": "0"}}}}}
+
+
 def era(number, *weights):
     rows = [{"public_key": f"01{at}", "weight": str(n)} for at, n in enumerate(weights)]
     return {"era_id": number, "validator_weights": rows}
@@ -130,6 +135,12 @@ EXPORTS = [
     ("avalanche", [DELEGATORS, DELEGATORS | {"nodeID": "NodeID-b", "delegators": None}], [205, 5]),
     ("near", rpc({"next_validators": near(6), "current_validators": near(5, 7)}), [5, 7]),
     ("near_genesis", {"validators": near(5, key="amount"), "records": [{"a": 1}]}, [5]),
+    ("sui_grpc", sui_epoch("activeValidators", "votingPower", "stakingPool", "suiBalance"), [5, 7]),
+    (
+        "sui_grpc",
+        sui_epoch("active_validators", "voting_power", "staking_pool", "sui_balance"),
+        [5, 7],
+    ),
     ("tron", {"witnesses": TRON}, [None] * 2),
     ("casper", rpc({"auction_state": CASPER}), [5, 7]),
     ("besu_genesis", genesis("qbft", rlp_list(b"\xa0" + bytes(32) + LISTED + b"\xc0")), [None] * 4),

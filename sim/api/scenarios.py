@@ -50,6 +50,7 @@ class Scenario(model.Scenario, Displayed):
         Top-level keys may be keyword arguments: `set(duration="20 s", seed=2)`. A dict or a list
         replaces the whole setting at its path, and None restores the default, or switches an
         optional part off. A protocol of your own may be given as its class: `set(protocol=Mine)`.
+        A sweep no longer varies a setting that is replaced.
         """
         given = {**(changes or {}), **keys}
         return _public(load.from_values(removal.before_changes(self, given), given))
@@ -118,8 +119,17 @@ class Scenario(model.Scenario, Displayed):
 
     def _with_item(self, section: str, kind: str | type, settings: Mapping[str, Any]) -> Scenario:
         item = {"kind": kind, **{key.removesuffix("_"): value for key, value in settings.items()}}
+        plain = to_plain(self)
+        changes = {section: [*plain[section], item]}
+        if self.sweep is not None:
+            # Restating the earlier items must not pin them, and every point gets the new one.
+            changes["sweep"] = sweep = plain["sweep"]
+            for axes in (sweep.get(design, {}) for design in ("grid", "zip")):
+                if section in axes:
+                    lists = (each if isinstance(each, list) else [] for each in axes[section])
+                    axes[section] = [[*each, item] for each in lists]
         try:
-            return self.set({section: [*to_plain(self)[section], item]})
+            return self.set(changes)
         except ScenarioErrors as errors:
             if section == "adversaries" and kind in kinds_of(AnyFault):
                 errors.add_note(f"`{kind}` is a fault: use with_fault")

@@ -88,6 +88,15 @@ class YamlNode:
     content: Scalar | RefusedValue | list[YamlNode] | dict[str, YamlNode] | None
     keys: dict[str, SourcePlace] = field(default_factory=dict)
 
+    def copy(self) -> YamlNode:
+        """Return a copy that shares no map or list with this value."""
+        content = self.content
+        if isinstance(content, dict):
+            content = {key: node.copy() for key, node in content.items()}
+        elif isinstance(content, list):
+            content = [node.copy() for node in content]
+        return YamlNode(self.place, content, dict(self.keys))
+
     def plain(self) -> Any:
         """Return the value without its places."""
         if isinstance(self.content, dict):

@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterable, Mapping
 from contextvars import ContextVar
 from dataclasses import dataclass, fields
 from decimal import Decimal
+from fractions import Fraction
 from functools import cache, partial, reduce
 from operator import getitem
 from typing import Any, TypeVar, dataclass_transform
@@ -118,8 +119,8 @@ class Quantity(Marker):
         try:
             self.dimension.parse(value)
         except QuantityError:
-            return spellings.quantity(value, self.dimension)
-        return value
+            value = spellings.quantity(value, self.dimension)
+        return self.dimension.denoised(value) if isinstance(value, str) else value
 
     def parse(self, value: object) -> int:
         return _check_bounds(self, self.dimension.parse(value), value)
@@ -187,6 +188,7 @@ class Count(Marker):
         if isinstance(value, Decimal) and number.as_tuple().exponent == -3:
             # In some locales, 1000 is written as 1.000.
             raise spellings.unclear(value, f"{number.normalize():f}", f"{int(number * 1000)}")
+        number = quantities.without_noise(number)
         return int(number) if number == number.to_integral_value() else value
 
     def parse(self, value: object) -> int:
@@ -207,8 +209,12 @@ class FixedPoint(Marker):
     scale: int = 10**6
 
     def spelled(self, value: Scalar) -> Scalar:
-        number = spellings.number(value) if isinstance(value, str) else None
-        return value if number is None else spellings.plain_decimal(number)
+        number = spellings.number(value) if isinstance(value, str) else value
+        if not isinstance(number, Decimal):
+            return value
+        if Fraction(number) * self.scale % 1:
+            return spellings.plain_decimal(quantities.without_noise(number))
+        return spellings.plain_decimal(number) if isinstance(value, str) else value
 
     def parse(self, value: object) -> int:
         return _check_bounds(self, quantities.parse_decimal(value, self.scale), value)

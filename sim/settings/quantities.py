@@ -8,13 +8,14 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from decimal import Decimal
+from decimal import Context, Decimal
 from fractions import Fraction
 
 MAX_INTEGER = 2**63 - 1
 """Every quantity fits a signed 64-bit column."""
 
-_AMOUNT = re.compile(r"(?P<number>[0-9]{1,18}(?:\.[0-9]{1,18})?) ?(?P<unit>[^0-9\s.].*)", re.ASCII)
+_FLOAT_DIGITS = 15
+_AMOUNT = re.compile(r"(?P<number>[0-9]{1,18}(?:\.[0-9]{1,36})?) ?(?P<unit>[^0-9\s.].*)", re.ASCII)
 _BARE = re.compile(r"[0-9]+(?:\.[0-9]+)?", re.ASCII)
 
 
@@ -57,13 +58,20 @@ class Dimension:
             raise QuantityError(
                 f"{text} is a bare number; {self.phrase} needs a unit, such as `{suggestion}`"
             )
-        match = _AMOUNT.fullmatch(text.strip())
+        match = _AMOUNT.fullmatch(self.denoised(text.strip()))
         if match is None:
             raise QuantityError(f"`{text}` is not {self.phrase}; write it like `{self.example}`")
         scale = self.units.get(match["unit"])
         if scale is None:
             raise QuantityError(f"`{match['unit']}` {self._bad_unit(match['unit'])}")
         return self._integer(Fraction(match["number"]) * scale, text)
+
+    def denoised(self, text: str) -> str:
+        """Return a quantity without floating-point noise, if it would otherwise be too fine."""
+        match = _AMOUNT.fullmatch(text) if len(text) > _FLOAT_DIGITS and not self.rounded else None
+        if match is None or (Fraction(match["number"]) * self.units.get(match["unit"], 0)) % 1 == 0:
+            return text
+        return f"{without_noise(Decimal(match['number'])):f} {match['unit']}"
 
     def unit(self, spelling: str) -> str:
         """Return the canonical unit for a spelling, or the spelling itself if it is not known."""
@@ -132,6 +140,20 @@ class Dimension:
             if known.lower() == unit.lower():
                 return f"is not a unit; did you mean `{known}`?"
         return f"is not a unit of {self.phrase}; units: {', '.join(self.units)}"
+
+
+def without_noise(number: Decimal) -> Decimal:
+    """Return 0.3 for 0.30000000000000004, and a number that is not such a near miss as it is.
+
+    Noise needs as many digits as a float prints, and a run of zeros or nines before it. A single
+    operation spoils only the digits after the 15th, but a long sum or a difference spoils more.
+    """
+    if len(number.as_tuple().digits) >= _FLOAT_DIGITS and number != number.to_integral_value():
+        for digits in (_FLOAT_DIGITS, 12):
+            rounded = Context(prec=digits).normalize(number)
+            if len(rounded.as_tuple().digits) <= digits - 2:
+                return Decimal(f"{rounded:f}")
+    return number
 
 
 def _decimal(value: Fraction) -> str | None:

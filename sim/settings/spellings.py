@@ -13,7 +13,7 @@ from collections.abc import Iterable
 from decimal import Decimal
 from fractions import Fraction
 
-from sim.settings.quantities import DURATION, Dimension, QuantityError
+from sim.settings.quantities import DURATION, Dimension, QuantityError, without_noise
 
 _BLANKS = "\t\u00a0\u1680\u2000-\u200a\u202f\u205f\u3000"
 _NOTHING = "\u00ad\u200b\u200e\u200f\u2060\ufeff"
@@ -164,7 +164,7 @@ def short_count(text: str) -> int | None:
     found = number(parts["number"])
     if found is None:
         return None
-    exact = Fraction(found) * _MULTIPLES[parts["unit"]]
+    exact = Fraction(without_noise(found)) * _MULTIPLES[parts["unit"]]
     if exact.denominator != 1:
         raise QuantityError(f"`{typed}` is not a whole number")
     return int(exact)

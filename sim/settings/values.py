@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import math
 import os
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from datetime import date, timedelta
 from decimal import Decimal
+from functools import wraps
 from itertools import islice
+from typing import Any, ParamSpec, TypeVar
 
 from sim.settings.document import (
     MAX_DEPTH,
@@ -22,7 +24,11 @@ from sim.settings.errors import Path, ScenarioError, ScenarioErrors
 from sim.settings.fields import is_settings, to_plain
 from sim.settings.input_files import frame_input, graph_input
 from sim.settings.quantities import Share
+from sim.settings.spellings import plain_decimal
 from sim.settings.user_code.own_cells import kind_of
+
+Arguments = ParamSpec("Arguments")
+Result = TypeVar("Result")
 
 
 def tree_of(
@@ -53,8 +59,8 @@ def tree_of(
             value = file if path[-1:] == ("file",) else {"file": file}
         elif is_settings(type(value)):
             value = to_plain(value)
-        elif hasattr(value, "tolist"):
-            value = value.tolist()
+        else:
+            value = _from_array(value)
         if isinstance(value, Mapping):
             content = {
                 str(key): YamlNode(place, NullValue("None"))
@@ -75,6 +81,37 @@ def tree_of(
     return node(value, path)
 
 
+def plain_arguments(function: Callable[Arguments, Result]) -> Callable[Arguments, Result]:
+    """Let a function take NumPy values and series wherever it takes numbers and lists."""
+
+    @wraps(function)
+    def call(*args: Arguments.args, **keys: Arguments.kwargs) -> Result:
+        return function(*_builtin(args), **_builtin(keys))
+
+    return call
+
+
+def _builtin(value: Any, depth: int = 0) -> Any:
+    """Return a value with Python's own numbers and lists in place of those of array libraries."""
+    if depth < MAX_DEPTH and type(value) in (list, tuple):
+        return type(value)(_builtin(item, depth + 1) for item in value)
+    if depth < MAX_DEPTH and type(value) is dict:
+        return {key: _builtin(item, depth + 1) for key, item in value.items()}
+    return _from_array(value)
+
+
+def _from_array(value: Any) -> Any:
+    """Return a NumPy scalar, an array or a series as Python values, and anything else as it is."""
+    if not hasattr(type(value), "tolist") and not hasattr(type(value), "to_list"):
+        return value
+    if str(getattr(value, "dtype", "")).lower() in ("float16", "float32"):
+        import numpy as np
+
+        # The shortest text that identifies a narrow float is 0.1, and not 0.10000000149.
+        value = np.asarray(value).astype(str).astype(float)
+    return value.tolist() if hasattr(value, "tolist") else value.to_list()
+
+
 def _class_value(given: type, place: SourcePlace, path: Path) -> object:
     """Return what a file says for a class: its name as a `kind`, or a section with that kind."""
     try:
@@ -91,7 +128,7 @@ def _scalar(value: object) -> Scalar | None:
         return value.text
     if isinstance(value, float) and math.isfinite(value):
         # Twelve digits drop the noise of arithmetic, as in 3 * 0.1.
-        return int(value) if value.is_integer() else Decimal(f"{Decimal(f'{value:.12g}'):f}")
+        return int(value) if value.is_integer() else plain_decimal(Decimal(f"{value:.12g}"))
     if isinstance(value, timedelta):
         return f"{value // timedelta(microseconds=1)} us"
     if isinstance(value, date):

@@ -18,8 +18,9 @@ from sim.scenario.formats.filling import is_switch
 from sim.scenario.loading import library, own
 from sim.scenario.loading.inputs import read_files
 from sim.scenario.loading.naming import own_name
+from sim.scenario.loading.pinning import enclosing_axes, pin_axes
 from sim.scenario.loading.run_folders import LATEST, resolve_latest
-from sim.scenario.loading.settle import AmbiguityResolver, format_of, normalise_tree
+from sim.scenario.loading.settle import AmbiguityResolver, format_of, node_at, normalise_tree
 from sim.scenario.model import (
     DURATION_NS,
     Point,
@@ -29,7 +30,7 @@ from sim.scenario.model import (
     validate,
 )
 from sim.scenario.rules.validators import MAX_AGENT_REGIONS
-from sim.scenario.sections.sweep import MAX_POINTS
+from sim.scenario.sections.sweep import LEFT_OUT, MAX_POINTS
 from sim.scenario.sections.validators import GOVERNMENT_REGIONS, Validators
 from sim.settings.document import (
     MAX_CHARACTERS,
@@ -371,8 +372,13 @@ def _put(
     value: YamlNode | None,
     place: SourcePlace,
     errors: list[ScenarioError],
+    *,
+    pins: bool = True,
 ) -> None:
-    """Set the value at a dotted path, or remove it or switch it off if `value` is None."""
+    """Set the value at a dotted path, or remove it or switch it off if `value` is None.
+
+    With `pins`, the change also holds at every point of the sweep.
+    """
     resolver = AmbiguityResolver(root, errors)
     names, annotation = resolver.locate(path.split("."))
     if value is not None and annotation is not None:
@@ -387,8 +393,38 @@ def _put(
         _drop_stated_validators(root)
     if names[-1] == "kind" and value is not None:
         for key in stale_defaults(Scenario, root.plain(), names[:-1], value.content):
-            _put(root, ".".join([*names[:-1], key]), None, place, errors)
-    at = root
+            _put(root, ".".join([*names[:-1], key]), None, place, errors, pins=False)
+    enclosing = enclosing_axes(root, names) if pins else []
+    if pins:
+        pin_axes(root, names, value)
+    for steps, values in enclosing:
+        field = item_of(resolver.locate(steps[:-1])[1], steps[-1])
+        # A point that switches an optional part off has no setting to override.
+        is_optional = field is None or field != without_none(field)
+        options = [each for each in values if each.content != LEFT_OUT or not is_optional]
+        if all(isinstance(option.content, dict | list) for option in options):
+            for option in options:
+                _write(option, path, names[len(steps) :], value and value.copy(), place, errors)
+        else:
+            whole = ".".join(steps)
+            message = f"a point of the sweep replaces `{whole}`, so `{path}` cannot hold there"
+            errors.append(place.error(f"{message}; set `{whole}` as a whole"))
+    # A section that only the sweep states is not created from one of its keys.
+    if all(node_at(root, steps) for steps, _ in enclosing):
+        _write(root, path, names, value, place, errors, is_known=annotation is not None)
+
+
+def _write(
+    at: YamlNode,
+    path: str,
+    names: list[str],
+    value: YamlNode | None,
+    place: SourcePlace,
+    errors: list[ScenarioError],
+    *,
+    is_known: bool = True,
+) -> None:
+    """Set or remove the value that `names` lead to. `path` is the override's key, for errors."""
     for index, name in enumerate(names):
         if isinstance(at.content, NullValue):
             at.content = {}
@@ -402,7 +438,7 @@ def _put(
             return
         is_new = isinstance(content, dict) and name not in content
         if is_new and value is None:
-            if annotation is None:
+            if not is_known:
                 errors.append(place.error(f"`{path}` is not a known setting"))
             return
         if index < len(names) - 1:

@@ -206,11 +206,8 @@ class AmbiguityResolver:
 
     def keys_at(self, names: list[str]) -> list[str]:
         """Return the keys that the section at a canonical path may have, given its kind."""
-        at: YamlNode | None = self.root
-        for name in names:
-            at = _inside(at, name)
         _, annotation = self.locate(names)
-        chosen = _choose_class(at, annotation)
+        chosen = _choose_class(node_at(self.root, names), annotation)
         return list(members_of(chosen) if chosen else _known_keys(kinds_of(annotation)))
 
 
@@ -277,6 +274,13 @@ def _fill_empty(node: YamlNode, kind: Any) -> None:
 
 def _text(key: str) -> str:
     return str(key) if isinstance(key, AmbiguousScalar) and key.is_text else key
+
+
+def node_at(node: YamlNode | None, names: Iterable[str]) -> YamlNode | None:
+    """Return the value at a canonical path, or None if the tree has none."""
+    for name in names:
+        node = _inside(node, name)
+    return node
 
 
 def _inside(node: YamlNode | None, name: str) -> YamlNode | None:

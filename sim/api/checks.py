@@ -28,6 +28,7 @@ from sim.record.folder.store import write_frame
 from sim.record.folder.stored_scenario import check_simulated
 from sim.record.machine import changed_versions
 from sim.settings.quantities import DURATION, QuantityError
+from sim.settings.values import plain_arguments
 from sim.study import replay as replaying
 from sim.study import verify as verifying
 
@@ -246,6 +247,7 @@ class Replayed(Answer):
         return TextTable(heads, rows, 2, [total])
 
 
+@plain_arguments
 def replay(
     result: ResultLike,
     start: str | None = None,

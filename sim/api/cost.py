@@ -16,6 +16,7 @@ from sim.analysis.cost.prices import price_table
 from sim.answers.answer import INCONCLUSIVE, MET, Answer
 from sim.plots import cost as plots
 from sim.record.folder.runs import Run, RunError, open_run
+from sim.settings.values import plain_arguments
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
@@ -95,6 +96,7 @@ def cost(
 ) -> BillDifference: ...
 
 
+@plain_arguments
 def cost(
     run: Run | str | os.PathLike[str],
     other: Run | str | os.PathLike[str] | None = None,

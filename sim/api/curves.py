@@ -24,6 +24,7 @@ from sim.search.curve.testbeds import Crashed
 from sim.search.curve.variants import scenarios_by_label
 from sim.settings.fields import to_plain
 from sim.settings.input_files import InputPath
+from sim.settings.values import plain_arguments
 
 __all__ = ["Curves", "Fit", "curve", "fit"]
 
@@ -31,6 +32,7 @@ USUAL_COSTS = ("verify", "delay")
 _LEAST_POINTS = 3
 
 
+@plain_arguments
 def curve(
     *scenarios: ScenarioLike,
     vary: Mapping[str, Iterable[Any]] | None = None,
@@ -101,6 +103,7 @@ def curve(
     return work.give_up("Latency against throughput")
 
 
+@plain_arguments
 def fit(
     scenario: ScenarioLike,
     points: Any,

@@ -47,6 +47,7 @@ from sim.scenario.model import Scenario
 from sim.settings import spellings
 from sim.settings.document import yaml_text
 from sim.settings.fields import to_plain
+from sim.settings.values import plain_arguments
 from sim.study.runner import WorkerPool
 
 __all__ = ["baselines", "dht", "phase", "published", "recovery", "run_live", "targets"]
@@ -57,6 +58,7 @@ def _below(**pairs: tuple[float, int]) -> list[Problem]:
     return [(n, f"{v}: must be at least {least}") for n, (v, least) in pairs.items() if v < least]
 
 
+@plain_arguments
 def phase(
     validators: int = 7,
     *,
@@ -78,6 +80,7 @@ def phase(
         return work.conclude(phase_frame(validators, runs, seed, work.starmap), phase_answer)
 
 
+@plain_arguments
 def baselines(
     sizes: Sequence[int] = (),
     *,
@@ -102,6 +105,7 @@ def baselines(
         return work.conclude(pl.DataFrame(list(rows)), protocols.baselines_answer)
 
 
+@plain_arguments
 def dht(
     study: str,
     *,
@@ -135,6 +139,7 @@ def dht(
         return work.conclude(data, partial(dht_answer, study))
 
 
+@plain_arguments
 def recovery(
     *scenarios: ScenarioLike,
     draws: int = 2_000,
@@ -175,6 +180,7 @@ def recovery(
         return work.conclude(data, partial(recovery_answer, named, survivals, done))
 
 
+@plain_arguments
 def published(
     deployments: str | Sequence[str] = (),
     *,
@@ -207,6 +213,7 @@ def published(
         return work.conclude(rows, partial(published_answer, stepwise=causes))
 
 
+@plain_arguments
 def targets(
     agents: Run | ScenarioLike | None = None,
     dht: Run | ScenarioLike | None = None,

@@ -27,6 +27,7 @@ from sim.export.report import controls
 from sim.live.deployed import only_simulated
 from sim.plots.simple import bars
 from sim.record.folder.stored_scenario import check_simulated
+from sim.settings.values import plain_arguments
 from sim.study.progress import RunStatus
 from sim.world.cloud.deployment import CloudDeployment
 
@@ -66,6 +67,7 @@ def evidence(
     return PlainAnswer("evidence", card, {"controls": controls.frame(lines)}, draw, {"file": file})
 
 
+@plain_arguments
 def export_metrics(
     result: ResultLike,
     out: str | os.PathLike[str] | None = None,

@@ -21,6 +21,7 @@ from sim.record.folder.runs import Run, RunError
 from sim.record.folder.store import write_text
 from sim.search.capacity.store import is_capacity, open_capacity
 from sim.search.plan.result import is_plan, open_plan
+from sim.settings.values import plain_arguments
 
 log = logging.getLogger("creto-sim")
 _RESUMABLE = {
@@ -55,6 +56,7 @@ def open(path: Answer | Run | str | os.PathLike[str]) -> Answer:
     return open_stored(folder) or open_run(folder)
 
 
+@plain_arguments
 def resume(
     path: Answer | Run | str | os.PathLike[str],
     *,

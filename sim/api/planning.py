@@ -20,10 +20,12 @@ from sim.search.plan.records import PlanRequest
 from sim.search.plan.request import request_of
 from sim.search.plan.result import Plan, open_plan
 from sim.settings.quantities import Share
+from sim.settings.values import plain_arguments
 
 __all__ = ["Plan", "open_plan", "plan"]
 
 
+@plain_arguments
 def plan(
     scenario: Scenario | str | Path,
     agents: int | str | None = None,

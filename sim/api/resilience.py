@@ -19,11 +19,13 @@ from sim.experiments.resilience import Resilience
 from sim.experiments.work import ExperimentWork
 from sim.record.folder.naming import folder_name
 from sim.record.folder.runs import RunError
+from sim.settings.values import plain_arguments
 from sim.study.runner import StudyProgress
 
 __all__ = ["Resilience", "resilience"]
 
 
+@plain_arguments
 def resilience(
     scenario: ScenarioLike,
     *,

@@ -35,6 +35,7 @@ from sim.record.folder import runs
 from sim.record.folder.runs import ReplicateResult, Run, RunError
 from sim.scenario.names import Names
 from sim.settings.quantities import DURATION
+from sim.settings.values import plain_arguments
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -474,6 +475,7 @@ def _with_further_results(
 
 
 @_with_further_results
+@plain_arguments
 def compare(
     a: ResultLike,
     b: ResultLike | Sequence[ResultLike],

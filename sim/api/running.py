@@ -16,6 +16,7 @@ from sim.engine.run import Detail, Progress, RunOutcome
 from sim.record.folder.runs import Run
 from sim.scenario.model import Scenario
 from sim.scenario.notes.estimate import compile_advice
+from sim.settings.values import plain_arguments
 from sim.study import runner
 from sim.study.display import display_status, ipython_shell
 from sim.study.progress import RunStatus, StudyStatus
@@ -101,6 +102,7 @@ def run(
     return _raise_if_interrupted(result_of(outcome))
 
 
+@plain_arguments
 def sweep(
     scenario: ScenarioLike,
     axes: Mapping[str, Iterable[Any]],
@@ -140,6 +142,7 @@ def sweep(
     return _raise_if_interrupted(result)
 
 
+@plain_arguments
 def run_study(
     scenario: ScenarioLike,
     out: str | os.PathLike[str] = "results",
@@ -185,6 +188,7 @@ def run_study(
     return _study_result(outcome)
 
 
+@plain_arguments
 def resume_study(
     path: Run | str | os.PathLike[str],
     *,

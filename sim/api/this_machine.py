@@ -20,9 +20,11 @@ from sim.experiments.base import PlainAnswer
 from sim.plots.simple import bars
 from sim.record.folder.store import write_text
 from sim.settings import spellings
+from sim.settings.values import plain_arguments
 from sim.world.crypto import costs
 
 
+@plain_arguments
 def bench(
     agents: Sequence[int | str] = speeds.SIZES,
     seconds: int = 10,
@@ -49,6 +51,7 @@ def bench(
     return PlainAnswer("bench", card, {"figures": pl.DataFrame(map(asdict, figures))})
 
 
+@plain_arguments
 def calibrate(file: str | os.PathLike[str] = "costs.json", samples: int = 200) -> Answer:
     """Time this machine's signatures, and write a cost table for the key `crypto.costs`.
 

@@ -148,7 +148,8 @@ def without_noise(number: Decimal) -> Decimal:
     Noise needs as many digits as a float prints, and a run of zeros or nines before it. A single
     operation spoils only the digits after the 15th, but a long sum or a difference spoils more.
     """
-    if len(number.as_tuple().digits) >= _FLOAT_DIGITS and number != number.to_integral_value():
+    is_printed_float = _FLOAT_DIGITS <= len(number.as_tuple().digits) <= 17
+    if is_printed_float and number != number.to_integral_value():
         for digits in (_FLOAT_DIGITS, 12):
             rounded = Context(prec=digits).normalize(number)
             if len(rounded.as_tuple().digits) <= digits - 2:

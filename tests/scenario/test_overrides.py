@@ -95,3 +95,11 @@ def test_arguments_become_python_values():
     echo = plain_arguments(lambda *args, **keys: repr((args, keys)))
     found = echo(np.int64(3), np.float32(0.1), a=[np.True_], b=pl.Series([0.1], dtype=pl.Float32))
     assert found == "((3, 0.1), {'a': [True], 'b': [0.1]})"
+
+
+@pytest.mark.integration
+def test_a_study_takes_numpy_arguments(tmp_path):
+    net = {**NET, "duration": "300 ms"}
+    axes = {"validators.count": np.array([4])}
+    study = sim.sweep(net, axes, replicates=np.int64(1), workers=np.int64(0), out=tmp_path)
+    assert study.state == "complete"

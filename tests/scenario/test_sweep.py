@@ -167,5 +167,5 @@ def test_null_leaves_a_setting_out(loaded: Load, minimal: str) -> None:
     sweep = "sweep: {grid: {consensus.leader_reputation: [~, {}]}}\n"
     scenario = loaded(minimal + sweep, ["consensus.leader_reputation.blocks=2"])
     without, default = (point.scenario.consensus.leader_reputation for point in scenario.points())
-    assert (without, default.blocks) == (None, 5)
+    assert (without, default.blocks) == (None, 2)
     assert loaded(scenario.to_yaml()) == scenario

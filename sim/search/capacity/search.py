@@ -58,6 +58,7 @@ from sim.search.capacity.trials import (
 )
 from sim.settings.fields import to_plain
 from sim.settings.quantities import DURATION
+from sim.settings.values import plain_arguments
 from sim.world.memory import machine_memory_bytes
 
 __all__ = [
@@ -91,6 +92,7 @@ class SearchCallbacks(Callbacks):
     """An earlier form of the argument `progress`, whose `tried` gets each `Trial` and no line."""
 
 
+@plain_arguments
 def capacity(
     scenario: Scenario | str | Path,
     of: str = "load",

@@ -53,6 +53,7 @@ from sim.search.explore.workers import (
     in_simplest_network,
 )
 from sim.search.protocols import ProtocolLike, is_scenario, parts_of, scenario_of, short_name
+from sim.settings.values import plain_arguments
 from sim.study.dask_cluster import DaskSlots
 from sim.study.progress import time_left
 from sim.study.runner import pool_of
@@ -68,6 +69,7 @@ _EXHAUSTING = 0.2
 _SHORTENING_S = 45
 
 
+@plain_arguments
 def explore(
     protocol: ProtocolLike = "creto",
     minutes: float | None = None,

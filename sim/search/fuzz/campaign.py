@@ -40,6 +40,7 @@ from sim.search.fuzz.generate import draw
 from sim.search.fuzz.shrink import Failure, save, shrink_failure
 from sim.search.probe import BrokenInvariant, probe
 from sim.search.protocols import ProtocolLike, parts_of, scenario_of, short_name
+from sim.settings.values import plain_arguments
 from sim.study.progress import Pace, time_left
 from sim.study.runner import warm_up
 from sim.study.workers import Supervisor
@@ -400,6 +401,7 @@ def _too_small(asked: dict[str, Any]) -> list[Problem]:
     ]
 
 
+@plain_arguments
 def fuzz(
     protocol: ProtocolLike | None = None,
     *,

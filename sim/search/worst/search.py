@@ -32,6 +32,7 @@ from sim.search.worst.steps import SearchSteps
 from sim.search.worst.strategy import optimiser
 from sim.search.worst.words import conditions_text
 from sim.settings.quantities import DURATION, SHARE, QuantityError, Share
+from sim.settings.values import plain_arguments
 
 __all__ = ["Worst", "worst"]
 
@@ -43,6 +44,7 @@ _EXPECTED = {
 }
 
 
+@plain_arguments
 def worst(
     scenario: Scenario | str | os.PathLike[str] | Mapping[str, Any],
     goal: str = "halt",

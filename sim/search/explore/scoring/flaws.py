@@ -28,6 +28,7 @@ from sim.search.explore.portfolio import explore
 from sim.search.explore.programs.result import ProgramExplored
 from sim.settings.spellings import hint
 from sim.settings.user_code.own import OwnKind
+from sim.settings.values import plain_arguments
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
@@ -177,6 +178,7 @@ class FlawScore(Answer):
         return [*cells, *(f"{seconds:.1f}" for seconds in times)]
 
 
+@plain_arguments
 def flaws(
     names: str | Sequence[str] = (),
     *,

@@ -32,6 +32,7 @@ from sim.search.explore.scoring.mutator import Mutator, own_kind
 from sim.search.protocols import ProtocolLike, parts_of, scenario_of, short_name
 from sim.settings.errors import ScenarioErrors
 from sim.settings.user_code.own import OwnKind, Sources
+from sim.settings.values import plain_arguments
 
 if TYPE_CHECKING:
     from types import FrameType
@@ -147,6 +148,7 @@ class MutationScore(Answer):
         )
 
 
+@plain_arguments
 def mutants(
     protocol: ProtocolLike,
     *,

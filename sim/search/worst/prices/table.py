@@ -20,6 +20,7 @@ from sim.search.worst.prices.bisection import Bisection
 from sim.search.worst.request import SMALL
 from sim.search.worst.runs import AttackRuns
 from sim.settings.quantities import Share
+from sim.settings.values import plain_arguments
 
 MIN_SIGNED = "50 %"
 """The rule for downtime under which the goal `frame` is priced if the scenario has none."""
@@ -38,6 +39,7 @@ _SCHEMA = {
 }
 
 
+@plain_arguments
 def price_attacks(
     scenario: Scenario | str | os.PathLike[str] | Mapping[str, Any],
     goals: str | Sequence[str] = tuple(GOALS),

@@ -23,6 +23,7 @@ from sim.search.worst.slowdowns.networks import BY_STAKE_ALONE, LoadedNetwork, t
 from sim.search.worst.slowdowns.search import RuleSearch
 from sim.settings.fields import kinds_of
 from sim.settings.user_code.own import is_own
+from sim.settings.values import plain_arguments
 
 SHIPPED = tuple(kind for kind in kinds_of(Protocol) if kind != "program" and not is_own(kind))
 RULES = 100
@@ -55,6 +56,7 @@ _SCHEMA = {
 }
 
 
+@plain_arguments
 def worst_slowdowns(
     protocols: ProtocolLike | Sequence[ProtocolLike] = SHIPPED,
     *,

@@ -36,6 +36,7 @@ from sim.record.folder.runs import ReplicateResult, RunError, StoredResult, read
 from sim.record.folder.store import sync_folder
 from sim.record.machine import restart_peak_memory
 from sim.scenario.model import Scenario
+from sim.settings.user_code.imported import StaleModule, check_modules
 from sim.settings.user_code.own import installed_digest
 from sim.study.slots import IS_LEAVING
 from sim.study.workers import TaskError
@@ -242,12 +243,16 @@ class _Attempt:
 
     def _check_modules(self) -> None:
         for kind, digest in self.unit.installed.items():
-            if installed_digest(kind, as_imported=True) != digest:
+            if installed_digest(kind) != digest:
                 raise TaskError(
                     f"process {os.getpid()} on {platform.node()!r} has another version of the "
                     f"module {kind.partition(':')[0]} than the study; install the same one there, "
                     "and restart that process"
                 )
+            try:
+                check_modules(kind)
+            except StaleModule as error:
+                raise TaskError(f"process {os.getpid()} on {platform.node()!r}: {error}") from None
 
     def _check_claim(self) -> None:
         if _text(self.unit.claim_file, unreadable=self.id) != self.id:

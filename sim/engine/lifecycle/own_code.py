@@ -1,14 +1,17 @@
-"""Keep the state of user-defined modules and classes from leaking between replicates."""
+"""Check a scenario's user-defined code, and keep its state from leaking between replicates."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from copy import deepcopy
 from types import BuiltinMethodType, MethodWrapperType, ModuleType
 
+from sim.record.folder.runs import RunError
 from sim.scenario.model import Scenario
+from sim.settings.user_code.imported import StaleModule, check_modules
 from sim.settings.user_code.own import is_own, modules_of
+from sim.settings.user_code.own_cells import warn_if_edited
 from sim.settings.user_code.own_state import fingerprints, restore, state_of
 
 
@@ -21,6 +24,16 @@ def own_kinds(scenario: Scenario) -> list[str]:
 def installed_kinds(scenario: Scenario) -> list[str]:
     """Return the classes in one point of a scenario that are named as `package.module:Class`."""
     return [kind for kind in own_kinds(scenario) if ".py:" not in kind]
+
+
+def check_own_code(points: Iterable[Scenario]) -> None:
+    """Raise RunError if other code would run than is stored. Warn of edits that will not run."""
+    for kind in dict.fromkeys(kind for point in points for kind in own_kinds(point)):
+        try:
+            check_modules(kind)
+        except StaleModule as error:
+            raise RunError(str(error)) from None
+        warn_if_edited(kind)
 
 
 def own_modules(scenario: Scenario, wanted: Collection[str] = ()) -> list[ModuleType]:
@@ -41,7 +54,7 @@ def restored_modules(scenario: Scenario) -> Iterator[None]:
     """Undo what a replicate changes in the installed modules that its scenario names.
 
     A file is simply executed again for the next replicate. An installed module is not, because the
-    user's program may hold its classes, or may have set its variables on purpose.
+    user's program may hold its classes.
     """
     modules = [each for kind in installed_kinds(scenario) for each in modules_of(kind)]
     before = state_of(modules)

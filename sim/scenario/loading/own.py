@@ -19,6 +19,7 @@ from sim.protocol.words import Certificate, phases_of
 from sim.settings.errors import Finding, ScenarioError
 from sim.settings.errors import Path as Place
 from sim.settings.input_files import InputPath, rename_input
+from sim.settings.user_code.imported import check_modules
 from sim.settings.user_code.own import OwnKind, imports, is_own, load, locate_kind, settings_of
 from sim.text import python_text
 
@@ -60,7 +61,11 @@ def _seen_from(folder: Path, value: Any) -> Any:
         return [_seen_from(folder, item) for item in value]
     if isinstance(value, OwnKind) and value.is_from_cell:
         folder.mkdir(parents=True, exist_ok=True)
-        (folder / value.file.name).write_bytes(value.sources[0][1])
+        for name, content in value.sources:
+            # The modules that the cell imports are the user's own files, which are never replaced.
+            if name == value.file.name or not (folder / name).exists():
+                (folder / name).parent.mkdir(parents=True, exist_ok=True)
+                (folder / name).write_bytes(content)
         return str(value)
     if isinstance(value, OwnKind):
         file = Path(os.path.relpath(value.file.resolve(), folder)).as_posix()
@@ -84,6 +89,7 @@ def check_classes(plain: Mapping[str, Any]) -> tuple[list[Finding], list[Scenari
         given = part.get("settings")
         try:
             made = load(kind)
+            check_modules(kind)
             if not issubclass(made, base):
                 raise ImportError(
                     f"`{kind}` is not a subclass of `{base.__module__}.{base.__name__}`"

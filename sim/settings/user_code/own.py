@@ -174,17 +174,9 @@ def modules_of(kind: str, wanted: Collection[str] = ()) -> list[ModuleType]:
     ]
 
 
-def installed_digest(kind: str, *, as_imported: bool = False) -> str:
-    """Return a digest of the files of an installed module, `package.module:Class`.
-
-    With `as_imported`, it is the digest that they had when this process first asked for it, because
-    the process does not see later edits until the module is reloaded.
-    """
-    digest = _digest(locate_kind(kind).sources)
-    if not as_imported:
-        return digest
-    module = _home(kind)  # Reloading a module gives it a new `__spec__`.
-    return str(vars(module.__spec__ or module).setdefault("__own_digest__", digest))
+def installed_digest(kind: str) -> str:
+    """Return a digest of the files of an installed module, `package.module:Class`."""
+    return _digest(locate_kind(kind).sources)
 
 
 def forget_used_files() -> None:

@@ -5,21 +5,32 @@ the session. Workers, `resume` and `verify` then treat it like any other file of
 """
 
 from __future__ import annotations
+import __future__
 
 import ast
 import hashlib
 import inspect
 import linecache
+import logging
 import symtable
 import sys
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
+from types import CodeType, FunctionType
 from typing import Any
 
-from sim.settings.user_code.own import OwnKind, load
+from sim.settings.user_code.imported import check_imported, imported_names
+from sim.settings.user_code.live_objects import (
+    SESSION,
+    bytecode,
+    describe,
+    functions_in,
+    is_library,
+)
+from sim.settings.user_code.own import OwnKind, Sources, forget_used_files, load, locate_kind
 
-_SESSION = ("__main__", "__mp_main__")
+log = logging.getLogger("creto-sim")
 
 
 def kind_of(given: type) -> str:
@@ -27,7 +38,7 @@ def kind_of(given: type) -> str:
     name = given.__name__
     if given.__qualname__ != name:
         raise ValueError(f"define `{name}` at the top level of a cell or a file")
-    if given.__module__ not in _SESSION:
+    if given.__module__ not in SESSION:
         return f"{given.__module__}:{name}"
     session = vars(sys.modules[given.__module__]) | {name: given}
     statements = dict[str, str]()
@@ -35,19 +46,58 @@ def kind_of(given: type) -> str:
     for each in waiting:
         _collect(each, session, statements, waiting)
     source = "\n\n".join(["from __future__ import annotations", *statements.values()]) + "\n"
-    file = f"cell_{hashlib.sha256(source.encode()).hexdigest()[:8]}.py"
+    helpers = _helper_files(source.encode())
+    content = b"".join([source.encode(), *(text for _, text in helpers)])
+    file = f"cell_{hashlib.sha256(content).hexdigest()[:8]}.py"
     kind = OwnKind(f"{file}:{name}")
     kind.file = Path.cwd() / file
-    kind.sources = ((file, source.encode()),)
+    kind.sources = ((file, source.encode()), *helpers)
     kind.is_from_cell = True
+    forget_used_files()
     rebuilt = vars(sys.modules[load(kind).__module__])
     for each in statements:
-        if inspect.isclass(session[each]) and _members(rebuilt[each]) != _members(session[each]):
+        # `_definition` has compared the code, which compiles a little differently in one file.
+        if getattr(session[each], "__module__", "") in SESSION and describe(
+            rebuilt[each], with_code=False
+        ) != describe(session[each], with_code=False):
             raise ValueError(
                 f"a value or a method of `{each}` has changed since its cell ran: put the change "
-                "into the class, and run that cell again"
+                "into its definition, and run that cell again"
             )
     return kind
+
+
+def warn_if_edited(kind: str) -> None:
+    """Warn if a scenario's copy of a class is older than its file or its cell."""
+    if not isinstance(kind, OwnKind):
+        return
+    name = kind.rpartition(":")[2]
+    if not kind.is_from_cell:
+        now = OwnKind.read(f"{kind.file}:{name}", Path()).sources or kind.sources
+    else:
+        given = getattr(sys.modules["__main__"], name, None)
+        try:
+            now = locate_kind(kind_of(given)).sources if inspect.isclass(given) else kind.sources
+        except ValueError:
+            now = ()
+    if now != kind.sources:
+        log.warning(
+            "`%s` has been edited since this scenario copied it, so its earlier version runs and "
+            "is stored. To use the edit, load or build the scenario again.",
+            name,
+        )
+
+
+def _helper_files(source: bytes) -> Sources:
+    """Return the files of the user's own single-file modules that a source imports."""
+    names = imported_names(source)
+    check_imported(list(names))
+    files = dict[str, bytes]()
+    for name in names:
+        file = Path(getattr(sys.modules.get(name), "__file__", None) or "")
+        if file.name == f"{name}.py" and not is_library(name):
+            files |= OwnKind.read(f"{file}:_", Path()).sources
+    return tuple(files.items())
 
 
 def _collect(
@@ -82,12 +132,14 @@ def _statement(name: str, value: Any, session: dict[str, Any]) -> str:
         return f"import {value.__name__} as {name}"
     home = getattr(value, "__module__", "")
     own_name = getattr(value, "__name__", name)
-    if home in _SESSION and getattr(value, "__qualname__", None) == name:
+    if home in SESSION and getattr(value, "__qualname__", None) == name:
         return _definition(value, session)
     for module in (home, *sys.modules):
         names = getattr(sys.modules.get(module), "__dict__", {})
-        if module not in _SESSION and own_name in names and names[own_name] is value:
+        if module not in SESSION and own_name in names and names[own_name] is value:
             return f"from {module} import {own_name} as {name}"
+    if home not in SESSION and own_name in getattr(sys.modules.get(home), "__dict__", ()):
+        raise ValueError(f"`{name}` is from an earlier version of `{home}`: import it again")
     raise ValueError(
         f"the class uses `{name}`, a value of the type {type(value).__name__} that cannot be "
         "copied into a run: make it a setting of the class, or compute it inside the class"
@@ -95,27 +147,84 @@ def _statement(name: str, value: Any, session: dict[str, Any]) -> str:
 
 
 def _definition(value: Any, session: dict[str, Any]) -> str:
-    """Return the source of a class or a function, from the cell or the script that defined it."""
+    """Return the source of a class or a function: the latest one that compiles to its code."""
     name = value.__name__
     for base in getattr(value, "__bases__", ()):
-        if base.__module__ in _SESSION and session.get(base.__name__) is not base:
+        if base.__module__ in SESSION and session.get(base.__name__) is not base:
             raise ValueError(f"`{name}` derives from an earlier `{base.__name__}`: run it again")
-    members = map(inspect.unwrap, filter(inspect.isfunction, (value, *vars(value).values())))
-    codes = [each.__code__ for each in members if each.__qualname__.partition(".")[0] == name]
-    # A class without methods does not know its place, so the latest definition is taken.
-    places = [(linecache.getlines(each.co_filename), each.co_firstlineno) for each in codes]
-    places += [([cell], 0) for cell in reversed(session.get("_ih", ()))]
-    for lines, line in (*places, (linecache.getlines(session.get("__file__", "")), 0)):
+    functions = [f for f in functions_in(value) if f.__code__.co_qualname.split(".")[0] == name]
+    for function in functions:
+        _check_globals(function, session)
+    live = [function.__code__ for function in functions]
+    for tree in _trees(name, [code.co_filename for code in live], session):
+        for node in reversed(list(ast.walk(tree))):
+            is_definition = isinstance(node, ast.ClassDef | ast.FunctionDef) and node.name == name
+            if is_definition and isinstance(node, ast.stmt) and _compiles_to(live, node, tree):
+                return ast.unparse(node)
+    raise ValueError(
+        f"Python has not kept the source of `{name}` as it is now: define it again in a plain "
+        f"cell, or put it into a file and name it as `file.py:{name}`"
+    )
+
+
+def _check_globals(function: FunctionType, session: dict[str, Any]) -> None:
+    """Refuse a function that sees other values than the session does, as after `%run`."""
+    for name in {name for code in _nested(function.__code__) for name in code.co_names}:
+        seen, held = function.__globals__.get(name), session.get(name)
+        if name in function.__globals__ and seen is not held and describe(seen) != describe(held):
+            raise ValueError(
+                f"`{function.__qualname__}` uses another `{name}` than the notebook has now: "
+                "define both in cells, or both in one file"
+            )
+
+
+def _trees(name: str, files: list[str], session: dict[str, Any]) -> Iterator[ast.Module]:
+    """Yield the parsed texts that may define a name, the likeliest first."""
+    texts = list[str]()
+    for file in dict.fromkeys([*files, session.get("__file__", "")]):
+        texts.append("".join(linecache.getlines(file)))
+        linecache.checkcache(file)
+        texts.append("".join(linecache.getlines(file)))
+    # A class without methods does not know its file, and `exec` may have been given a variable.
+    texts += reversed(session.get("_ih", ()))
+    texts += [value for value in session.values() if isinstance(value, str)]
+    for text in dict.fromkeys(texts):
+        yield from _parsed(text, name)
+
+
+def _parsed(text: str, name: str) -> Iterator[ast.Module]:
+    """Yield a text's tree, and those of its strings: `%%time` and `exec` take code as a string."""
+    if f"class {name}" in text or f"def {name}" in text:
+        with suppress(SyntaxError, ValueError):
+            yield (tree := ast.parse(text))
+            for node in ast.walk(tree):
+                if isinstance(node, ast.Constant) and isinstance(node.value, str):
+                    yield from _parsed(node.value, name)
+
+
+def _compiles_to(live: list[CodeType], node: ast.stmt, tree: ast.Module) -> bool:
+    """Return whether a definition gives every one of some code objects.
+
+    Bytecode depends on the imports that are compiled with it. IPython compiles each statement of a
+    cell alone, whereas a script or a magic compiles them together.
+    """
+    flags = live[0].co_flags & __future__.annotations.compiler_flag if live else 0
+    first = min(each.lineno for each in (node, *getattr(node, "decorator_list", ())))
+    lines = range(first, (node.end_lineno or first) + 1)
+    for unit in (ast.Module([node], []), tree):
         with suppress(SyntaxError):
-            found = [
-                node
-                for node in ast.walk(ast.parse("".join(lines)))
-                if isinstance(node, ast.ClassDef | ast.FunctionDef) and node.name == name
-                if not line or min(n.lineno for n in (node, *node.decorator_list)) <= line
-            ]
-            if found:
-                return ast.unparse(found[-1])
-    raise ValueError(f"Python has not kept the source of `{name}`: name it as `file.py:{name}`")
+            codes = _nested(compile(unit, "", "exec", flags, dont_inherit=True))
+            compiled = [bytecode(code) for code in codes if code.co_firstlineno in lines]
+            if all(bytecode(code) in compiled for code in live):
+                return True
+    return False
+
+
+def _nested(code: CodeType) -> Iterator[CodeType]:
+    yield code
+    for constant in code.co_consts:
+        if isinstance(constant, CodeType):
+            yield from _nested(constant)
 
 
 def _is_literal(value: object) -> bool:
@@ -125,18 +234,3 @@ def _is_literal(value: object) -> bool:
         return bool(ast.literal_eval(repr(value)) == value)
     except (ValueError, SyntaxError):
         return False
-
-
-def _members(kind: type) -> dict[str, object]:
-    """Return the constants of a class, and for each method the name that it was defined under."""
-    found = dict[str, object]()
-    for name, member in inspect.getmembers(kind):
-        if name.startswith("__annotate"):
-            # Python 3.14 generates this function, but not for the copy's string annotations.
-            continue
-        function = member.fget if isinstance(member, property) else member
-        if inspect.isfunction(function) or inspect.ismethod(function):
-            found[name] = function.__qualname__
-        elif _is_literal(member) and not name.startswith("__"):
-            found[name] = member
-    return found

@@ -180,9 +180,8 @@ def test_an_installed_module_must_stay_the_same_within_a_run(monkeypatch):
     run = run_study(scenario, workers=0).path
     lose_replicate(run)
     Path("edited_later.py").write_text(f"{PLAIN}N = 1\n")
-    assert "another version of the module edited_later" in str(
-        run_study(scenario, workers=0).verdict.evidence
-    )
+    with pytest.raises(RunError, match="`N` in the imported module `edited_later` differs"):
+        run_study(scenario, workers=0)
     shutil.copytree(run, "copy")
     with pytest.raises(RunError, match=r"edited_later\.py is not what the run has used"):
         resume_study("copy", workers=0)

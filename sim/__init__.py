@@ -33,6 +33,7 @@ if TYPE_CHECKING:
     from sim.api.exports import evidence, export_metrics, export_plans
     from sim.api.folders import open as open
     from sim.api.folders import report, resume
+    from sim.api.notebooks import notebook_result, notebook_scenario
     from sim.api.places import regions
     from sim.api.planning import Plan, open_plan, plan
     from sim.api.processes import Network
@@ -114,6 +115,8 @@ __all__ = [
     "load_scenario",
     "means",
     "mutants",
+    "notebook_result",
+    "notebook_scenario",
     "open_capacity",
     "open_plan",
     "open_run",

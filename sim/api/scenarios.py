@@ -39,6 +39,10 @@ class Scenario(model.Scenario, Displayed):
     the functions, classes, imports and plain constants that it uses. Workers run that file, a run
     keeps it, and `save` writes it beside the scenario. A class that uses any other value of the
     session, such as a frame, is refused. The plain `python` prompt may not keep a class's source.
+    Your own single-file modules that the class imports are copied too; packages are not.
+
+    An imported module must agree with its file. If the file is newer than this process, the check
+    executes it once more, so an import should have no side effects.
     """
 
     __slots__ = ()

@@ -29,7 +29,7 @@ def _draw_and_close() -> None:
 
 
 def run_cells(name: str, own: object = None, until_tag: str | None = None) -> dict[str, Any]:
-    """Run a notebook, and return its variables. `own` replaces the example in its first cell."""
+    """Run a notebook, and return its variables. `own` replaces the example in its parameters."""
     code = sources(name)
     if own is not None:
         before, _, last_line = code[0].rpartition("\n")

@@ -6,7 +6,7 @@ import polars as pl
 import pytest
 
 import sim
-from tests.notebooks.cells import run_cells
+from tests.notebooks.cells import run_cells, sources
 
 pytestmark = pytest.mark.integration
 
@@ -50,6 +50,12 @@ def test_a_calm_chain_has_no_pause_and_nobody_waits(run):
     book = run_cells("main_run", run)
     assert book["waits"]["wait_s"].max() < 1.2
     assert book["setbacks"]["missed"].sum() == 0
+
+
+def test_a_run_without_agents_has_no_share_of_requests_served(idle):
+    book = run_cells("main_run", idle)
+    (share,) = [text for text in sources("main_run") if "in_time_percent=" in text]
+    assert eval(share, book)["in_time_percent"].item() is None
 
 
 def test_the_hunt_names_exactly_the_attackers(attacked, idle):
@@ -210,7 +216,8 @@ def test_a_part_of_a_second_is_not_taken_for_a_lower_rate(tmp_path):
 
 
 @pytest.mark.slow
-def test_designs_are_compared_in_two_regions_without_their_partition():
+def test_designs_are_compared_in_two_regions_without_their_partition(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
     regions = ["aws:eu-west-1", "aws:us-east-1"]
     cut = {"kind": "drop", "between": [{"regions": [region]} for region in regions]}
     parts = {"validators": {"count": 6, "placement": regions}, "network": {"rules": [cut]}}
@@ -246,7 +253,9 @@ def test_protocols_that_cannot_carry_the_load_are_named(tmp_path, monkeypatch):
 def test_a_replica_in_each_region_keeps_lookups_at_home(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     quorums = {"directory": {"replicas": 3, "reads": "quorum", "writes": "quorum", "shards": 2}}
-    book = run_cells("finding_agents", sim.load_scenario(CALM | {"agents": AGENTS | quorums}))
+    mine = sim.run(CALM | {"name": "mine", "duration": "100 ms", "agents": AGENTS | quorums})
+    book = run_cells("finding_agents", "results/mine/latest")
+    assert sim.open_run("results/mine/latest").path.samefile(mine.path)
     assert book["work"]["crossings_per_lookup"][-1] == 0
 
 

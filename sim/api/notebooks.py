@@ -1,0 +1,61 @@
+"""Turn the parameter of a shipped notebook into the result or the scenario that it analyses."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+from sim.api.results import Result, open_run
+from sim.api.running import ScenarioLike, run, run_study
+from sim.api.scenarios import Scenario, load_scenario
+from sim.record.folder.runs import Run
+from sim.scenario.loading.run_folders import LATEST, resolve_latest
+
+TRIALS = "results/notebook-trials"
+"""Where notebooks store their own runs, so that these never become the user's `latest`."""
+
+
+def notebook_result(source: ScenarioLike | Run) -> Result:
+    """Open a stored run or study, or run a scenario into `results/notebook-trials`.
+
+    Args:
+        source: A result, its folder, or anything that `load_scenario` accepts. Jupyter starts in
+            the notebook's folder. If that is called `notebooks`, a relative path may also start
+            in the folder above it.
+
+    Raises:
+        ValueError: If a relative path exists in both folders.
+    """
+    found = _located(source)
+    if isinstance(found, Run):
+        return open_run(found)
+    is_single = found.sweep is None and found.replicates == 1 and found.until is None
+    return run(found, TRIALS) if is_single else run_study(found, TRIALS)
+
+
+def notebook_scenario(source: ScenarioLike | Run) -> Scenario:
+    """Return a scenario, or that of a stored run.
+
+    Args:
+        source: As for `notebook_result`.
+    """
+    found = _located(source)
+    return open_run(found).scenario if isinstance(found, Run) else found
+
+
+def _located(source: ScenarioLike | Run) -> Scenario | Run:
+    if isinstance(source, Run):
+        return source
+    if not isinstance(source, str | os.PathLike):
+        return load_scenario(source)
+    path = Path(source).expanduser()
+    places = [path, ".." / path] if Path.cwd().name == "notebooks" else [path]
+    found = sorted({each.resolve() for each in map(resolve_latest, places) if each.exists()})
+    if len(found) > 1:
+        raise ValueError(f"`{source}` may mean {found[0]} or {found[1]}: give the full path")
+    if found and found[0].is_file():
+        return load_scenario(found[0])
+    # A shipped name, such as "smoke", wins over a folder of that name that holds no run.
+    if found and ((found[0] / "manifest.json").exists() or len(path.parts) > 1):
+        return open_run(found[0])
+    return open_run(path) if path.name == LATEST else load_scenario(source)

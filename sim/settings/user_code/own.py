@@ -100,6 +100,13 @@ def _with_imports(file: Path) -> Sources:
     return tuple(found.items())
 
 
+def as_stored(sources: Sources) -> Sources:
+    """Return sources in the order in which they are read from a run, which names their modules."""
+    if len(sources) == 1:
+        return sources
+    return _with_imports(Path(_data_folder(sources).name, sources[0][0]))
+
+
 def _named_data(tree: ast.AST, folder: Path) -> dict[str, bytes]:
     """Read the files below `folder` that a string names, if the source uses `__file__`."""
     nodes = list(ast.walk(tree))

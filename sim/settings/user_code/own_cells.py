@@ -28,7 +28,14 @@ from sim.settings.user_code.live_objects import (
     functions_in,
     is_library,
 )
-from sim.settings.user_code.own import OwnKind, Sources, forget_used_files, load, locate_kind
+from sim.settings.user_code.own import (
+    OwnKind,
+    Sources,
+    as_stored,
+    forget_used_files,
+    load,
+    locate_kind,
+)
 
 log = logging.getLogger("creto-sim")
 
@@ -51,7 +58,7 @@ def kind_of(given: type) -> str:
     file = f"cell_{hashlib.sha256(content).hexdigest()[:8]}.py"
     kind = OwnKind(f"{file}:{name}")
     kind.file = Path.cwd() / file
-    kind.sources = ((file, source.encode()), *helpers)
+    kind.sources = as_stored(((file, source.encode()), *helpers))
     kind.is_from_cell = True
     forget_used_files()
     rebuilt = vars(sys.modules[load(kind).__module__])
@@ -78,7 +85,7 @@ def warn_if_edited(kind: str) -> None:
         given = getattr(sys.modules["__main__"], name, None)
         try:
             now = locate_kind(kind_of(given)).sources if inspect.isclass(given) else kind.sources
-        except ValueError:
+        except Exception:  # The new version may raise anything.
             now = ()
     if now != kind.sources:
         log.warning(
@@ -138,7 +145,7 @@ def _statement(name: str, value: Any, session: dict[str, Any]) -> str:
         names = getattr(sys.modules.get(module), "__dict__", {})
         if module not in SESSION and own_name in names and names[own_name] is value:
             return f"from {module} import {own_name} as {name}"
-    if home not in SESSION and own_name in getattr(sys.modules.get(home), "__dict__", ()):
+    if home not in SESSION and not is_library(home) and hasattr(sys.modules.get(home), own_name):
         raise ValueError(f"`{name}` is from an earlier version of `{home}`: import it again")
     raise ValueError(
         f"the class uses `{name}`, a value of the type {type(value).__name__} that cannot be "

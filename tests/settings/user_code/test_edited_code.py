@@ -48,7 +48,7 @@ def _folder(tmp_path, monkeypatch):
     monkeypatch.syspath_prepend(tmp_path)
     monkeypatch.setattr(sys, "dont_write_bytecode", False)
     yield
-    for name in ("late", "late_helper"):
+    for name in ("late", "late_helper", "late_inner", "late_other"):
         sys.modules.pop(name, None)
 
 
@@ -111,6 +111,19 @@ def test_a_module_that_a_cell_imports_is_checked_and_stored(cell):
         attacked(late)
     importlib.reload(helper)
     assert delay(late) == 2
+
+
+@pytest.mark.integration
+def test_a_stored_run_has_the_modules_of_a_cell_in_the_order_that_names_its_checkpoints(cell):
+    imported("NS = 1\n", "late_inner")
+    imported("NS = 2\n", "late_other")
+    imported("from late_inner import NS\n", "late_helper")
+    scenario = attacked(
+        cell("import late_helper, late_other\n" + source("late_helper.NS + late_other.NS"))
+    )
+    stored = sim.run(scenario, progress=False).scenario
+    assert len(scenario.adversaries[0].kind.sources) == 4
+    assert stored.adversaries[0].kind.sources == scenario.adversaries[0].kind.sources
 
 
 @pytest.mark.parametrize("place", PLACES)

@@ -22,8 +22,6 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any
 
-import psutil
-
 from sim.protocol.rules import OWN_MARK
 from sim.settings.user_code.live_objects import SESSION, describe, is_library
 from sim.settings.user_code.own import imports, locate_kind
@@ -157,7 +155,7 @@ def _may_be_edited(module: ModuleType) -> bool:
         cached = os.stat(importlib.util.cache_from_source(str(module.__file__)))
         if cached.st_mtime_ns <= file.st_mtime_ns:
             return True
-    started_s: float = psutil.Process().create_time()
+    started_s: float = importlib.import_module("psutil").Process().create_time()
     return max(file.st_mtime, file.st_ctime) > started_s - _CLOCK_SLACK_S
 
 

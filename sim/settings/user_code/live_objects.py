@@ -14,7 +14,7 @@ from typing import Any
 
 SESSION = ("__main__", "__mp_main__")
 """The module names of a notebook or a script."""
-_LIBRARIES = (sysconfig.get_path("stdlib"), Path(__file__).parents[2])
+_LIBRARIES = (Path(sysconfig.get_path("stdlib")), Path(__file__).parents[2])
 _INCIDENTAL = re.compile(r" at 0x\w+|\b(?:__main__|__mp_main__|own_[0-9a-f]{16}_\w+)\.")
 """Addresses and module names, which differ between an object and its copy."""
 

@@ -79,12 +79,13 @@ def warn_if_edited(kind: str) -> None:
     if not isinstance(kind, OwnKind):
         return
     name = kind.rpartition(":")[2]
+    now = kind.sources
     if not kind.is_from_cell:
-        now = OwnKind.read(f"{kind.file}:{name}", Path()).sources or kind.sources
-    else:
+        now = OwnKind.read(f"{kind.file}:{name}", Path()).sources or now
+    elif kind.file.name.startswith("cell_"):  # A mutant has no file either, and no cell.
         given = getattr(sys.modules["__main__"], name, None)
         try:
-            now = locate_kind(kind_of(given)).sources if inspect.isclass(given) else kind.sources
+            now = locate_kind(kind_of(given)).sources if inspect.isclass(given) else now
         except Exception:  # The new version may raise anything.
             now = ()
     if now != kind.sources:
@@ -176,7 +177,7 @@ def _definition(value: Any, session: dict[str, Any]) -> str:
 
 def _check_globals(function: FunctionType, session: dict[str, Any]) -> None:
     """Refuse a function that sees other values than the session does, as after `%run`."""
-    for name in {name for code in _nested(function.__code__) for name in code.co_names}:
+    for name in [name for code in _nested(function.__code__) for name in code.co_names]:
         seen, held = function.__globals__.get(name), session.get(name)
         if name in function.__globals__ and seen is not held and describe(seen) != describe(held):
             raise ValueError(

@@ -451,11 +451,14 @@ class Run:
                 "lacks its file; run the scenario again"
             )
         if name in DERIVED and stated is None and self._can_derive(point, replicate):
-            # The metrics are built on this module, so they cannot be imported with it.
-            from sim.record.metrics.service_tables import stored_service_table
-
-            return stored_service_table(self, name, point, replicate).lazy()
+            return self._derive(name, point, replicate).lazy()
         return None
+
+    def _derive(self, name: str, point: int, replicate: int) -> pl.DataFrame:
+        """Return a derived table that was not stored. Only the API's subclass can compute it."""
+        raise NotRecorded(
+            f"table {name!r} was not stored with this run; open it with `sim.open_run` to derive it"
+        )
 
 
 def check_resumable(run: Run) -> None:

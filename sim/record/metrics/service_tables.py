@@ -46,7 +46,9 @@ def service_tables(shared: SharedMetricData) -> dict[str, pl.DataFrame]:
             cut_off.filter(source_region=region),
             (shared.service or {}).get(region),
         )
-        for region in {*demand["source_region"].unique(), *cut_off["source_region"].unique()}
+        for region in sorted(
+            {*demand["source_region"].unique(), *cut_off["source_region"].unique()}
+        )
     }
     steps = _changing_steps(list(regions.values())) if regions else []
     rows = {
@@ -127,7 +129,7 @@ def _waits(time_ns: I64, region: str, counts: _Counts) -> Iterator[tuple[int, st
     before = Counter[int]()
     for step in np.flatnonzero(changes):
         waiting = Counter({int(since_ns[step]): int(counts.unserved[step])})
-        for group_ns in {*before, *waiting}:
+        for group_ns in sorted({*before, *waiting}):
             if change := waiting[group_ns] - before[group_ns]:
                 yield int(time_ns[step]), region, group_ns, change
         before = waiting

@@ -46,6 +46,7 @@ def test_a_sweep_goes_with_its_last_axis():
 def test_an_override_reaches_into_a_swept_section():
     sections = {"network.delays": [DELAYS, DELAYS | {"delay": "20 ms"}]}
     assert delays_ms(swept(sections).set({DELAY: "100 ms"})) == [100, 100]
+    assert delays_ms(swept(sections, network={}).set({DELAY: "100 ms"})) == [100, 100]
     with pytest.raises(sim.ScenarioErrors, match="cannot hold there"):
         swept({"network.delays": [DELAYS, None]}).set({DELAY: "100 ms"})
 

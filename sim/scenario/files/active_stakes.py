@@ -77,7 +77,7 @@ def active_stakes(
         doubts += rival_doubts(table, parts[0], rows.amounts) if parts else ()
         doubts += delegation_doubts(table, parts[0]) if parts else ()
         doubts += status_doubts(table, free, rows.amounts if parts else None)
-        doubts += header_doubts(table) if name is None else ()
+        doubts += header_doubts(table) if name is None or not parts else ()
     else:
         doubts += (*repeat_doubts(table, export), *change_doubts(table, export))
     return ActiveStakes(rows.amounts, rows.unknown, tuple(doubts))

@@ -409,8 +409,8 @@ def _put(
             whole = ".".join(steps)
             message = f"a point of the sweep replaces `{whole}`, so `{path}` cannot hold there"
             errors.append(place.error(f"{message}; set `{whole}` as a whole"))
-    # A section that only the sweep states is not created from one of its keys.
-    if all(node_at(root, steps) for steps, _ in enclosing):
+    # Outside the sweep, a swept section may be absent, or of a kind that lacks the key.
+    if all(annotation and node_at(root, steps) for steps, _ in enclosing):
         _write(root, path, names, value, place, errors, is_known=annotation is not None)
 
 

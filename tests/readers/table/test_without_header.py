@@ -20,6 +20,7 @@ pytestmark = pytest.mark.usefixtures("in_empty_folder")
         "2025-01-01 00:00:00,100\n2025-01-01 00:01:00,5\n",
         "2025-01-01T00:00:00Z;100\n2025-01-01T00:01:00Z;5\n",
         "13 Jan 2025 00:00\t100\n13 Jan 2025 00:01\t5\n",
+        "# load\n2025-01-01 00:00,100\n2025-01-01 00:01,5\n",
         "1735689600,100\n1735689660,5\n",
         '[[1735689600, "100"], [1735689660, "5"]]',
     ],
@@ -47,6 +48,8 @@ def test_the_first_validator_is_not_lost(text):
 def test_a_list_of_names_gets_a_warning():
     (doubt,) = read("alder\nbirch\ncedar\n").doubts
     assert "`alder` is taken for the header" in doubt
+    (doubt,) = read("validator,100\nb,200\n").doubts
+    assert "`100` is taken for the header" in doubt
 
 
 @pytest.mark.parametrize("text", ["0,12\n12,0\n", "a,0,12\nb,12,0\n", "a,b,12\nb,a,12\n"])

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
 from html import escape
 from textwrap import wrap
 from typing import TYPE_CHECKING
+
+from sim.paths import relative_paths
 
 if TYPE_CHECKING:
     from sim.scenario.model import Scenario
@@ -78,6 +80,15 @@ class Card:
         """All tables of the card."""
         return [*filter(None, [self.table]), *self.more_tables]
 
+    def rewritten(self, rewrite: Callable[[str], str]) -> Card:
+        """Return the card after `rewrite` has changed each of the texts that may name a file."""
+        warnings, lines = (
+            [(label, rewrite(text)) for label, text in pairs]
+            for pairs in (self.warnings, self.lines)
+        )
+        answer, footer = rewrite(self.answer), rewrite(self.footer)
+        return replace(self, answer=answer, warnings=warnings, lines=lines, footer=footer)
+
     def text(self) -> str:
         """Return the card as plain text."""
         pairs = [*self.warnings, *self.lines]
@@ -130,10 +141,10 @@ class Displayed:
         raise NotImplementedError
 
     def __repr__(self) -> str:
-        return self.card().text()
+        return self.card().rewritten(relative_paths).text()
 
     def _repr_html_(self) -> str:
-        return self.card().html()
+        return self.card().rewritten(relative_paths).html()
 
 
 def _cell(tag: str, text: str, side: str, look: str = "") -> str:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import cached_property
 
@@ -12,12 +11,12 @@ from sim.analysis.formatting import brief
 from sim.analysis.stats.intervals import Interval, mean_interval, measured
 from sim.monitor.verdict import OUTCOMES
 from sim.protocol.units import PPM
-from sim.record.folder.runs import ReplicateResult, Run, RunError, StoredResult, read_result
+from sim.record.folder.runs import ReplicateResult, Run, RunError, StoredResult
+from sim.record.folder.stored_scenario import checked_scenario
 from sim.record.metrics.asked import find_metric
 from sim.record.metrics.catalogue import METRICS, RunMetric
 from sim.record.metrics.earlier_shares import with_share_ranges
 from sim.record.metrics.outcomes import FLOODS, GROUPS
-from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
 from sim.scenario.rules.rulebook import hint
 from sim.scenario.sections.checks import HONEST, MetricCheck, is_part_of_whole, summary_name
@@ -136,8 +135,8 @@ def metric_of(name: str) -> RunMetric:
 
 
 def stored_scenario(run: Run) -> Scenario:
-    """Return the scenario that a run has stored. Raises ScenarioErrors and OSError."""
-    return load_scenario(run.path / "scenario.yaml")
+    """Return the scenario that a run has stored. Raises RunError and ScenarioErrors."""
+    return checked_scenario(run)
 
 
 def readable_scenario(run: Run) -> Scenario | None:
@@ -188,30 +187,23 @@ def metrics_asked(scenario: Scenario) -> list[str]:
 
 
 def stored_result(run: Run, point: int, replicate: int) -> StoredResult | None:
-    """Return `read_result` of a replicate, with the ranges that an earlier release left out."""
-    stored = read_result(run.folder(point, replicate))
+    """Return the result of a replicate, with the ranges that an earlier release left out."""
+    stored = run.stored_result(point, replicate)
     return None if stored is None else with_share_ranges(run.path, stored)
 
 
 def stored_results(run: Run) -> list[StoredResult]:
-    """Return the readable results of all replicates, including interrupted ones."""
-    found = []
-    for place in run.replicates():
-        with suppress(RunError):
-            found.append(stored_result(run, *place))
+    """Return the results of all replicates, including interrupted ones. Raises RunError."""
+    found = (stored_result(run, *place) for place in run.replicates())
     return [stored for stored in found if stored is not None]
 
 
 def results_of(run: Run) -> Results:
-    """Read the results of a run's replicates, and note which are damaged or incomplete."""
+    """Read the results of a run's replicates, and note the incomplete ones. Raises RunError."""
     by_place = {}
     damaged = {}
     for place in run.replicates():
-        try:
-            stored = stored_result(run, *place)
-        except RunError as error:
-            damaged[place] = str(error)
-            continue
+        stored = stored_result(run, *place)
         if stored is None:
             damaged[place] = "it never ended"
         elif stored.result.state != "complete":

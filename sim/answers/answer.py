@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import os
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import asdict
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -13,6 +13,8 @@ import polars as pl
 
 from sim.analysis.card import Displayed, TextTable
 from sim.answers.errors import Unworkable
+from sim.paths import user_path
+from sim.record.folder.runs import portable
 from sim.record.folder.store import write_text
 from sim.settings.spellings import hint
 
@@ -74,7 +76,7 @@ class Answer(Displayed):
 
     def report(self, file: str | os.PathLike[str] | None = None) -> Path:
         """Write the answer as one HTML page, by default into its folder; return the file."""
-        path = (self.path or Path()) / "report.html" if file is None else Path(file)
+        path = (self.path or Path()) / "report.html" if file is None else user_path(file)
         write_text(path, self._page())
         return path
 
@@ -89,7 +91,8 @@ class Answer(Displayed):
         from sim.export.report.page import render_template
 
         file = self.path and self.path / "scenario.yaml"
-        card = self.card()
+        above = f"{self.path.parent}{os.sep}" if self.path and self.path.is_absolute() else ""
+        card = self.card().rewritten(lambda text: portable(text.replace(above, "")))
         values = {
             "heading": card.title,
             "kind": self.kind,
@@ -106,9 +109,9 @@ class Answer(Displayed):
         return svg(self.plot())
 
 
-def summary_of(answer: Answer) -> dict[str, Any]:
+def summary_of(answer: Answer, rewrite: Callable[[str], str] = str) -> dict[str, Any]:
     """Return the exit code, the values and the card of an answer, as JSON stores them."""
-    card = asdict(answer.card())
+    card = asdict(answer.card().rewritten(rewrite))
     tables = [*filter(None, [card.pop("table")]), *card.pop("more_tables")]
     # JSON has no numbers that are infinite or undefined.
     values = json.loads(json.dumps(answer.values(), default=str), parse_constant=lambda _: None)

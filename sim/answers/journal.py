@@ -71,11 +71,16 @@ class JobJournal(Generic[J, R]):
         self._cpu_s: dict[str, float] = {}
         self._waiting: dict[str, J] = {}
         self._then: Callable[[], None] = lambda: None
+        self._read = read
+        self.read(file)
+
+    def read(self, file: Path) -> None:
+        """Add the results in a journal file, if it exists."""
         for line in file.read_bytes().splitlines() if file.exists() else ():
             # A process that was killed may have left half a line.
             with suppress(ValueError, TypeError):
                 key, fields, self._cpu_s[key] = json.loads(line)
-                self.results[key] = read(**fields)
+                self.results[key] = self._read(**fields)
 
     def ask(self, jobs: Mapping[str, J]) -> None:
         """Queue the jobs whose results are not known yet."""

@@ -21,7 +21,7 @@ from sim.record.folder.stored_scenario import RunCode, code_actions
 from sim.scenario.loading.inputs import input_files
 from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
-from sim.settings.input_files import InputPath, frame_input
+from sim.settings.input_files import InputPath, frame_input, has_digest
 from sim.settings.quantities import Share
 from sim.settings.user_code.own import COPIES
 
@@ -54,7 +54,9 @@ def write_request(folder: Path, given: Sequence[Any], named: Mapping[str, Any]) 
             return {_SCENARIO: name}
         if isinstance(value, Path | InputPath):
             name = f"tables/{Path(value).name}"
-            content = value.read_bytes() if isinstance(value, Path) else value.content or b""
+            content = (
+                value.expanduser().read_bytes() if isinstance(value, Path) else value.content or b""
+            )
             copy_inputs("", {name: (Path(value), content)})
             return {_FILE: f"{COPIES}/{name}"}
         if (table := frame_input(value)) is not None:
@@ -75,7 +77,7 @@ def _is_free(folder: Path, text: str) -> bool:
     if not (file := folder / "scenario.yaml").exists() or file.read_bytes() == text.encode():
         return True
     written = (read_search(folder) or {}).get("request", {}).get("files", {})
-    return bool(written.get(file.name) == hashlib.sha256(file.read_bytes()).hexdigest())
+    return has_digest(file, written.get(file.name))
 
 
 def _signed_bytes(request: Mapping[str, Any]) -> bytes:
@@ -88,8 +90,7 @@ def read_request(folder: Path, request: Mapping[str, Any]) -> tuple[list[Any], d
 
     def verified_file(name: str) -> Path:
         file = folder / name
-        digest = hashlib.sha256(file.read_bytes()).hexdigest() if file.is_file() else ""
-        if digest != request["files"].get(name):
+        if not has_digest(file, request["files"].get(name)):
             raise RunError(f"{file} is not the file that the search has used")
         return file
 

@@ -42,6 +42,12 @@ def read_search(folder: Path) -> dict[str, Any] | None:
     raise RunError(f"{folder / NAME}: this version of creto-sim reads only the format {FORMAT}")
 
 
+def newest_request(folder: Path) -> Path:
+    """Return the subfolder whose answer was last copied to `folder`, or else `folder` itself."""
+    name = Path(str((read_search(folder) or {}).get("folder", ""))).name
+    return folder / name if (folder / name / NAME).is_file() else folder
+
+
 @dataclass(frozen=True, repr=False)
 class StoredAnswer(Answer):
     """An answer as its folder holds it. Its `values` are also its attributes."""
@@ -157,7 +163,7 @@ def _of_a_release(folder: Path) -> StoredAnswer | None:
         return None
     if kind is None:
         return _counterexamples(folder)
-    files = tuple(sorted(folder.iterdir()))
+    files = tuple(sorted(folder.glob("[!.]*")))
     frame = StoredAnswer(folder, kind, True, Card(title=""), MET, {}, files).frame()
     shown = frame[:_SHOWN_ROWS, :_SHOWN_COLUMNS]
     rows = [["" if cell is None else str(cell) for cell in row] for row in shown.rows()]
@@ -178,7 +184,7 @@ def _counterexamples(folder: Path) -> StoredAnswer | None:
     """Return the comments that open the scenarios which `fuzz` or `explore` wrote to a folder."""
     kind = ""
     lines = []
-    for file in sorted(folder.glob("*.yaml")):
+    for file in sorted(folder.glob("[!.]*.yaml")):
         text = file.read_text(encoding="utf-8", errors="replace")
         if found := re.match(r"# creto-sim (fuzz|explore).*(\n#.*)*", text):
             kind = found[1]

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import hashlib
-import json
 import os
 import shutil
 import sys
@@ -30,6 +29,7 @@ from sim.answers.request import write_request
 from sim.cgroups import cores
 from sim.compiled.finder import core
 from sim.engine.run import Progress
+from sim.paths import relative_paths, user_path
 from sim.record.folder.naming import folder_name, point_latest
 from sim.record.folder.runs import Run, RunError, open_run
 from sim.record.folder.store import write_frame, write_json
@@ -94,7 +94,7 @@ def digest_of(*values: object) -> str:
 
 def folder_for(out: str | os.PathLike[str], scenario: Scenario, stem: str, *asked: object) -> Path:
     """Return the folder of a search. The same scenario and request always give the same one."""
-    return Path(out, folder_name(scenario.name), f"{stem}-{digest_of(scenario, *asked)[:8]}")
+    return user_path(out, folder_name(scenario.name), f"{stem}-{digest_of(scenario, *asked)[:8]}")
 
 
 class Work(ExitStack):
@@ -268,15 +268,14 @@ class Work(ExitStack):
         """
         if not self.is_on_cluster:
             require_libraries(*scenarios)
-        self.path = RESUMED.get() or folder
+        self.path = RESUMED.get() or user_path(folder)
         RESUMED.set(None)
         self.path.mkdir(parents=True, exist_ok=True)
         (self.path / _SO_FAR).unlink(missing_ok=True)
         request = write_request(self.path, scenarios, arguments)
-        _remove_other_answer(self.path, request)
         self._stored: dict[str, Any] = {"format": stored.FORMAT, "kind": kind, "request": request}
         self._stored |= {"budget": self._budget, "versions": versions()}
-        write_json(self.path / stored.NAME, self._stored | {"state": "running"})
+        self._store(self._stored | {"state": "running"})
         self.callbacks.started(self.path)
         return self.path
 
@@ -344,14 +343,22 @@ class Work(ExitStack):
             self._ahead.expect([first, *self._to_begin(place)])
         return self._ahead
 
-    def own_study(self, scenario: Scenario, out: Path, begin: Callable[[Path], Any]) -> Run:
+    def own_study(
+        self, scenario: Scenario, out: Path, begin: Callable[[Path], Any], **arguments: Any
+    ) -> Run:
         """Return a study like `study`, but one whose folder below `out` is also the search's.
 
-        `begin` gets that folder before the first run.
+        `begin` gets that folder before the first run. A stored study is not used if it holds the
+        answer to other `arguments`.
         """
+
+        def is_free(folder: Path) -> bool:
+            search = stored.read_search(folder)
+            return search is None or search["request"]["arguments"] == arguments
+
         if resumed := RESUMED.get():
             begun: Run | None = open_run(resumed)
-        elif begun := stored_study(out / folder_name(scenario.name), scenario):
+        elif begun := stored_study(out / folder_name(scenario.name), scenario, is_free):
             point_latest(begun.path)
         if begun is not None:
             begin(begun.path)
@@ -454,13 +461,16 @@ class Work(ExitStack):
         ending = {
             "state": "complete" if is_complete else "unfinished",
             "can_go_on": can_go_on,
-            "path": str(self.path),
+            "path": relative_paths(str(self.path)),
             "cpu_s": round(self.cpu_s, 3),
             "shares": [key for key, value in answer.values().items() if isinstance(value, Share)],
             "files": [file.name for file in (*written, *files)],
         }
-        write_json(self.path / stored.NAME, self._stored | ending | summary_of(answer))
+        self._store(self._stored | ending | summary_of(answer, relative_paths))
         return answer
+
+    def _store(self, search: dict[str, Any]) -> None:
+        write_json(self.path / stored.NAME, search)
 
     def give_up(self, title: str) -> stored.StoredAnswer:
         """Store and return what a search has tried that ran out of time before any answer."""
@@ -477,17 +487,9 @@ class Work(ExitStack):
         return self.finish(found, figure="", is_complete=False)
 
 
-def _remove_other_answer(folder: Path, request: dict[str, Any]) -> None:
-    """Remove the frames and figures of another request, which an experiment's folder may hold."""
-    with suppress(RunError, OSError, KeyError, TypeError):
-        earlier = stored.read_search(folder)
-        if earlier is not None and earlier["request"] != json.loads(json.dumps(request)):
-            for name in earlier["files"]:
-                if Path(name).suffix in (".parquet", ".png", ".svg", ".pdf"):
-                    (folder / Path(name).name).unlink(missing_ok=True)
-
-
-def stored_study(folder: Path, scenario: Scenario) -> Run | None:
+def stored_study(
+    folder: Path, scenario: Scenario, accepts: Callable[[Path], bool] = lambda _: True
+) -> Run | None:
     """Return the study of a scenario that this version of the code has stored there, or None."""
     for path in sorted(folder.glob("*/manifest.json")):
         if path.parent.is_symlink():
@@ -499,7 +501,7 @@ def stored_study(folder: Path, scenario: Scenario) -> Run | None:
             is_same = is_same and _digests(run) == _digests(scenario)
             if run.state != "complete" and run.manifest["platform"]["core"] != core():
                 continue  # Compiled validators cannot read the checkpoints of interpreted ones.
-            if is_same and run.state != "running":
+            if is_same and run.state != "running" and accepts(run.path):
                 return run
     return None
 

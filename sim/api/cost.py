@@ -14,6 +14,7 @@ from sim.analysis.cost import difference
 from sim.analysis.cost.bill import PriceSource
 from sim.analysis.cost.prices import price_table
 from sim.answers.answer import INCONCLUSIVE, MET, Answer
+from sim.paths import user_path
 from sim.plots import cost as plots
 from sim.record.folder.runs import Run, RunError, open_run
 from sim.settings.values import plain_arguments
@@ -133,6 +134,7 @@ def cost(
 
 def _open_run_to_bill(path: Path) -> Run:
     """Open a run. Raises RunError with the way to a bill if the path is a scenario or a plan."""
+    path = user_path(path)
     if path.is_file() and path.suffix.lower() in (".yaml", ".yml"):
         raise RunError(
             f"{path}: a bill needs a run, not a scenario; use `creto-sim run` first, and give the "

@@ -1,4 +1,4 @@
-"""The fixed experiments. Each stores its data in a folder, and returns an `Answer`.
+"""The fixed experiments. Each stores its data in a folder below `out`, and returns an `Answer`.
 
 `workers`, `progress` and `budget` are those of every search: see `sim/docs/guide/searches.md`.
 """
@@ -40,6 +40,8 @@ from sim.experiments.targets import TOPOLOGY, check_targets
 from sim.experiments.work import ExperimentWork
 from sim.live import comparison
 from sim.live.plan import LiveHost, LivePlan, read_machines, without_simulated_defaults
+from sim.paths import user_path
+from sim.record.folder.naming import fresh_folder
 from sim.record.folder.runs import Run, open_run
 from sim.record.folder.stored_scenario import recorded_scenario
 from sim.scenario.loading.own import seen_from
@@ -76,7 +78,7 @@ def phase(
     """
     problems = [*phase_problems(validators, runs), *_below(seed=(seed, 0))]
     with ExperimentWork(workers, progress, budget, problems) as work:
-        work.begin("phase", Path(out), validators=validators, runs=runs, seed=seed)
+        work.begin_below("phase", out, validators=validators, runs=runs, seed=seed)
         return work.conclude(phase_frame(validators, runs, seed, work.starmap), phase_answer)
 
 
@@ -99,7 +101,7 @@ def baselines(
     sizes = [int(size) for size in sizes] or protocols.SIZES
     problems = _below(sizes=(min(sizes), 4), delay_ms=(delay_ms, 1), seed=(seed, 0))
     with ExperimentWork(workers, progress, budget, problems) as work:
-        work.begin("baselines", Path(out), sizes=sizes, delay_ms=delay_ms, seed=seed)
+        work.begin_below("baselines", out, sizes=sizes, delay_ms=delay_ms, seed=seed)
         plan = protocols.ProtocolComparison(sizes, round(delay_ms * protocols.MS), seed)
         rows = filter(None, work.starmap(protocols.measure, plan.jobs()))
         return work.conclude(pl.DataFrame(list(rows)), protocols.baselines_answer)
@@ -133,7 +135,7 @@ def dht(
         problems.append("the study 'cost' times this machine, so it takes no workers or budget")
     with ExperimentWork(workers, progress, budget, problems) as work:
         size = {"nodes": nodes, "lookups": lookups, "replicates": replicates, "seed": seed}
-        work.begin("dht", Path(out), study=study, **size, **settings)
+        work.begin_below("dht", out, study=study, **size, **settings)
         work.status(f"measuring {study}")
         data = dht_frame(study, plan, settings, work.starmap)
         return work.conclude(data, partial(dht_answer, study))
@@ -159,7 +161,7 @@ def recovery(
     problems = _below(draws=(draws, 1), runs=(runs, 0))
     problems += [] if loaded else ["name at least one scenario"]
     with ExperimentWork(workers, progress, budget, problems) as work:
-        work.begin("recovery", Path(out), *loaded, draws=draws, runs=runs)
+        work.begin_below("recovery", out, *loaded, draws=draws, runs=runs)
         named = by_name(loaded)
         jobs = [(scenario, scope) for scenario in named.values() for scope in SCOPES]
         results = iter(work.starmap(lose_places, jobs))
@@ -208,7 +210,7 @@ def published(
         problems.append(("quirks", "takes no --set: its model reads few of the settings"))
     with ExperimentWork(workers, progress, budget, problems) as work:
         asked: dict[str, Any] = {"quirks": quirks, "overrides": overrides, "seed": seed}
-        work.begin("published", Path(out), deployments=names, causes=causes, **asked)
+        work.begin_below("published", out, deployments=names, causes=causes, **asked)
         rows = compare(chosen, stepwise=causes, starmap=work.starmap, **asked)
         return work.conclude(rows, partial(published_answer, stepwise=causes))
 
@@ -253,7 +255,7 @@ def targets(
     with ExperimentWork(workers, progress) as work:
         stored = [str(each.path) if isinstance(each, Run) else each for each in given]
         asked = {"topology": lost, "agents": stored[0], "dht": stored[1], "limits": limits}
-        work.begin("targets", Path(out, "targets"), **asked)
+        work.begin_below("targets", Path(out, "targets"), **asked)
         return check_targets(work, sources, lost, chosen)
 
 
@@ -278,22 +280,24 @@ def run_live(
         problems.append(("links", f"{links}: choose emulated, none or real"))
     if links == "real" and not hosts:
         problems.append(("links", "real: name the machines with --hosts"))
-    if save and (Path(save).exists() or not Path(save).parent.is_dir()):
+    if save and (user_path(save).exists() or not user_path(save).parent.is_dir()):
         problems.append(("save", f"{save}: name a new file in a folder that exists"))
     if RESUMED.get() and (hosts or save):
         problems.append("a stored request may not name hosts or a file to save; repeat its command")
     with ExperimentWork(0, progress, None, problems) as work:
         loaded = without_simulated_defaults(_scenario(scenario))
         footer = ""
-        machines = read_machines(Path(hosts)) if hosts else (LiveHost(),)
+        machines = read_machines(user_path(hosts)) if hosts else (LiveHost(),)
         tried = comparison.without_links(loaded) if links == "none" else loaded
         plan = LivePlan(tried, machines[: loaded.validators.count], links == "emulated")
         both = comparison.compare(plan, work.status)
         if save and both.conflict is None:
-            text = yaml_text(seen_from(Path(save).parent, to_plain(both.twin)))
-            Path(save).write_text(text, encoding="utf-8")
+            text = yaml_text(seen_from(user_path(save).parent, to_plain(both.twin)))
+            user_path(save).write_text(text, encoding="utf-8")
             footer = f"`creto-sim run` repeats the column `simulated` with the scenario {save}"
         folder = folder_for(out, loaded, "live", links, machines)
+        # A measurement cannot be repeated exactly, so each gets a new folder.
+        folder = RESUMED.get() or fresh_folder(folder.parent, folder.name)
         work.begin("live", folder, loaded, links=links, hosts=hosts and str(hosts))
         return work.finish(replace(live_answer(links, footer, both), path=work.path))
 
@@ -308,6 +312,6 @@ def _scenario(source: ScenarioLike | None) -> Scenario:
 def _run_or_scenario(source: Run | ScenarioLike | None) -> Run | Scenario | None:
     if source is None or isinstance(source, Run):
         return source
-    if isinstance(source, str | os.PathLike) and Path(source, "manifest.json").exists():
-        return open_run(Path(source).resolve())
+    if isinstance(source, str | os.PathLike) and user_path(source, "manifest.json").exists():
+        return open_run(user_path(source).resolve())
     return _scenario(source)

@@ -25,6 +25,7 @@ from sim.export.deploy.files import PlanFile
 from sim.export.deploy.measured import measured_use, pilot_limits, stored_limits, stored_rates
 from sim.export.report import controls
 from sim.live.deployed import only_simulated
+from sim.paths import user_path
 from sim.plots.simple import bars
 from sim.record.folder.stored_scenario import check_simulated
 from sim.settings.values import plain_arguments
@@ -49,7 +50,7 @@ def evidence(
     if framework is not None and framework not in controls.FRAMEWORKS:
         known = ", ".join(controls.FRAMEWORKS)
         raise Unworkable(("framework", f"{framework}: expected one of {known}"))
-    file, lines = controls.write_evidence(open_run(result), None if out is None else Path(out))
+    file, lines = controls.write_evidence(open_run(result), None if out is None else user_path(out))
     counts = controls.summary(lines)
     texts = list[tuple[str, str]]()
     for line in (each for each in lines if each.framework == framework):
@@ -94,7 +95,7 @@ def export_metrics(
         found = openmetrics.figures(
             run, point=point, number=replicate, phase=status.phase, progress=work.following(status)
         )
-    file = openmetrics.write_exposition(run, found, None if out is None else Path(out))
+    file = openmetrics.write_exposition(run, found, None if out is None else user_path(out))
     series = pl.DataFrame({"metric": [each.metric.name for each in found.series]})
     counts = series.group_by("metric", maintain_order=True).len("series")
     silent = ", ".join(metric.name for metric in found.silent)
@@ -125,7 +126,7 @@ def export_plans(
         sim.export.deploy.plans.PlanRefused: The plans failed their checks, and were not written.
     """
     loaded = load_scenario(scenario)
-    folder = Path(out)
+    folder = user_path(out)
     stored = None if run is None else open_run(run)
     limits = None if stored is None else stored_limits(loaded, stored)
     rates = None if stored is None else stored_rates(stored)

@@ -12,10 +12,11 @@ from typing import Any
 from sim.analysis.frames import csv_text
 from sim.answers.answer import Answer
 from sim.answers.request import code_of_request, read_request
-from sim.answers.stored import StoredAnswer, has_work_left, open_stored, read_search
+from sim.answers.stored import StoredAnswer, has_work_left, newest_request, open_stored, read_search
 from sim.answers.work import RESUMED, SearchProgress, Workers
 from sim.api.results import Result, open_run
 from sim.api.running import resume_study
+from sim.paths import user_path
 from sim.plots.style import save_figure
 from sim.record.folder.runs import Run, RunError
 from sim.record.folder.store import write_text
@@ -47,7 +48,7 @@ def open(path: Answer | Run | str | os.PathLike[str]) -> Answer:
     """
     if not isinstance(path, str | os.PathLike):
         return path if isinstance(path, Answer) else open_run(path)
-    folder = Path(path).expanduser()
+    folder = newest_request(user_path(path))
     if (stored := read_search(folder)) is None or stored["state"] == "complete":
         if is_plan(folder):
             return open_plan(folder)

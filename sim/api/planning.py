@@ -12,6 +12,7 @@ from sim.analysis.cost.prices import PriceSource, price_table
 from sim.answers.errors import OutOfTime
 from sim.answers.stored import StoredAnswer
 from sim.answers.work import SearchProgress, Work, Workers, folder_for
+from sim.paths import user_path
 from sim.record.machine import source_digest
 from sim.scenario.loading.load import scenario_of
 from sim.scenario.model import Scenario
@@ -120,5 +121,5 @@ def _run_planner(
 def _with_path(prices: PriceSource) -> PriceSource:
     """Return a table of prices whose file, if it has one, is given as a `Path`."""
     if isinstance(prices, dict) and isinstance(prices["file"], str):
-        return prices | {"file": Path(prices["file"])}
-    return Path(prices) if isinstance(prices, str | os.PathLike) else prices
+        return prices | {"file": user_path(prices["file"])}
+    return user_path(prices) if isinstance(prices, str | os.PathLike) else prices

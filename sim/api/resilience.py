@@ -5,8 +5,8 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Sequence
 from dataclasses import replace
-from functools import partial
 from pathlib import Path
+from typing import Any
 
 from sim.answers.errors import OutOfTime, SearchInterrupted
 from sim.answers.stored import StoredAnswer
@@ -17,6 +17,7 @@ from sim.api.scenarios import load_scenario
 from sim.experiments.fewest_losses import lose_groups
 from sim.experiments.resilience import Resilience
 from sim.experiments.work import ExperimentWork
+from sim.paths import user_path
 from sim.record.folder.naming import folder_name
 from sim.record.folder.runs import RunError
 from sim.settings.values import plain_arguments
@@ -72,15 +73,20 @@ def resilience(
     folder = folder_name(baseline.name)
     with ExperimentWork(workers, progress, budget, problems) as work:  # type: ignore[arg-type]
         found = Resilience.of(baseline, by, largest)
-        begin = partial(work.begin, "resilience", by=by, largest=largest, simulate=simulate)
+        asked: dict[str, Any] = {"by": by, "largest": largest, "simulate": simulate}
         if not simulate and out is None:
             return found
         if not simulate:
-            return work.finish(replace(found, path=begin(Path(out or "", folder), baseline)))
+            work.begin_below("resilience", Path(out or "", folder), baseline, **asked)
+            return work.finish(replace(found, path=work.path))
+
+        def begin(path: Path) -> None:
+            work.begin("resilience", path, baseline, **asked)
+
         swept = baseline.with_sweep({"faults": list(found.losses().values())})
         try:
-            below = Path("results" if out is None else out)
-            study = open_run(work.own_study(swept, below, lambda path: begin(path, baseline)))
+            below = user_path("results" if out is None else out)
+            study = open_run(work.own_study(swept, below, begin, **asked))
         except OutOfTime:
             runs = [each.state == "complete" for each in open_run(work.path).results]
             work.say(f"{sum(runs)} of {len(swept.points()) * swept.replicates} runs have ended")

@@ -29,6 +29,7 @@ from sim.api.comparison import ComparisonAnswer
 from sim.api.scenarios import Scenario, load_scenario
 from sim.engine.run import RunOutcome, verdict_of
 from sim.monitor.verdict import Verdict, VerdictLine, by_point
+from sim.paths import user_path
 from sim.plots import catalogue
 from sim.plots.simple import note
 from sim.record.folder import runs
@@ -315,13 +316,13 @@ class Result(Answer, Run):
 
     def save_plots(self, folder: str | os.PathLike[str]) -> list[Path]:
         """Write each of `plots()` to a folder as SVG, PNG, PDF and CSV; return the files."""
-        return catalogue.save_plots(self, Path(folder))
+        return catalogue.save_plots(self, user_path(folder))
 
     def report(self, file: str | os.PathLike[str] | None = None) -> Path:
         """Write the HTML report to `file`, by default into the run's folder; return its path."""
         from sim.export.report.page import write_report
 
-        return write_report(self, None if file is None else Path(file))
+        return write_report(self, None if file is None else user_path(file))
 
     def view(
         self,
@@ -348,7 +349,7 @@ class Result(Answer, Run):
         """
         from sim.export.viewer.page import write_viewer
 
-        out = None if file is None else Path(file)
+        out = None if file is None else user_path(file)
         from_ns, to_ns = (None if time is None else DURATION.parse(time) for time in (start, end))
         return write_viewer(
             self, out, point=point, replicate=replicate, from_ns=from_ns, to_ns=to_ns
@@ -466,7 +467,7 @@ def _with_further_results(
 
     def is_result(value: object) -> bool:
         if isinstance(value, str):
-            return len(Path(value).parts) > 1 or Path(value, "manifest.json").exists()
+            return len(Path(value).parts) > 1 or user_path(value, "manifest.json").exists()
         return isinstance(value, Run | Scenario | os.PathLike)
 
     @wraps(function)

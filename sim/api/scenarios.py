@@ -11,6 +11,7 @@ from typing import Any, Literal
 from sim.analysis.card import Card, Displayed, title_of
 from sim.attacks.kinds import Attack
 from sim.faults.kinds import AnyFault
+from sim.paths import user_path
 from sim.scenario import model
 from sim.scenario.formats.filling import leave_out_defaults
 from sim.scenario.loading import load, removal
@@ -116,7 +117,7 @@ class Scenario(model.Scenario, Displayed):
         An existing file is replaced. Paths of other files are written relative to this one, which
         may change the scenario's digest.
         """
-        file = Path(path)
+        file = user_path(path)
         plain = seen_from(file.parent, to_plain(self))
         file.write_text(yaml_text(plain), encoding="utf-8", newline="\n")
         return file

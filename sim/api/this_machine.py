@@ -6,7 +6,6 @@ import os
 from collections.abc import Sequence
 from dataclasses import asdict
 from functools import partial
-from pathlib import Path
 
 import polars as pl
 
@@ -17,6 +16,7 @@ from sim.answers.work import SearchProgress, Work
 from sim.compiled.finder import core
 from sim.experiments import bench as speeds
 from sim.experiments.base import PlainAnswer
+from sim.paths import user_path
 from sim.plots.simple import bars
 from sim.record.folder.store import write_text
 from sim.settings import spellings
@@ -59,7 +59,7 @@ def calibrate(file: str | os.PathLike[str] = "costs.json", samples: int = 200) -
         file: The file to write.
         samples: The number of signatures to time for each suite.
     """
-    if not (path := Path(file)).parent.is_dir():
+    if not (path := user_path(file)).parent.is_dir():
         raise Unworkable(f"{path.parent}: no such folder")
     models = costs.calibrate(samples=samples)
     write_text(path, costs.costs_text(models))

@@ -17,6 +17,7 @@ from rich.markup import escape
 from sim.answers.errors import Unworkable
 from sim.escapes import printable
 from sim.extras import MissingLibrary
+from sim.paths import IN_COMMAND
 
 MET = 0
 FAILED = 1
@@ -59,6 +60,7 @@ def with_exit_code(command: Callable[P, int | None]) -> Callable[P, None]:
 
 
 def _exit_code(command: Callable[[], int | None]) -> int:
+    token = IN_COMMAND.set(True)
     try:
         return command() or MET
     except UsageError as error:
@@ -69,6 +71,8 @@ def _exit_code(command: Callable[[], int | None]) -> int:
         return INTERRUPTED
     except Exception as error:
         return _error_code(error)
+    finally:
+        IN_COMMAND.reset(token)
 
 
 def _error_code(error: Exception) -> int:

@@ -88,7 +88,7 @@ def _simulate(
     work: ExperimentWork, sources: Sequence[Run | Scenario], topology: Scenario | None
 ) -> tuple[list[Run], list[dict[str, Any]] | None]:
     """Return a run of each source, and the results of `lose_places`. All are made side by side."""
-    out = work.path.parent
+    out = work.out.parent
     stored = [each if isinstance(each, Run) else _stored_run(each, out) for each in sources]
     jobs: list[tuple[Any, ...]] = [] if topology is None else [("losses", topology)]
     # The journal keeps a job's result, but the user may delete the run. So no such job repeats.

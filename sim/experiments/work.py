@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Sequence, Sized
 from dataclasses import dataclass, replace
 from functools import partial
@@ -12,7 +13,9 @@ from sim.analysis.formatting import plural
 from sim.answers.answer import INCONCLUSIVE, Answer
 from sim.answers.errors import OutOfTime
 from sim.answers.journal import JobJournal
-from sim.answers.work import Work, digest_of
+from sim.answers.latest_copy import copy_to_parent
+from sim.answers.stored import newest_request
+from sim.answers.work import RESUMED, Work, digest_of
 from sim.experiments.base import PlainAnswer
 from sim.record.folder.runs import RunError
 from sim.record.machine import versions
@@ -38,12 +41,32 @@ class ExperimentWork(Work):
     """The means of one experiment, whose jobs are all known before the first has run."""
 
     is_complete = True
+    _is_copied = False
+
+    def begin_below(
+        self, kind: str, out: str | os.PathLike[str], /, *scenarios: Scenario, **arguments: Any
+    ) -> None:
+        """Begin in this request's own folder below `out`, and copy the answer to `out`."""
+        resumed = RESUMED.get()
+        self._is_copied = resumed is None or newest_request(resumed.parent) == resumed
+        name = f"{kind}-{digest_of(*scenarios, *arguments, *arguments.values())[:8]}"
+        self.begin(kind, Path(out, name), *scenarios, **arguments)
+
+    @property
+    def out(self) -> Path:
+        """The folder that was given to `begin_below`, or the one that is being resumed."""
+        return self.path.parent if self._is_copied else self.path
+
+    def _store(self, search: dict[str, Any]) -> None:
+        super()._store(search)
+        if self._is_copied:
+            copy_to_parent(self.path, search)
 
     def starmap(self, run: Callable[..., Any], jobs: Sequence[tuple[Any, ...]]) -> list[Any]:
         """Return `run(*job)` for each job, or None if the budget ended first.
 
-        The results must be JSON values. They are kept in the folder, and are used again while the
-        versions of the program and of its libraries stay the same.
+        The results must be JSON values. They are kept in the folder, and later requests use them
+        while the versions of the program and of its libraries stay the same.
         """
         installed = versions()
         keys = [digest_of(installed, run.__name__, *job) for job in jobs]
@@ -53,6 +76,8 @@ class ExperimentWork(Work):
         journal = JobJournal(
             self, file, partial(_result_of, run), _JobResult, on_error=_fail, slots=slots
         )
+        for other in sorted(self.out.glob(f"*/{file.name}")):
+            journal.read(other)
         journal.ask(dict(zip(keys, jobs, strict=True)))
 
         def count() -> int:

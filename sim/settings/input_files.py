@@ -40,6 +40,7 @@ class InputPath(str):
     def read(cls, text: str, origin: Path) -> InputPath:
         """Return the path `text` with the content of the file or folder at `origin`."""
         path = cls(text)
+        origin = Path(os.path.expanduser(origin))
         path.origin = Path(os.path.realpath(origin))
         try:
             if not os.path.isdir(origin):
@@ -56,6 +57,18 @@ def file_content(file: Path) -> bytes:
     if not file.is_file():
         raise OSError(errno.EINVAL, "not a regular file", str(file))
     return file.read_bytes()
+
+
+def with_original_line_ends(content: bytes, sha256: str | None) -> bytes | None:
+    """Return the bytes that have a digest, even if Git has converted their line ends, or None."""
+    unix = content.replace(b"\r\n", b"\n")
+    variants = (content, unix, unix.replace(b"\n", b"\r\n"))
+    return next((each for each in variants if hashlib.sha256(each).hexdigest() == sha256), None)
+
+
+def has_digest(file: Path, sha256: str | None) -> bool:
+    """Return whether a file exists and has a digest, apart from converted line ends."""
+    return file.is_file() and with_original_line_ends(file.read_bytes(), sha256) is not None
 
 
 def printable_columns(frame: Any) -> Any:

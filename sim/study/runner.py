@@ -27,7 +27,6 @@ from sim.record.folder.runs import (
     StoredResult,
     check_resumable,
     open_run,
-    read_result,
 )
 from sim.record.folder.stored_scenario import scenario_to_simulate
 from sim.record.folder.writer import RunWriter
@@ -288,17 +287,18 @@ def grace_s(sweep: Sweep, limit_s: float | None) -> float:
 
 
 def intact_replicates(run: Run, scenario: Scenario) -> dict[tuple[int, int], StoredResult]:
-    """Return the complete and the interrupted replicates of `run`; remove all other folders."""
+    """Return the complete and the interrupted replicates of `run`; remove the damaged ones."""
     points = scenario.points()
     most = scenario.replicates if scenario.until is None else scenario.until.max_replicates
     found = {}
     for point, number in run.replicates():
         folder = run.folder(point, number)
-        stored = None
-        if point < len(points) and number < most:
-            stored = _intact(run, point, number, identity(points[point].scenario, number))
+        if number >= most:
+            continue
+        stored = _intact(run, point, number, identity(points[point].scenario, number))
         if stored is None:
-            shutil.rmtree(folder)
+            if folder.exists():
+                shutil.rmtree(folder)
             continue
         found[point, number] = stored
         if stored.result.state == "complete":  # A kill may have left its checkpoint behind.
@@ -310,7 +310,7 @@ def _intact(run: Run, point: int, number: int, expected: str) -> StoredResult | 
     from sim.record.folder.compare import damaged_tables
 
     try:
-        stored = read_result(run.folder(point, number))
+        stored = run.stored_result(point, number)
     except RunError:
         return None
     if stored is None or stored.identity != expected:

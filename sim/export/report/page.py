@@ -6,6 +6,7 @@ network, and its SVG figures take the page's colours in light and in dark mode.
 
 from __future__ import annotations
 
+import os
 import re
 import shlex
 from collections.abc import Callable, Mapping, Sequence
@@ -17,6 +18,7 @@ from typing import Any, TypeVar
 
 import polars as pl
 from jinja2 import Environment, PackageLoader, StrictUndefined
+from markupsafe import escape
 
 from sim.analysis.card import title_of
 from sim.analysis.diagnosis import Diagnosis
@@ -33,7 +35,13 @@ from sim.analysis.formatting import (
     time_text,
 )
 from sim.analysis.replicate import RunData
-from sim.analysis.results import mean_of_metric, point_label, shown_replicate, stored_result
+from sim.analysis.results import (
+    mean_of_metric,
+    point_label,
+    shown_replicate,
+    stored_result,
+    stored_scenario,
+)
 from sim.analysis.series import utilisation
 from sim.analysis.stats.censored import survival_of, transaction_times
 from sim.analysis.stats.intervals import Interval
@@ -69,7 +77,6 @@ from sim.record.folder.runs import Run, RunError, restored_metrics
 from sim.record.folder.store import write_text
 from sim.record.metrics.asked import metric_named
 from sim.record.metrics.outcomes import GROUPS, OUTCOMES
-from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
 from sim.scenario.names import Names
 from sim.scenario.sections.checks import HONEST
@@ -137,8 +144,10 @@ def write_report(run: Run, out: Path | None = None) -> Path:
 
 
 def render(run: Run) -> str:
-    """Return the report as one HTML page."""
-    return render_template("report.html.j2", content(run))
+    """Return the report as one HTML page, whose commands name the run without its location."""
+    location = escape(f"{run.path.resolve().parent}{os.sep}")
+    page = render_template("report.html.j2", content(run))
+    return page.replace(location, "") if len(location) > 1 else page
 
 
 def render_template(template: str, values: Mapping[str, Any]) -> str:
@@ -158,7 +167,7 @@ def content(run: Run) -> dict[str, Any]:
     """Return the content of the page, by the names that its template uses."""
     summary = run.summary
     run = Run(run.path.resolve(), run.manifest)
-    scenario = load_scenario(run.path / "scenario.yaml")
+    scenario = stored_scenario(run)
     places = [(entry["point"], entry["replicate"]) for entry in summary["replicates"]]
     if not places:
         raise RunError(f"{run.path.name}: no replicate has ended, the run {run.standing}")

@@ -297,7 +297,7 @@ def _target(data: RunData) -> str:
     path = data.run.path.resolve()
     if data.run.replay_of is not None:
         path = path.with_name(data.run.replay_of["run"])
-    with suppress(ValueError):
-        path = path.relative_to(Path.cwd())
+    # The page may be sent to others, so it shows no absolute path.
+    path = path.relative_to(Path.cwd() if path.is_relative_to(Path.cwd()) else path.parent)
     place = [] if is_single(data.run) else ["--point", data.point, "--replicate", data.replicate]
     return shlex.join(map(str, [path, *place]))

@@ -5,9 +5,10 @@ from __future__ import annotations
 import contextlib
 import os
 import re
+from itertools import chain, count
 from pathlib import Path
 
-from sim.record.folder.store import sync_folder
+from sim.record.folder.store import sync_folder, write_text
 from sim.scenario.loading.naming import disambiguate
 from sim.scenario.loading.run_folders import LATEST
 
@@ -41,6 +42,16 @@ def fresh_folder(parent: Path, stem: str) -> Path:
         sync_folder(parent)
         return path
     raise FileExistsError(f"{parent.name}: 9,999 runs of one scenario in one second")
+
+
+def write_new_file(path: Path, text: str) -> Path:
+    """Write a text file and return its path. A number is added if another text has that name."""
+    others = (path.with_stem(f"{path.stem}_{number}") for number in count(2))
+    for file in chain([path], others):
+        if not file.exists() or file.read_text(encoding="utf-8", errors="replace") == text:
+            break
+    write_text(file, text)
+    return file
 
 
 def point_latest(path: Path) -> None:

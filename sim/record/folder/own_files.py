@@ -10,7 +10,8 @@ from pathlib import Path
 from typing import Any
 
 from sim.record.folder.signatures import is_signed, signature
-from sim.record.folder.store import whole_file
+from sim.record.folder.store import whole_file, write_text
+from sim.settings.input_files import has_digest
 from sim.settings.user_code.own import COPIES
 
 
@@ -27,6 +28,8 @@ def keep(folder: Path, files: Mapping[str, tuple[Path, bytes]]) -> dict[str, dic
             temporary.write_bytes(content)
         path = Path(os.path.relpath(origin.resolve(), folder.resolve())).as_posix()
         entry[name] = {"sha256": hashlib.sha256(content).hexdigest(), "path": path}
+    if entry:  # Git's conversion of mixed line ends could not be undone.
+        write_text(folder / COPIES / ".gitattributes", "* -text\n")
     return entry
 
 
@@ -60,7 +63,7 @@ def damaged_copies(folder: Path, manifest: Mapping[str, Any]) -> Iterator[str]:
     """Yield a sentence for each copy that is missing or does not have its digest."""
     for name, entry in manifest.get("own", {}).items():
         copy = folder / COPIES / name
-        if not copy.is_file() or hashlib.sha256(copy.read_bytes()).hexdigest() != entry["sha256"]:
+        if not has_digest(copy, entry["sha256"]):
             yield f"{copy} is not the file that the run has used"
 
 
@@ -76,7 +79,7 @@ def changed_originals(folder: Path, manifest: Mapping[str, Any]) -> Iterator[str
         copy = folder / COPIES / name
         origin = (folder / entry["path"]).resolve()
         is_there = name.endswith(".py") and origin.is_file()
-        if is_there and hashlib.sha256(origin.read_bytes()).hexdigest() != entry["sha256"]:
+        if is_there and not has_digest(origin, entry["sha256"]):
             yield f"{os.path.relpath(origin)} has changed since the run, which used {copy}"
 
 

@@ -15,7 +15,6 @@ overwritten, and nothing in them contains an absolute path.
 from __future__ import annotations
 
 import json
-import os
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -24,10 +23,14 @@ from typing import Any
 
 import polars as pl
 
+from sim.paths import user_path
 from sim.protocol.units import PPM
 from sim.record import machine
+from sim.record.folder.errors import NotRecorded as NotRecorded
+from sim.record.folder.errors import RunError as RunError
 from sim.record.folder.locks import lock_is_held
 from sim.record.folder.store import write_json
+from sim.record.folder.table_files import scan_table, short_name
 from sim.record.forked_process import refuse_broken_fork
 from sim.record.metrics.histogram import from_upper_edge
 from sim.record.tables.definitions import DERIVED, DERIVED_FROM, TABLES, TableDefinition, table_of
@@ -45,14 +48,6 @@ _FIRST_VERSIONS = dict.fromkeys(("votes", "failed_views", "invalid_signatures"),
 _DERIVES_SINCE = (0, 6)
 """The first version whose runs have the request outcomes that the `DERIVED` tables need."""
 _ABSOLUTE = re.compile(r"(?<![\w.:/])(?:[A-Za-z]:)?[/\\](?:[^\s/\\'\"=:,]+[/\\])+")
-
-
-class RunError(Exception):
-    """A run directory cannot be used. The message says why."""
-
-
-class NotRecorded(RunError):
-    """A run lacks a table, because its detail level or the version that made it did not keep it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -191,11 +186,9 @@ def read_result(folder: Path) -> StoredResult | None:
     path = folder / RESULT
     name = "/".join(path.parts[-3:])
     try:
-        value = json.loads(path.read_text(encoding="utf-8"))
-    except FileNotFoundError:
+        value = _read_json(path)
+    except (FileNotFoundError, NotADirectoryError):
         return None
-    except ValueError as error:
-        raise RunError(f"{name}: not JSON: {error}") from None
     schema = value.get("schema") if isinstance(value, dict) else None
     if schema != _RESULT_SCHEMA:
         raise RunError(f"{name}: schema {schema!r}; this version reads {_RESULT_SCHEMA!r}")
@@ -219,6 +212,13 @@ def read_result(folder: Path) -> StoredResult | None:
     return StoredResult(result, lines, identity, remarked, has_ranges="ranges" in value)
 
 
+def _read_json(file: Path) -> Any:
+    try:
+        return json.loads(file.read_bytes())
+    except ValueError as error:
+        raise RunError(f"{short_name(file)}: not JSON: {error}") from None
+
+
 def _remarks_in(lines: Sequence[tuple[str, str, str]]) -> tuple[int, ...]:
     """Find the remarks in the wording of the releases that did not store their positions."""
     texts = enumerate(found for *_, found in lines)
@@ -237,10 +237,26 @@ class Run:
 
     path: Path
     manifest: Mapping[str, Any]
-    _listed: dict[tuple[int, int], Mapping[str, Any]] = field(
+    _entries: dict[tuple[int, int], Mapping[str, Any]] = field(
         default_factory=dict, init=False, repr=False, compare=False
     )
-    """The manifest's tables by (point, replicate), filled when the first table is read."""
+    _confirmed: set[tuple[int, int]] = field(
+        default_factory=set, init=False, repr=False, compare=False
+    )
+    """The replicates of a complete run whose folders are known to be in the right place."""
+
+    @property
+    def _listed(self) -> Mapping[tuple[int, int], Mapping[str, Any]]:
+        """The manifest's entries by (point, replicate), for the replicates that stored tables."""
+        if not self._entries:
+            entries = self.manifest.get("digests", ())
+            self._entries.update({(e["point"], e["replicate"]): e for e in entries if e["tables"]})
+        return self._entries
+
+    @property
+    def is_final(self) -> bool:
+        """Whether the manifest lists all that the run will ever contain."""
+        return bool(self.manifest["state"] == "complete")
 
     @property
     def state(self) -> str:
@@ -327,47 +343,68 @@ class Run:
     @property
     def summary(self) -> dict[str, Any]:
         """The content of summary.json. Raises RunError before the run has ended."""
-        try:
-            text = (self.path / "summary.json").read_text(encoding="utf-8")
-        except FileNotFoundError:
-            raise RunError(f"{self.path.name}: no summary yet, the run {self.standing}") from None
-        value: dict[str, Any] = json.loads(text)
+        value = _read_json(self._final_file("summary.json"))
+        if not isinstance(value, dict) or not isinstance(value.get("replicates"), list):
+            raise RunError(f"{self.path.name}/summary.json: this is not the summary of a run")
         return value
 
-    def replicates(self) -> tuple[tuple[int, int], ...]:
-        """Return the sorted (point, replicate) pairs that have a folder.
+    def _final_file(self, name: str) -> Path:
+        """Return a file that is written when the run ends. Raises RunError if it is not there."""
+        if (file := self.path / name).is_file():
+            return file
+        if self.is_final or not self.path.is_dir():
+            raise RunError(f"{file}: this file is missing; the run has been moved or damaged")
+        raise RunError(f"{self.path.name}: no {name} yet, the run {self.standing}")
 
-        A run without a sweep has only point 0.
+    def replicates(self) -> tuple[tuple[int, int], ...]:
+        """Return the sorted (point, replicate) pairs. A run without a sweep has only point 0.
+
+        They are those that the manifest lists. An unfinished run also has those that have a folder.
         """
-        found = []
-        # A `**` pattern would race with a running study, which adds and removes temporary folders.
-        folders = [*self.path.glob("replicate=*"), *self.path.glob("point=*/replicate=*")]
-        for folder in folders:
-            point = folder.parent.name.removeprefix("point=") if folder.parent != self.path else "0"
-            found.append((int(point), int(folder.name.removeprefix("replicate="))))
-        return tuple(sorted(found))
+        return tuple(self._places(None, None))
 
     def _places(self, point: int | None, replicate: int | None) -> list[tuple[int, int]]:
-        """Return the (point, replicate) pairs that match the arguments. None matches everything.
+        """Return the (point, replicate) pairs that match the arguments. None matches everything."""
+        if point is not None and replicate is not None and (point, replicate) in self._listed:
+            return [(point, replicate)]
+        places = set(self._listed)
+        if not self.is_final:
+            if not self.path.is_dir():
+                raise RunError(f"{self.path}: no such directory; the run has been moved or deleted")
+            for p in range(len(self.settings)) if point is None else [point]:
+                folders = self.folder(p, 0).parent.glob("replicate=*")
+                names = (re.fullmatch("replicate=([0-9]{3,})", each.name) for each in folders)
+                places |= {(p, int(name[1])) for name in names if name}
+        return sorted((p, r) for p, r in places if point in (None, p) and replicate in (None, r))
 
-        A named point of a sweep is found without listing the other points.
+    def stored_result(self, point: int, replicate: int) -> StoredResult | None:
+        """Return the result of a replicate, or None if it has not ended.
+
+        Raises RunError if its `result.json` is missing, damaged or that of another replicate.
         """
-        if point is None or self.manifest.get("points") is None:
-            places = list(self.replicates())
-        elif replicate is not None:
-            places = [(point, replicate)] if self.folder(point, replicate).exists() else []
-        else:
-            folders = self.folder(point, 0).parent.glob("replicate=*")
-            places = sorted((point, int(f.name.removeprefix("replicate="))) for f in folders)
-        return [(p, r) for p, r in places if point in (None, p) and replicate in (None, r)]
+        file = self.folder(point, replicate) / RESULT
+        stored = read_result(file.parent)
+        listed = self._listed.get((point, replicate))
+        if stored is None and listed is not None:
+            missing = next((each for each in file.parents[1::-1] if not each.is_dir()), file)
+            raise RunError(f"{short_name(missing)} is missing; copy the run again, or repeat it")
+        if stored is None:
+            return None
+        is_other = (stored.result.point, stored.result.replicate) != (point, replicate)
+        if is_other or (self.is_final and stored.result.digest != (listed or {}).get("digest")):
+            raise RunError(f"{short_name(file)}: this file belongs to another replicate or run")
+        return stored
 
-    def _stated_digest(self, name: str, point: int, replicate: int) -> TableDigest | None:
-        """Return the manifest's row count and digest for one table of one replicate."""
-        if not self._listed:
-            entries = self.manifest.get("digests", ())
-            self._listed.update({(e["point"], e["replicate"]): e["tables"] for e in entries})
-        stated = self._listed.get((point, replicate), {}).get(name)
-        return None if stated is None else TableDigest(**stated)
+    def _row_counts(self, point: int, replicate: int) -> dict[str, int] | None:
+        """Return the recorded rows of each table of a replicate, or None if it has not ended."""
+        place = point, replicate
+        if place not in self._confirmed and (self.folder(*place) / RESULT).exists():
+            stored = self.stored_result(*place)
+            if stored and not self.is_final:
+                return {name: each.rows for name, each in stored.result.tables.items()}
+            self._confirmed.add(place)
+        listed = self._listed.get(place)
+        return None if listed is None else {n: each["rows"] for n, each in listed["tables"].items()}
 
     def digests(self) -> dict[tuple[int, int, str], TableDigest]:
         """Return the manifest's row counts and digests, by (point, replicate, table)."""
@@ -391,8 +428,8 @@ class Run:
         """Return a table lazily, with columns `point` and `replicate` before its own.
 
         It covers all points and replicates unless one is named. For a run that died, it has the
-        rows that were flushed. Raises RunError if the table was not recorded or its file is
-        missing, so an empty table always means that nothing happened.
+        rows that were flushed. Raises RunError if the table was not recorded, or if its files
+        differ from the manifest, so an empty table always means that nothing happened.
         """
         refuse_broken_fork()
         table = table_of(name)
@@ -410,49 +447,41 @@ class Run:
         schema = {"point": pl.Int64, "replicate": pl.Int64, **table.schema}
         frames = [pl.LazyFrame(schema=schema)]
         for p, r in self._places(point, replicate):
-            rows = self._rows(name, p, r, self._stated_digest(name, p, r))
+            rows = self._rows(name, p, r)
             if rows is not None:
                 place = [pl.lit(p, pl.Int64).alias("point"), pl.lit(r, pl.Int64).alias("replicate")]
                 frames.append(_with_current_enums(rows, table).select(*place, *table.names))
         return pl.concat(frames)
 
-    def _can_derive(self, point: int, replicate: int) -> bool:
-        """Return whether a replicate has rows from which the `DERIVED` tables follow."""
-        return self.version >= _DERIVES_SINCE and any(
-            self._rows(name, point, replicate, self._stated_digest(name, point, replicate))
-            is not None
-            for name in DERIVED_FROM
-        )
+    def _derived_rows(self, name: str, point: int, replicate: int) -> pl.LazyFrame | None:
+        """Return a `DERIVED` table that an earlier version did not store, if it had its sources."""
+        sources = (self._rows(each, point, replicate) for each in DERIVED_FROM)
+        if self.version < _DERIVES_SINCE or all(each is None for each in sources):
+            return None
+        return self._derive(name, point, replicate).lazy()
 
     def _runs(self, point: int | None, replicate: int | None) -> pl.LazyFrame:
-        path = self.path / "runs.parquet"
-        if not path.exists():
-            raise RunError(f"{self.path.name}: no runs.parquet yet, the run {self.standing}")
-        rows = _scan(path)
+        count = len(self._listed) if self.is_final else None
+        rows = scan_table(self._final_file("runs.parquet"), TABLES["runs"].names, count)
         if point is not None:
             rows = rows.filter(pl.col("point") == point)
         return rows if replicate is None else rows.filter(pl.col("replicate") == replicate)
 
-    def _rows(
-        self, name: str, point: int, replicate: int, stated: TableDigest | None
-    ) -> pl.LazyFrame | None:
-        folder = self.folder(point, replicate)
-        whole = folder / f"{name}.parquet"
-        if whole.is_dir():
-            return pl.concat([_scan(path) for path in sorted(whole.glob("*.parquet"))])
+    def _rows(self, name: str, point: int, replicate: int) -> pl.LazyFrame | None:
+        """Return one table of one replicate, or None if it has no rows."""
+        table = table_of(name)
+        whole = self.folder(point, replicate) / f"{name}.parquet"
+        counts = self._row_counts(point, replicate)
+        if name in DERIVED and not (whole.exists() if counts is None else name in counts):
+            return self._derived_rows(name, point, replicate)
+        if counts is not None:
+            return scan_table(whole, table.names, counts[name]) if counts.get(name) else None
         if whole.exists():
-            return _scan(whole)
-        parts = sorted((folder / PARTS).glob(f"{name}-*.parquet"))
-        if parts:
-            return canonical(table_of(name), pl.concat([_scan(path) for path in parts])).lazy()
-        if stated is not None and stated.rows:
-            raise RunError(
-                f"{self.path.name}: table {name!r} had {stated.rows:,} rows, but {folder.name} "
-                "lacks its file; run the scenario again"
-            )
-        if name in DERIVED and stated is None and self._can_derive(point, replicate):
-            return self._derive(name, point, replicate).lazy()
-        return None
+            return scan_table(whole, table.names, None)
+        parts = sorted((whole.parent / PARTS).glob(f"{name}-*.parquet"))
+        flushed = [each for each in parts if each.stem.removeprefix(f"{name}-").isdecimal()]
+        scans = [scan_table(each, table.names, None) for each in flushed]
+        return canonical(table, pl.concat(scans)).lazy() if scans else None
 
     def _derive(self, name: str, point: int, replicate: int) -> pl.DataFrame:
         """Return a derived table that was not stored. Only the API's subclass can compute it."""
@@ -483,32 +512,12 @@ def _with_current_enums(rows: pl.LazyFrame, table: TableDefinition) -> pl.LazyFr
     return rows.with_columns(pl.col(c.name).cast(pl.String).cast(c.storage) for c in older)
 
 
-_PARQUET = b"PAR1"
-"""The first and last four bytes of every complete file (Apache Parquet, file format)."""
-
-
-def _scan(path: Path) -> pl.LazyFrame:
-    """Read a Parquet file lazily. Raises RunError if it was truncated or overwritten."""
-    with path.open("rb") as file:
-        ends = file.read(4)
-        size = file.seek(0, os.SEEK_END)
-        file.seek(max(0, size - 4))
-        ends += file.read(4)
-    if size < 12 or ends != 2 * _PARQUET:
-        raise RunError(
-            f"{'/'.join(path.parts[-3:])}: not a complete Parquet file. Other tables can still be "
-            "read, as can other replicates (select one with point= and replicate=). "
-            "`creto-sim verify` lists the damaged files"
-        )
-    return pl.scan_parquet(path, glob=False)
-
-
 def open_run(path: str | Path) -> Run:
     """Open a run directory (or a `latest` link to one) for reading.
 
     Raises RunError if there is none, or if another program or version wrote it.
     """
-    folder = resolve_latest(Path(path))
+    folder = resolve_latest(user_path(path))
     file = folder / "manifest.json"
     if not folder.is_dir():
         raise RunError(f"{folder}: no such directory; `creto-sim run` prints the path of its run")
@@ -518,10 +527,7 @@ def open_run(path: str | Path) -> Run:
         if (folder / "search.json").exists():
             hint = "; it is the folder of a search or an experiment, which `creto-sim show` prints"
         raise RunError(f"{folder}: not a run directory, it has no manifest.json{hint}")
-    try:
-        manifest = json.loads(file.read_text(encoding="utf-8"))
-    except ValueError as error:
-        raise RunError(f"{file}: not JSON: {error}") from None
+    manifest = _read_json(file)
     schema = manifest.get("schema") if isinstance(manifest, dict) else None
     if schema != SCHEMA:
         raise RunError(f"{file}: schema {schema!r}; this version reads {SCHEMA!r}")

@@ -27,7 +27,14 @@ def recorded_scenario(run: Run) -> Scenario:
     """
     if damaged := "; ".join(damaged_copies(run.path, run.manifest)):
         raise RunError(f"{damaged}: get an undamaged copy of the run, or run the scenario again")
-    scenario = load_scenario(run.path / "scenario.yaml", run_code=False)
+    return checked_scenario(run)
+
+
+def checked_scenario(run: Run) -> Scenario:
+    """Return the scenario in a run's folder. Raises RunError if it is not that of the manifest."""
+    if not (file := run.path / "scenario.yaml").is_file():
+        raise RunError(f"{file}: this file is missing; the run has been moved or damaged")
+    scenario = load_scenario(file, run_code=False)
     if scenario.digest != run.manifest["scenario"]["digest"]:
         raise RunError(f"{run.path.name}: scenario.yaml is not the scenario of the manifest")
     return scenario

@@ -10,6 +10,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
+from sim.paths import user_path
 from sim.record import machine
 from sim.record.folder import own_files
 from sim.record.folder.locks import LockHeld, RunLock
@@ -84,7 +85,7 @@ class RunWriter:
         """
         if detail not in DETAILS:
             raise ValueError(f"detail is one of {list(DETAILS)}, not {detail!r}")
-        if not is_text(root):
+        if not is_text(root := user_path(root)):
             raise RunError(
                 f"{root}: Parquet files need a folder whose name is UTF-8; use another folder, or "
                 "set PYTHONUTF8=1 where the locale is not UTF-8"

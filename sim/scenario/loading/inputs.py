@@ -20,7 +20,13 @@ from sim.scenario.model import Scenario
 from sim.settings.document import YamlNode
 from sim.settings.errors import Path as Place
 from sim.settings.fields import to_plain
-from sim.settings.input_files import InputPath, as_input, copy_name, rename_input
+from sim.settings.input_files import (
+    InputPath,
+    as_input,
+    copy_name,
+    rename_input,
+    with_original_line_ends,
+)
 from sim.settings.user_code.own import COPIES, OwnKind, is_own, locate_kind
 from sim.world.crypto.costs import known_costs
 
@@ -131,7 +137,7 @@ def _data(text: str, folder: Path, *, typed: bool) -> InputPath:
     """Return a data file or a run, from the working folder or else from `folder`."""
     if os.path.exists(copy := folder / COPIES / copy_name(text)):
         return InputPath.read(text, copy)
-    origin = resolve_latest(Path(text))
+    origin = resolve_latest(Path(os.path.expanduser(text)))
     is_here = os.path.exists(origin)
     if is_here and (typed or os.path.realpath(folder / text) == os.path.realpath(text)):
         return InputPath.read(text, origin)
@@ -144,9 +150,15 @@ def _data(text: str, folder: Path, *, typed: bool) -> InputPath:
 
 def _from_run(text: str, run: Path, listed: Mapping[str, Any], *, is_code: bool) -> str:
     """Return the copy of a file in a stored run, marked as unusable if it fails its digest."""
+
+    def original(name: object, content: bytes) -> bytes:
+        return with_original_line_ends(content, listed.get(str(name), {}).get("sha256")) or content
+
     found: OwnKind | InputPath
     if is_code:
         found = OwnKind.read(text, run / COPIES)
+        folder = PurePosixPath(found.rpartition(":")[0]).parent
+        found.sources = tuple((file, original(folder / file, code)) for file, code in found.sources)
         files = dict(_code_files(found))
         expected = [str(PurePosixPath(found.rpartition(":")[0]))]
     else:
@@ -155,6 +167,7 @@ def _from_run(text: str, run: Path, listed: Mapping[str, Any], *, is_code: bool)
         if not expected:  # Runs of the first two releases have no copies of data files.
             return InputPath.read(text, Path(text))
         found = InputPath.read(text, run / COPIES / name)
+        found.content = found.content and original(name, found.content)
         files = dict(_data_files(found))
     for name in dict.fromkeys([*expected, *files]):
         digest = hashlib.sha256(files[name][1]).hexdigest() if name in files else "missing"
@@ -204,6 +217,6 @@ def _data_files(path: InputPath) -> Iterator[tuple[str, tuple[Path, bytes]]]:
     """Yield a data file; of an earlier run, the files of its stores."""
     if path.content is not None:
         yield copy_name(path), (path.origin, path.content)
-    for file in sorted(path.origin.glob("replicate=*/store/*")):
+    for file in sorted(path.origin.glob("replicate=*[0-9]/store/[!.]*")):
         name = f"{copy_name(path)}/{file.relative_to(path.origin).as_posix()}"
         yield name, (file, file.read_bytes())

@@ -89,6 +89,7 @@ def load_scenario(
     Checking user-defined classes runs their code. That check is skipped if `run_code` is false, and
     for the scenario of a stored run.
     """
+    path = os.path.expanduser(path)
     if (given := FilePath(path)).parent.name == LATEST:
         path = resolve_latest(given.parent) / given.name
     file = os.fspath(path if os.path.lexists(path) else library.find(os.fspath(path)))
@@ -281,7 +282,8 @@ def _parent(
     if not isinstance(extends.content, str):
         errors.append(extends.place.error("`extends` must be one file or one scenario name"))
         return None
-    path = os.path.normpath(os.path.join(os.path.dirname(file), extends.content))
+    path = os.path.join(os.path.dirname(file), os.path.expanduser(extends.content))
+    path = os.path.normpath(path)
     seen = [os.path.realpath(member) for member in family]
     is_name = not os.path.isfile(path) and not path.endswith((".yaml", ".yml"))
     if is_name and (named := library.named_parents(extends.content, FilePath(file).parent)):

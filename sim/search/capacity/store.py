@@ -24,6 +24,7 @@ import polars as pl
 
 from sim.analysis.load.judgement import NOUNS, LoadReason
 from sim.analysis.utilisation import ClassLoad
+from sim.paths import user_path
 from sim.record.folder.runs import RunError
 from sim.record.folder.store import write_frame, write_json, write_text
 from sim.scenario.loading.load import load_scenario
@@ -52,7 +53,7 @@ def open_capacity(path: str | Path) -> Capacity:
     Raises:
         RunError: The folder holds no finished search, or one of its files cannot be read.
     """
-    where = Path(path).expanduser()
+    where = user_path(path)
     if not is_capacity(where):
         raise RunError(f"{where}: this is not the folder of a capacity search")
     if not (where / "DONE").exists():

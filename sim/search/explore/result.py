@@ -18,6 +18,7 @@ from sim.analysis.formatting import join, plural
 from sim.answers.answer import FAILED, INCONCLUSIVE, MET, Answer
 from sim.answers.progress_file import INTERRUPTED
 from sim.compiled.cache import SWITCH
+from sim.paths import user_path
 from sim.plots.simple import bars
 from sim.protocol.rules import FaultModel
 from sim.search.explore.branches import LINE, NEVER_TRUE, CodeGap
@@ -181,7 +182,7 @@ class Explored(Answer):
         """Save the counterexample as a scenario, run that scenario, and draw the run."""
         if self.counterexample is None:
             raise ValueError("there is no counterexample to save")
-        self.saved = self.counterexample.store(Path(folder))
+        self.saved = self.counterexample.store(user_path(folder))
         return self.saved
 
     def headline(self) -> str:

@@ -33,6 +33,7 @@ from sim.answers.progress_file import INTERRUPTED, ProgressFile, budget_of
 from sim.answers.work import RESUMED, SearchProgress, Work, Workers, digest_of
 from sim.engine.run import graceful_stop, rare_collections
 from sim.monitor.binomial import interval_ppm, upper_bound_ppm
+from sim.paths import user_path
 from sim.plots.simple import bars
 from sim.record.machine import cpu_time_ns
 from sim.search.fuzz.around import draw_around
@@ -452,7 +453,7 @@ def fuzz(
     protocol_name = short_name(parts["protocol"]) if parts else "creto"
     name = f"{protocol_name}-{digest_of(*scenarios, asked)[:8]}"
     asked["minutes"] = None if runs else means.budget_s / 60
-    place = Path(RESUMED.get() or out)
+    place = user_path(RESUMED.get() or out)
     with means:
         folder = means.begin("fuzz", place / name, *scenarios, **asked)
         campaign = _Campaign(

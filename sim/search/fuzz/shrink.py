@@ -26,7 +26,9 @@ from sim.answers.answer import INCONCLUSIVE, MET, Answer
 from sim.answers.errors import Unworkable
 from sim.answers.work import SearchProgress, Work
 from sim.engine.run import rare_collections
+from sim.paths import user_path
 from sim.plots.simple import bars
+from sim.record.folder.naming import write_new_file
 from sim.record.machine import cpu_time_ns
 from sim.scenario.loading.load import load_scenario
 from sim.scenario.loading.own import seen_from
@@ -187,7 +189,10 @@ def shrink(
         is_complete = not work.is_late
         cpu_s = time.process_time() - began_s
     return Shrunk(
-        failure, replace(small, path=save(small, Path(out)) if out else None), cpu_s, is_complete
+        failure,
+        replace(small, path=save(small, user_path(out)) if out else None),
+        cpu_s,
+        is_complete,
     )
 
 
@@ -234,14 +239,21 @@ def shrink_failure(failure: Failure, stop: Callable[[int], bool] = lambda runs: 
 
 
 def save(failure: Failure, path: Path, seed: int | None = None) -> Path:
-    """Write a failure as a scenario file, and check that the file loads."""
+    """Write a failure as a scenario file, and check that the file loads.
+
+    The failure of a campaign, which has a `seed`, never replaces that of another campaign.
+    """
     plain = seen_from(path.parent, failure.plain)
     plain.pop("name", None)
     origin = "" if seed is None else f", scenario {failure.number} of seed {seed}"
     plain["title"] = f"Found by fuzz: {failure.monitor}"
     plain["question"] = f"Does {failure.monitor} hold?"
     path.parent.mkdir(parents=True, exist_ok=True)
-    path.write_text(scenario_text(plain, [f"creto-sim fuzz{origin}"]), encoding="utf-8")
+    text = scenario_text(plain, [f"creto-sim fuzz{origin}"])
+    if seed is None:
+        path.write_text(text, encoding="utf-8")
+    else:
+        path = write_new_file(path, text)
     load_scenario(path)
     return path
 

@@ -26,6 +26,7 @@ from sim.analysis.card import Card, TextTable, title_of
 from sim.analysis.cost.lines import ITEMS
 from sim.analysis.frames import csv_text
 from sim.answers.answer import FAILED, INCONCLUSIVE, MET, Answer
+from sim.paths import user_path
 from sim.plots.simple import bars
 from sim.record.folder.runs import RunError
 from sim.record.folder.store import write_json, write_text
@@ -228,7 +229,7 @@ def open_plan(path: str | Path) -> Plan:
     """
     from pydantic import TypeAdapter
 
-    where = Path(path).expanduser()
+    where = user_path(path)
     if not is_plan(where):
         raise RunError(f"{where}: this is not the folder of a plan")
     if not (where / ANSWER).exists():

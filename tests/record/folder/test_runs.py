@@ -78,7 +78,7 @@ def test_the_manifest_comes_first_and_done_last(tmp_path: Path) -> None:
     run = open_run(path)
     assert run.state == "running"
     assert run.manifest["command"] == ["creto-sim", "run", "x.yaml", "--out=out"]
-    with pytest.raises(RunError, match="no summary yet, the run is running"):
+    with pytest.raises(RunError, match=r"no summary\.json yet, the run is running"):
         _ = run.summary
     result = record(writer)
     total = writer.finish("complete", summary={"question": "?"}, verdict="met")

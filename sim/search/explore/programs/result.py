@@ -15,6 +15,7 @@ from sim.analysis.formatting import UNRECORDED, plural, time_text
 from sim.answers.answer import FAILED, INCONCLUSIVE, MET, Answer
 from sim.answers.progress_file import INTERRUPTED
 from sim.escapes import printable
+from sim.paths import user_path
 from sim.plots.simple import bars
 from sim.scenario.loading.own import seen_from
 from sim.search.explore.programs.account import Line
@@ -214,15 +215,15 @@ class ProgramExplored(Answer):
         """Write the scenario of the finding into a folder, and return its file."""
         if self.scenario is None:
             raise ValueError("the search has found nothing to save")
-        Path(folder).mkdir(parents=True, exist_ok=True)
+        (folder := user_path(folder)).mkdir(parents=True, exist_ok=True)
         plain = {key: value for key, value in self.scenario.items() if value != []}
         heading = {"schema": plain["schema"], "title": f"Found by explore: {self.finding}"}
         comments = [
             f"creto-sim explore, seed {self.seed}",
             *"\n".join(self._account()).splitlines(),
         ]
-        text = scenario_text(heading | seen_from(Path(folder), plain), comments)
-        (file := Path(folder, _FILE)).write_text(text, encoding="utf-8", errors="replace")
+        text = scenario_text(heading | seen_from(folder, plain), comments)
+        (file := folder / _FILE).write_text(text, encoding="utf-8", errors="replace")
         return file
 
 

@@ -21,6 +21,7 @@ from sim.answers.answer import FAILED, MET, Answer
 from sim.answers.errors import Unworkable
 from sim.answers.progress_file import ProgressFile, budget_of
 from sim.answers.work import RESUMED, SearchProgress, Work, Workers, digest_of
+from sim.paths import user_path
 from sim.plots.simple import bars
 from sim.record.folder.store import write_frame
 from sim.scenario.loading.library import shipped
@@ -216,7 +217,7 @@ def flaws(
     minutes = work.budget_s / 60
     asked = {"names": [each.name for each in chosen], "minutes": minutes, "mended": mended}
     asked |= {"seeds": seeds, "seed": seed}
-    place = RESUMED.get() or (out and Path(out, "flaws"))
+    place = RESUMED.get() or (out and user_path(out, "flaws"))
     folder = None
     with work:
         if place:

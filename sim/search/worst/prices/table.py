@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import os
 from collections.abc import Mapping, Sequence
-from pathlib import Path
 from typing import Any
 
 import polars as pl
 
 from sim.answers.work import SearchProgress, Work, Workers
+from sim.paths import user_path
 from sim.record.folder.naming import folder_name
 from sim.scenario.loading.load import scenario_of
 from sim.scenario.model import Scenario
@@ -96,7 +96,7 @@ def price_attacks(
     with Work(workers, progress, None, problems) as work:
         full = full_network(loaded)
         rows = []
-        folder = Path(out, folder_name(loaded.name))
+        folder = user_path(out, folder_name(loaded.name))
         folder.mkdir(parents=True, exist_ok=True)
         runs = AttackRuns(work, folder, "price", loaded)
         for name in names:

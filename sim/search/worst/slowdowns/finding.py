@@ -10,7 +10,7 @@ from typing import Any
 
 from sim.analysis.card import TextTable
 from sim.analysis.formatting import number_text, plural, time_text
-from sim.record.folder.store import write_text
+from sim.record.folder.naming import write_new_file
 from sim.scenario.loading.own import seen_from
 from sim.search.text import flow, scenario_text
 
@@ -105,7 +105,7 @@ class Slowdown:
         name = f"{self.plain['name'][:30]}-{file.stem[:29]}"
         plain = {"name": name, "title": title, "question": question}
         plain |= {key: value for key, value in self.plain.items() if key != "name"}
-        write_text(file, scenario_text(seen_from(file.parent, plain)))
+        file = write_new_file(file, scenario_text(seen_from(file.parent, plain)))
         return replace(self, file=file)
 
     def row(self) -> dict[str, Any]:

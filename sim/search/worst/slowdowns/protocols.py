@@ -12,6 +12,7 @@ import polars as pl
 
 from sim.answers.errors import Problem, Unworkable
 from sim.answers.work import SearchProgress, Work, Workers
+from sim.paths import user_path
 from sim.protocol.units import PPM
 from sim.scenario.model import validate
 from sim.scenario.sections.protocols import Protocol
@@ -105,7 +106,7 @@ def worst_slowdowns(
         ("validators", validators, 4),
     )
     problems: list[Problem] = [(name, f"must be at least {n}") for name, v, n in least if v < n]
-    folder = Path(out)
+    folder = user_path(out)
     rows = []
     with Work(workers, progress, None, problems) as work:
         folder.mkdir(parents=True, exist_ok=True)
@@ -169,9 +170,8 @@ def _cell(search: RuleSearch, network: LoadedNetwork, trials: int, file: Path) -
         "cpu_s": search.runs.cpu_s,
         "errors": "; ".join(search.runs.errors) or None,
     }
-    file.unlink(missing_ok=True)
     if search.found:
         worst = search.found[0].save_scenario(file)
         row |= {"slowdown": worst.slowdown, "how": worst.sentences()}
-        row["scenario"] = file.read_text(encoding="utf-8")
+        row["scenario"] = (worst.file or file).read_text(encoding="utf-8")
     return row

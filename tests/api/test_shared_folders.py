@@ -1,0 +1,101 @@
+"""No request deletes or overwrites the results of another."""
+
+import json
+import shutil
+from pathlib import Path
+
+import polars as pl
+import pytest
+
+import sim
+from sim.record.folder.naming import write_new_file
+from tests.api.test_answers import CASES, FILES, UNSTORED, invoke
+
+QUIET = {"workers": 0, "progress": False}
+DHT = {"nodes": 1024, "lookups": 100, "replicates": 1, **QUIET}
+SECOND_REQUESTS = (
+    "run lab.yaml --seed 2",
+    "dht hierarchy --nodes 1024 --lookups 100 --replicates 1 --workers 0",
+    *(f"{CASES[name]} --seed 2" for name in ("dht", "phase", "baselines", "fuzz", "curve")),
+    "recovery standby.yaml --draws 20 --workers 0",
+    "resilience lab.yaml --no-simulate --largest 1",
+    "resilience lab.yaml --largest 4 --workers 0",
+    "resilience lab.yaml --largest 5 --workers 0",
+    "targets gateways.yaml --workers 0",
+    "targets lab.yaml --workers 0",
+)
+
+
+@pytest.fixture(autouse=True)
+def _empty_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+@pytest.fixture
+def _no_figures(monkeypatch):
+    monkeypatch.setattr("sim.plots.style.save_figure", lambda *_, **__: [])
+
+
+def contents(folder):
+    return {file: file.read_bytes() for file in Path(folder).rglob("*") if file.is_file()}
+
+
+@pytest.mark.slow
+def test_every_command_leaves_all_earlier_results_intact():
+    for name, text in FILES.items():
+        Path(name).write_text(text)
+    kept = {}
+    for command in (*CASES.values(), *SECOND_REQUESTS, "run gateways.yaml"):
+        ran = invoke(*command.split(), "--out", "results", "--json")
+        own = contents(json.loads(ran.stdout)["path"])
+        assert own, command
+        assert not own.keys() & kept.keys(), command
+        kept |= own
+    run = "results/gateways/latest"
+    for command in (*UNSTORED.values(), f"report {run}", f"view {run}"):
+        assert invoke(*command.split()).exit_code in (0, 1, 3), command
+    now = contents(Path("results").absolute()) | contents("results")
+    assert [file for file, content in kept.items() if now.get(file) != content] == []
+
+
+@pytest.mark.integration
+@pytest.mark.usefixtures("_no_figures")
+def test_each_request_has_a_folder_and_the_newest_is_at_the_released_path():
+    first = sim.dht("depth", **DHT)
+    before = contents(first.path)
+    sim.dht("hierarchy", **DHT)
+    assert pl.read_parquet("results/dht/dht_depth.parquet").equals(first.frame())
+    second = sim.dht("depth", seed=2, **DHT)
+    assert not second.frame().equals(first.frame())
+    assert pl.read_parquet("results/dht/dht_depth.parquet").equals(second.frame())
+    assert Path("results/dht/dht_hierarchy.parquet").exists()
+    assert contents(first.path) == before
+    assert sim.open("results/dht").path == second.path
+    assert not Path("results/dht/earlier").exists()
+
+
+@pytest.mark.integration
+@pytest.mark.usefixtures("_no_figures")
+@pytest.mark.parametrize("has_request", [True, False])
+def test_an_answer_of_an_earlier_release_is_saved_before_it_is_replaced(has_request):
+    old = sim.dht("depth", out="old", **DHT)
+    shutil.copytree(old.path, "results/dht")  # Releases stored the answer in that folder itself.
+    if not has_request:
+        Path("results/dht/search.json").unlink()
+    sim.dht("depth", seed=2, **DHT)
+    assert sim.open("results/dht/earlier").frame().equals(old.frame())
+
+
+@pytest.mark.integration
+@pytest.mark.usefixtures("_no_figures")
+def test_resuming_the_parent_folder_finishes_the_newest_request():
+    cut = sim.dht("depth", budget="0 s", **DHT)
+    whole = sim.resume("results/dht", budget="1 h", **QUIET)
+    assert whole.path == cut.path
+    assert pl.read_parquet("results/dht/dht_depth.parquet").equals(whole.frame())
+    assert not Path("results/dht/so_far.parquet").exists()
+
+
+def test_a_finding_never_replaces_another():
+    files = [write_new_file(Path("found.yaml"), text) for text in ("a", "b", "a", "b")]
+    assert [file.name for file in files] == 2 * ["found.yaml", "found_2.yaml"]

@@ -6,6 +6,7 @@ network, and its SVG figures take the page's colours in light and in dark mode.
 
 from __future__ import annotations
 
+import html
 import os
 import re
 import shlex
@@ -18,7 +19,6 @@ from typing import Any, TypeVar
 
 import polars as pl
 from jinja2 import Environment, PackageLoader, StrictUndefined
-from markupsafe import escape
 
 from sim.analysis.card import title_of
 from sim.analysis.diagnosis import Diagnosis
@@ -145,7 +145,7 @@ def write_report(run: Run, out: Path | None = None) -> Path:
 
 def render(run: Run) -> str:
     """Return the report as one HTML page, whose commands name the run without its location."""
-    location = escape(f"{run.path.resolve().parent}{os.sep}")
+    location = html.escape(f"{run.path.resolve().parent}{os.sep}", quote=False)
     page = render_template("report.html.j2", content(run))
     return page.replace(location, "") if len(location) > 1 else page
 

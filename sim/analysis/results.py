@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 
@@ -193,19 +193,31 @@ def stored_result(run: Run, point: int, replicate: int) -> StoredResult | None:
 
 
 def stored_results(run: Run) -> list[StoredResult]:
-    """Return the results of all replicates, including interrupted ones. Raises RunError."""
-    found = (stored_result(run, *place) for place in run.replicates())
-    return [stored for stored in found if stored is not None]
+    """Return the results of all replicates, including interrupted ones. See `results_of`."""
+    return [each for _, each in _read_results(run) if isinstance(each, StoredResult)]
+
+
+def _read_results(run: Run) -> Iterator[tuple[tuple[int, int], StoredResult | str]]:
+    """Yield each replicate with its result, or with the reason why it has none."""
+    for place in run.replicates():
+        try:
+            yield place, stored_result(run, *place) or "it never ended"
+        except RunError as error:
+            if run.state == "complete":
+                raise
+            yield place, str(error)
 
 
 def results_of(run: Run) -> Results:
-    """Read the results of a run's replicates, and note the incomplete ones. Raises RunError."""
+    """Read the results of a run's replicates. Raises RunError if a complete run is damaged.
+
+    In any other run, damaged replicates count as incomplete, because `resume` repeats them.
+    """
     by_place = {}
     damaged = {}
-    for place in run.replicates():
-        stored = stored_result(run, *place)
-        if stored is None:
-            damaged[place] = "it never ended"
+    for place, stored in _read_results(run):
+        if isinstance(stored, str):
+            damaged[place] = stored
         elif stored.result.state != "complete":
             damaged[place] = f"it is {stored.result.state}"
         else:

@@ -81,7 +81,7 @@ def test_show_tells_what_a_study_came_to_and_what_is_missing(
     assert dead.exit_code == 0
     assert ": died, " in dead.stdout
     assert re.search(r"1 +count 7 +2 met +2 \(-1\)", dead.stdout)
-    assert "point 1, replicate 2 is left out: it never ended" in dead.stdout
+    assert "point 1, replicate 2 is left out: " in dead.stdout
     assert f"creto-sim resume {path} runs what is missing" in dead.stdout
     resumed = call("resume", path, *SERIAL)
     assert resumed.exit_code == 0, resumed.output
@@ -152,6 +152,7 @@ def test_what_makes_no_pairs_is_refused(tmp_path: Path, call: Callable[..., Resu
         compare(open_run(left), open_run(swept))
     for file in swept.glob("**/result.json"):
         file.unlink()
+    (swept / "DONE").unlink()
     with pytest.raises(RunError, match="no replicate is complete on both sides"):
         compare(open_run(swept), open_run(swept))
     assert "no such directory" in call("compare", left, tmp_path / "nowhere").stderr

@@ -218,14 +218,14 @@ def test_what_a_damaged_study_still_tells(tmp_path: Path) -> None:
     with pytest.raises(
         RunError, match=r"replicate=001/blocks.parquet: not a complete Parquet file"
     ):
-        opened.table("blocks").collect()
+        opened.table("blocks", point=1).collect()
     assert opened.table("blocks", point=1, replicate=0).collect().height > 0
     results = results_of(opened)
     assert list(results.damaged) == [(0, 0)]
     assert "not JSON" in results.damaged[0, 0]
     assert [row.missing for row in overview(opened)] == [1, 0]
     (path / "summary.json").unlink()
-    with pytest.raises(RunError, match="no summary yet, the run has died"):
+    with pytest.raises(RunError, match=r"no summary\.json yet, the run has died"):
         _ = opened.summary
 
 

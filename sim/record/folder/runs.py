@@ -254,11 +254,6 @@ class Run:
         return self._entries
 
     @property
-    def is_final(self) -> bool:
-        """Whether the manifest lists all that the run will ever contain."""
-        return bool(self.manifest["state"] == "complete")
-
-    @property
     def state(self) -> str:
         """The state: complete, paused, interrupted, failed, running or died."""
         stated = str(self.manifest["state"])
@@ -352,7 +347,7 @@ class Run:
         """Return a file that is written when the run ends. Raises RunError if it is not there."""
         if (file := self.path / name).is_file():
             return file
-        if self.is_final or not self.path.is_dir():
+        if self.state == "complete" or not self.path.is_dir():
             raise RunError(f"{file}: this file is missing; the run has been moved or damaged")
         raise RunError(f"{self.path.name}: no {name} yet, the run {self.standing}")
 
@@ -368,7 +363,7 @@ class Run:
         if point is not None and replicate is not None and (point, replicate) in self._listed:
             return [(point, replicate)]
         places = set(self._listed)
-        if not self.is_final:
+        if self.state != "complete":
             if not self.path.is_dir():
                 raise RunError(f"{self.path}: no such directory; the run has been moved or deleted")
             for p in range(len(self.settings)) if point is None else [point]:
@@ -391,7 +386,9 @@ class Run:
         if stored is None:
             return None
         is_other = (stored.result.point, stored.result.replicate) != (point, replicate)
-        if is_other or (self.is_final and stored.result.digest != (listed or {}).get("digest")):
+        if is_other or (
+            self.state == "complete" and stored.result.digest != (listed or {}).get("digest")
+        ):
             raise RunError(f"{short_name(file)}: this file belongs to another replicate or run")
         return stored
 
@@ -400,7 +397,7 @@ class Run:
         place = point, replicate
         if place not in self._confirmed and (self.folder(*place) / RESULT).exists():
             stored = self.stored_result(*place)
-            if stored and not self.is_final:
+            if stored and self.state != "complete":
                 return {name: each.rows for name, each in stored.result.tables.items()}
             self._confirmed.add(place)
         listed = self._listed.get(place)
@@ -461,7 +458,7 @@ class Run:
         return self._derive(name, point, replicate).lazy()
 
     def _runs(self, point: int | None, replicate: int | None) -> pl.LazyFrame:
-        count = len(self._listed) if self.is_final else None
+        count = len(self._listed) if self.state == "complete" else None
         rows = scan_table(self._final_file("runs.parquet"), TABLES["runs"].names, count)
         if point is not None:
             rows = rows.filter(pl.col("point") == point)

@@ -139,5 +139,5 @@ def test_a_run_that_was_moved_after_opening_is_not_empty(copy):
     run = sim.open_run(copy)
     copy.rename(copy.with_name("elsewhere"))
     for name in ("blocks", "runs", "frame", "results", "summary", "scenario"):
-        with pytest.raises(sim.RunError, match="missing"):
+        with pytest.raises(sim.RunError, match=r"missing|no such directory"):
             READS[name](run)

@@ -54,7 +54,8 @@ def _top_of(grid: Grid, source: TableFile, roles: Roles) -> _Top:
     known = name_counter(source, roles)
     top = header_row(rows, known) if grid.has_lines else 0
     below = rows[top + 1 : top + 2]
-    if below and not known(rows[top]) and not any(rows[top][1:]) and any(below[0][1:]):
+    is_named = known(rows[top]) and not rows[top][0].startswith("#")
+    if below and not is_named and not any(rows[top][1:]) and any(below[0][1:]):
         # A single cell above several columns of data is a title.
         top += is_data(rows, top + 1, is_named=False)
     stated = source.columns or {}

@@ -38,6 +38,7 @@ class ChainExport:
     status: str = ""
     earliest: str = ""
     past_since: int = 0
+    all_seated: bool = False
     changes: str = ""
     remark: str = ""
 

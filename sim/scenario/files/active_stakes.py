@@ -64,7 +64,8 @@ def active_stakes(
         table.fail(f"0 validators have stake; there may be 1 to {MAX_VALIDATORS:,}")
     table.leave_out((row for row, stake in enumerate(rows.amounts) if not stake), "without stake")
     check_listed_once(table, _identities(table, name, free), free)
-    leave_out_unseated(table, rows.amounts)
+    if export is None or not export.all_seated:
+        leave_out_unseated(table, rows.amounts)
     if rows.unit == "%" and whole < 95 and not (table.source.partial or table.source.where):
         table.complain_of_file(
             f"the shares add up to {amount_text(whole)} %, so rows are missing; add them, "

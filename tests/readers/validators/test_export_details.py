@@ -33,6 +33,11 @@ def test_a_consumer_chain_has_the_validators_of_its_provider(module, expected):
     assert stakes({"app_state": {"ccvconsumer": module, **GENUTIL}}) == expected
 
 
+def test_the_seats_of_its_governors_do_not_limit_a_consumer_chain():
+    staking = {"params": {"max_validators": 1}}
+    assert stakes({"app_state": {"ccvconsumer": LENT, "staking": staking}}) == [5, 4]
+
+
 def test_delegations_beside_the_transactions_of_a_genesis_are_refused():
     staking = {"delegations": [{"validator_address": "a", "shares": "5.0"}]}
     assert "`staking.delegations`" in refusal({"app_state": {"staking": staking, **GENUTIL}})

@@ -45,7 +45,7 @@ def test_every_command_leaves_all_earlier_results_intact():
     for name, text in FILES.items():
         Path(name).write_text(text)
     kept = {}
-    for command in (*CASES.values(), *SECOND_REQUESTS, "run gateways.yaml"):
+    for command in (*CASES.values(), *SECOND_REQUESTS, "run gateways.yaml --set compliance={}"):
         ran = invoke(*command.split(), "--out", "results", "--json")
         own = contents(json.loads(ran.stdout)["path"])
         assert own, command

@@ -164,7 +164,8 @@ def _fit(lines: list[str], separator: str, known: Callable[[Row], int]) -> tuple
     except csv.Error:
         return -1, 0, 0
     split = [row for row in rows if len(row) > 1]
-    names = max(map(known, rows if not split and separator == "\t" else split), default=0)
+    whole = [row for row in rows if not "".join(row).startswith("# ")]
+    names = max(map(known, whole if not split and separator == "\t" else split), default=0)
     return names, len(split) * (4 if separator == "," else 5), separator != ","
 
 

@@ -99,7 +99,7 @@ class Answer(Displayed):
             "card": card,
             "figure": self._figure_html(),
             "tables": [*card.tables, *more],
-            "scenario": file.read_text(encoding="utf-8") if file and file.is_file() else "",
+            "scenario": portable(file.read_text("utf-8")) if file and file.is_file() else "",
         }
         return render_template("answer.html.j2", values)
 

@@ -5,10 +5,11 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
 import re
 from base64 import b64encode
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -40,6 +41,20 @@ def read_search(folder: Path) -> dict[str, Any] | None:
     except (AttributeError, ValueError, KeyError, TypeError) as error:
         raise RunError(f"{folder / NAME}: this file is damaged: {error}") from None
     raise RunError(f"{folder / NAME}: this version of creto-sim reads only the format {FORMAT}")
+
+
+def frame_digests(files: Iterable[Path]) -> dict[str, str]:
+    """Return the SHA-256 digests of some files by name."""
+    return {file.name: hashlib.sha256(file.read_bytes()).hexdigest() for file in files}
+
+
+def check_frames(folder: Path, stored: Mapping[str, Any]) -> None:
+    """Raise RunError if a Parquet file of a search has been replaced or damaged."""
+    stated = stored.get("digests", {})
+    files = (folder / Path(name).name for name in stated)
+    for name, digest in frame_digests(filter(Path.is_file, files)).items():
+        if digest != stated.get(name):
+            raise RunError(f"{folder / name}: this file is damaged, or is not the search's own")
 
 
 def newest_request(folder: Path) -> Path:

@@ -465,6 +465,7 @@ class Work(ExitStack):
             "cpu_s": round(self.cpu_s, 3),
             "shares": [key for key, value in answer.values().items() if isinstance(value, Share)],
             "files": [file.name for file in (*written, *files)],
+            "digests": stored.frame_digests(e for e in written if e.suffix == ".parquet"),
         }
         self._store(self._stored | ending | summary_of(answer, relative_paths))
         return answer

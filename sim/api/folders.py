@@ -12,7 +12,14 @@ from typing import Any
 from sim.analysis.frames import csv_text
 from sim.answers.answer import Answer
 from sim.answers.request import code_of_request, read_request
-from sim.answers.stored import StoredAnswer, has_work_left, newest_request, open_stored, read_search
+from sim.answers.stored import (
+    StoredAnswer,
+    check_frames,
+    has_work_left,
+    newest_request,
+    open_stored,
+    read_search,
+)
 from sim.answers.work import RESUMED, SearchProgress, Workers
 from sim.api.results import Result, open_run
 from sim.api.running import resume_study
@@ -49,7 +56,9 @@ def open(path: Answer | Run | str | os.PathLike[str]) -> Answer:
     if not isinstance(path, str | os.PathLike):
         return path if isinstance(path, Answer) else open_run(path)
     folder = newest_request(user_path(path))
-    if (stored := read_search(folder)) is None or stored["state"] == "complete":
+    stored = read_search(folder)
+    check_frames(folder, stored or {})
+    if stored is None or stored["state"] == "complete":
         if is_plan(folder):
             return open_plan(folder)
         if is_capacity(folder):

@@ -71,7 +71,13 @@ class Dimension:
         match = _AMOUNT.fullmatch(text) if len(text) > _FLOAT_DIGITS and not self.rounded else None
         if match is None or (Fraction(match["number"]) * self.units.get(match["unit"], 0)) % 1 == 0:
             return text
-        return f"{without_noise(Decimal(match['number'])):f} {match['unit']}"
+        number = without_noise(Decimal(match["number"]))
+        steps = Fraction(number) * self.units[match["unit"]]
+        # A quotient such as 4 / 3 fills all digits of a float. Rounding it changes under 0.1 %.
+        if _is_printed_float(number) and steps % 1 and steps > 500:
+            exact = round(steps) / Fraction(self.units[match["unit"]])
+            number = Decimal(exact.numerator) / exact.denominator
+        return f"{number:f} {match['unit']}"
 
     def unit(self, spelling: str) -> str:
         """Return the canonical unit for a spelling, or the spelling itself if it is not known."""
@@ -142,14 +148,17 @@ class Dimension:
         return f"is not a unit of {self.phrase}; units: {', '.join(self.units)}"
 
 
+def _is_printed_float(number: Decimal) -> bool:
+    return _FLOAT_DIGITS <= len(number.as_tuple().digits) <= 17
+
+
 def without_noise(number: Decimal) -> Decimal:
     """Return 0.3 for 0.30000000000000004, and a number that is not such a near miss as it is.
 
     Noise needs as many digits as a float prints, and a run of zeros or nines before it. A single
     operation spoils only the digits after the 15th, but a long sum or a difference spoils more.
     """
-    is_printed_float = _FLOAT_DIGITS <= len(number.as_tuple().digits) <= 17
-    if is_printed_float and number != number.to_integral_value():
+    if _is_printed_float(number) and number != number.to_integral_value():
         for digits in (_FLOAT_DIGITS, 12):
             rounded = Context(prec=digits).normalize(number)
             if len(rounded.as_tuple().digits) <= digits - 2:

@@ -74,6 +74,9 @@ def test_a_run_survives_an_archive_and_other_line_ends(home, line_end):
 def test_a_report_shows_no_absolute_path(home, monkeypatch):
     monkeypatch.setattr("sim.export.report.page.can_draw", lambda: False)
     out = home / "my results"
-    answers = sim.run(NET, out), sim.fuzz("pbft", runs=1, out=out, **QUIET)
+    (home / "stakes.csv").write_bytes(STAKES)
+    run = sim.run({**NET, "validators": {"file": home / "stakes.csv"}}, out)
+    answers = run, sim.fuzz("pbft", runs=1, out=out, **QUIET)
     for page in (answers[0].view().path, *(each.report() for each in answers)):
         assert "my results" not in page.read_text(encoding="utf-8")
+        assert str(home) not in page.read_text(encoding="utf-8")

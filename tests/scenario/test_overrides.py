@@ -71,6 +71,8 @@ def test_axes_follow_the_items_of_a_list():
         ("validators.count", 0.07 * 100, 7),
         ("validators.count", f"{0.07 * 100}", 7),
         ("validators.count", np.int32(7), 7),
+        ("duration", f"{4000 / 3} ms", "1333.333333 ms"),
+        ("weights.cap", f"{100 / 3} %", "33.3333 %"),
     ],
 )
 def test_computed_values_equal_plain_ones(key, computed, plain):
@@ -79,7 +81,7 @@ def test_computed_values_equal_plain_ones(key, computed, plain):
     assert net.with_sweep({key: [computed]}).digest == net.with_sweep({key: [plain]}).digest
 
 
-@pytest.mark.parametrize("text", ["0.3000000001 s", f"{1 / 3} s", "1.5 ns", "100.0000000001 s"])
+@pytest.mark.parametrize("text", ["0.3000000001 s", f"{4 / 3} ns", "1.5 ns", "100.0000000001 s"])
 def test_a_value_that_is_really_too_fine_is_refused(text):
     with pytest.raises(sim.ScenarioErrors, match="finer than"):
         sim.load_scenario(NET, {"duration": text})

@@ -73,7 +73,7 @@ from sim.export.report.study import study_section
 from sim.monitor.verdict import VerdictLine, tally
 from sim.plots.catalogue import REPORT_PLOTS
 from sim.plots.style import can_draw, svg
-from sim.record.folder.runs import Run, RunError, restored_metrics
+from sim.record.folder.runs import Run, RunError, portable, restored_metrics
 from sim.record.folder.store import write_text
 from sim.record.metrics.asked import metric_named
 from sim.record.metrics.outcomes import GROUPS, OUTCOMES
@@ -260,7 +260,7 @@ def _how_to_repeat(run: Run, scenario: Scenario) -> dict[str, Any]:
         "digest": run.digest or "none: the run did not end",
         "seed": scenario.seed,
         "versions": sorted(manifest["versions"].items()),
-        "scenario": run.scenario_text,
+        "scenario": portable(run.scenario_text),
     }
 
 

@@ -44,6 +44,8 @@ def clean(cell: str) -> str:
 @lru_cache(maxsize=1 << 13)
 def spellings_of(header: str) -> tuple[str, ...]:
     """Return a header folded: as it is, without units, without brackets, and without both."""
+    if header == "__name__":  # Prometheus stores the name of the metric under this label.
+        return 4 * (header,)
     bare = BRACKETS.sub("", header[:200])
     names = header, notation(header, is_header=True).name, bare, notation(bare, is_header=True).name
     return tuple(map(folded, names))

@@ -16,7 +16,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -30,11 +30,11 @@ from sim.record.folder.errors import NotRecorded as NotRecorded
 from sim.record.folder.errors import RunError as RunError
 from sim.record.folder.locks import lock_is_held
 from sim.record.folder.store import write_json
-from sim.record.folder.table_files import scan_table, short_name
+from sim.record.folder.table_files import check_not_swapped, scan_table, short_name
 from sim.record.forked_process import refuse_broken_fork
 from sim.record.metrics.histogram import from_upper_edge
 from sim.record.tables.definitions import DERIVED, DERIVED_FROM, TABLES, TableDefinition, table_of
-from sim.record.tables.digests import TableDigest, canonical, replicate_digest
+from sim.record.tables.digests import SMALL_ROWS, TableDigest, canonical, replicate_digest
 from sim.record.tables.recorder import PARTS, Window
 from sim.scenario.loading.run_folders import resolve_latest
 from sim.scenario.sections.checks import is_part_of_whole
@@ -238,6 +238,9 @@ class Run:
     path: Path
     manifest: Mapping[str, Any]
     _entries: dict[tuple[int, int], Mapping[str, Any]] = field(
+        default_factory=dict, init=False, repr=False, compare=False
+    )
+    _digests_by_size: dict[tuple[str, int], set[str]] = field(
         default_factory=dict, init=False, repr=False, compare=False
     )
     _confirmed: set[tuple[int, int]] = field(
@@ -472,13 +475,26 @@ class Run:
         if name in DERIVED and not (whole.exists() if counts is None else name in counts):
             return self._derived_rows(name, point, replicate)
         if counts is not None:
-            return scan_table(whole, table.names, counts[name]) if counts.get(name) else None
+            rows = scan_table(whole, table.names, counts[name]) if counts.get(name) else None
+            if rows is not None and (others := self._lookalikes(name, point, replicate)):
+                check_not_swapped(whole, table, _with_current_enums(rows, table), others)
+            return rows
         if whole.exists():
             return scan_table(whole, table.names, None)
         parts = sorted((whole.parent / PARTS).glob(f"{name}-*.parquet"))
         flushed = [each for each in parts if each.stem.removeprefix(f"{name}-").isdecimal()]
         scans = [scan_table(each, table.names, None) for each in flushed]
         return canonical(table, pl.concat(scans)).lazy() if scans else None
+
+    def _lookalikes(self, name: str, point: int, replicate: int) -> Set[str]:
+        """Return a small table's digests in the other replicates where it has as many rows."""
+        own = self._listed.get((point, replicate), {}).get("tables", {}).get(name)
+        if own is None or own["rows"] > SMALL_ROWS or self.state != "complete":
+            return frozenset()
+        if not self._digests_by_size:
+            for (*_, table), (rows, digest) in self.digests().items():
+                self._digests_by_size.setdefault((table, rows), set()).add(digest)
+        return self._digests_by_size[name, own["rows"]] - {own["digest"]}
 
     def _derive(self, name: str, point: int, replicate: int) -> pl.DataFrame:
         """Return a derived table that was not stored. Only the API's subclass can compute it."""

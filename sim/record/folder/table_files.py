@@ -1,19 +1,22 @@
 """Find the Parquet files of a stored table, and check them against its recorded row count.
 
-The checks read only the files' footers. `creto-sim verify` also checks their contents.
+Only footers are read, except of small tables whose row count does not tell the replicates apart.
+`creto-sim verify` checks all contents.
 """
 
 from __future__ import annotations
 
 import os
 import re
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from functools import lru_cache
 from pathlib import Path
 
 import polars as pl
 
 from sim.record.folder.errors import RunError
+from sim.record.tables.definitions import TableDefinition
+from sim.record.tables.digests import digest_sorted
 
 _ADVICE = (
     "Copy the run again, or repeat it. Other tables can still be read, as can other replicates "
@@ -50,6 +53,14 @@ def scan_table(path: Path, columns: Sequence[str], rows: int | None) -> pl.LazyF
             + _ADVICE
         )
     return pl.concat([pl.scan_parquet(file, glob=False) for file in files])
+
+
+def check_not_swapped(
+    path: Path, table: TableDefinition, rows: pl.LazyFrame, others: Container[str]
+) -> None:
+    """Raise RunError if a table has one of the digests of other replicates."""
+    if digest_sorted(table, rows.collect()).digest in others:
+        raise RunError(f"{short_name(path)}: this file belongs to another replicate. {_ADVICE}")
 
 
 def _part_name(folder: Path, number: int) -> str:

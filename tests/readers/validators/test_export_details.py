@@ -253,3 +253,10 @@ def test_a_prometheus_result_has_one_validator_for_each_series():
     assert stakes(ranges, where={"time": "60"}, **keys) == [5, 7]
     mixed = ({"metric": {"__name__": name}, "value": [60, "5"]} for name in ("power", "height"))
     assert "`where: {__name__: power}`" in refusal(answer(*mixed), **keys)
+
+
+def test_the_name_of_a_metric_is_not_that_of_a_validator():
+    labels = ({"__name__": "voting_power", "moniker": name} for name in "ab")
+    series = [{"metric": each, "value": [1735689600, "5"]} for each in labels]
+    roster = read({"data": {"result": series}}, columns={"stake": "value"})
+    assert roster.labels["name"] == ("a", "b")

@@ -135,6 +135,16 @@ def test_swapped_replicates_are_refused(originals, tmp_path):
         sim.open_run(point.parent).table("blocks")
 
 
+def test_a_table_of_another_replicate_is_refused_although_it_is_as_long(originals, tmp_path):
+    run = sim.open_run(shutil.copytree(originals[1][0], tmp_path / "study"))
+    first, second = (entry["tables"] for entry in run.manifest["digests"][:2])
+    alike = (n for n in first.keys() & second.keys() if first[n]["rows"] == second[n]["rows"])
+    name = min(each for each in alike if first[each] != second[each] and each != "commits")
+    shutil.copy(run.folder(0, 0) / f"{name}.parquet", run.folder(0, 1))
+    with pytest.raises(sim.RunError, match=rf"{name}\.parquet: this file belongs to another"):
+        run.table(name)
+
+
 def test_a_run_that_was_moved_after_opening_is_not_empty(copy):
     run = sim.open_run(copy)
     copy.rename(copy.with_name("elsewhere"))

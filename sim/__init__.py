@@ -57,6 +57,7 @@ if TYPE_CHECKING:
     from sim.api.scenarios import Scenario, load_scenario
     from sim.api.this_machine import bench, calibrate
     from sim.docs.lookup import explain
+    from sim.protocol.policies import ForkRule, QuorumRule, WeightRule
     from sim.record.folder.runs import RunError
     from sim.search.capacity.search import Capacity, capacity, open_capacity
     from sim.search.explore.portfolio import Explored, explore
@@ -80,9 +81,11 @@ __all__ = [
     "Curves",
     "Explored",
     "Fit",
+    "ForkRule",
     "Interrupted",
     "Network",
     "Plan",
+    "QuorumRule",
     "Resilience",
     "Result",
     "RunError",
@@ -90,6 +93,7 @@ __all__ = [
     "ScenarioErrors",
     "Share",
     "StoredAnswer",
+    "WeightRule",
     "WorkerPool",
     "Worst",
     "__version__",

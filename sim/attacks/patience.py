@@ -11,6 +11,7 @@ from sim.attacks.leading import Equivocate
 from sim.attacks.silence import Silent, without_messages
 from sim.attacks.triggers import next_height, reputation_ppm
 from sim.attacks.voting import DoubleVote
+from sim.protocol.adaptive_quorum import MOST_LEVELS
 from sim.protocol.effects import ViewChanged
 from sim.protocol.events import Event
 from sim.settings.errors import Finding
@@ -107,7 +108,7 @@ class LevelThenSilence(ValidatorAttack):
     decides = EVERYTHING
     provokers: Annotated[int, Count(1, MAX_VALIDATORS)]
     """Number of attackers that vote twice. They are the attackers with the lowest ids."""
-    level: Annotated[int, Count(1, 2)] = 2
+    level: Annotated[int, Count(1, MOST_LEVELS - 1)] = 2
     """The quorum level at which the remaining attackers fall silent."""
 
     def prepare(self) -> None:

@@ -10,6 +10,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Annotated, Literal, TypeAlias
 
+from sim.protocol.adaptive_quorum import MOST_LEVELS
 from sim.settings.fields import ByKey, Count, settings, share
 from sim.world.chance import Chance, mix
 
@@ -40,10 +41,10 @@ class Range:
 class LevelRange:
     """A range of quorum levels that includes both ends."""
 
-    at_least: Annotated[int, Count(0, 2)] = 0
+    at_least: Annotated[int, Count(0, MOST_LEVELS - 1)] = 0
     """Lowest quorum level of the range."""
-    at_most: Annotated[int, Count(0, 2)] = 2
-    """Highest quorum level of the range."""
+    at_most: Annotated[int, Count(0, MOST_LEVELS - 1)] = 2
+    """Highest quorum level of the range. State it if `quorum.levels` has more than three."""
 
 
 @settings

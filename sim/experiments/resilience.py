@@ -326,7 +326,11 @@ class Resilience(Answer):
         level = highest_level(self.scenario, self.scenario.validators.count)
         if level == self.scenario.quorum.initial_level:
             return self._spare
-        return self.total_weight - quorum_weight(self.total_weight, level)
+        return self._spare_at(level)
+
+    def _spare_at(self, level: int) -> int:
+        total = self.total_weight
+        return total - quorum_weight(total, level, self.scenario.quorum.levels_ppm)
 
     def _share(self, weight: int) -> str:
         percent = 100 * weight / self.total_weight
@@ -493,7 +497,9 @@ class Resilience(Answer):
             yield f"*: by arithmetic, {UNCONFIRMED}."
         if any(each.has_risen and each.chain == HALTS for each in shown.values()):
             yield "A chain may commit for a while before it halts, until the adaptive quorum rises."
-        if MAY_HALT in outcomes:
+        if MAY_HALT in outcomes and self.scenario.quorum.rule is not None:
+            yield "may halt: cannot tell whether `quorum.rule` will ever choose too high a level."
+        elif MAY_HALT in outcomes:
             yield (
                 "may halt: the adaptive quorum can rise beyond the weight that is left, depending "
                 "on the time of the loss and on the leaders; see `quorum.adaptive`."
@@ -520,7 +526,7 @@ class Resilience(Answer):
         """Warn that the score of stability leaves the first quorum without any real loss."""
         baseline, level = (level_by_stability(self.scenario, absent_ppm) for absent_ppm in (0, 1))
         if level > self.scenario.quorum.initial_level:
-            spare = self.total_weight - quorum_weight(self.total_weight, level)
+            spare = self._spare_at(level)
             when = "the first epoch" if baseline == level else "a single missed vote"
             yield (
                 f"quorum.stability: the answer is for the quorum at genesis. After {when}, the "

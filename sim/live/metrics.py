@@ -56,7 +56,7 @@ SERVED = {
     "commit_age": "time since this process last committed a block, or else since it started",
     "block_latency_p99": "99th percentile of the time from seeing a proposal to committing it",
     "certificate_latency_p99": "99th percentile of the time from a proposal to its certificate",
-    "quorum_level": "quorum level of this validator's epoch: 0, 1 or 2",
+    "quorum_level": "quorum level of this validator's epoch, from 0",
     "quorum_rise": "levels by which the quorum is above that of the first epoch",
     "members_lost": "validators that have lost their voting weight",
     "proven_weight": "weight of the validators against which this validator has seen proof",

@@ -27,6 +27,7 @@ from sim.protocol.gate import (
 )
 from sim.protocol.ledger import Ledger
 from sim.protocol.multi_signature import bitmap_weight
+from sim.protocol.policies import ForkRule
 from sim.protocol.state_sync.messages import EpochStart
 from sim.protocol.types import BlockId, EpochParameters, EpochProof, PayloadRef, ValidatorId, digest
 from sim.protocol.units import PPM
@@ -41,15 +42,22 @@ class Chain:
     """A validator's block tree, and the commits and epoch changes that its certificates imply."""
 
     def __init__(
-        self, ledger: Ledger, *, keep: int, on_safety_violation: str, margin_ppm: int | None = None
+        self,
+        ledger: Ledger,
+        *,
+        keep: int,
+        on_safety_violation: str,
+        margin_ppm: int | None = None,
+        fork_rule: ForkRule | None = None,
     ) -> None:
         self.ledger = ledger
         self._margin_ppm = margin_ppm
+        self._fork_rule = fork_rule
         self._on_violation = on_safety_violation
         self._keep = keep
         self._gates: dict[int, Gate] = {}
         first = genesis(ledger.genesis_block)
-        self.tree = BlockTree(first, self._qc_weight, keep=keep)
+        self.tree = BlockTree(first, self._qc_weight, keep=keep, rule=fork_rule)
         self.proofs: dict[int, VerifiedProof] = {}
         self.history: dict[int, EpochStart] = {}
         """The starts of the last `keep` epochs, for peers that need a snapshot."""
@@ -294,7 +302,7 @@ class Chain:
             self._gates = {epoch.epoch: self.gate}
             self.proofs.clear()
             self.pending.clear()
-        self.tree = BlockTree(block, self._qc_weight, keep=self._keep)
+        self.tree = BlockTree(block, self._qc_weight, keep=self._keep, rule=self._fork_rule)
         self.tree.certify(qc)
         self.high_qc = qc
         self.pending = {key: each for key, each in self.pending.items() if each.view > qc.view}

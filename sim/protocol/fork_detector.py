@@ -29,6 +29,7 @@ from typing import Final, NamedTuple
 from sim.protocol.effects import Forked
 from sim.protocol.evidence import vote_rule
 from sim.protocol.gate import VerifiedBlock, VerifiedQC, justification
+from sim.protocol.policies import Branch, ForkRule, LongestBranch
 from sim.protocol.types import BlockId, PayloadRef
 
 TWINS = 4
@@ -93,12 +94,18 @@ class BlockTree:
     """
 
     def __init__(
-        self, root: VerifiedBlock, weigh: Callable[[VerifiedQC], int], *, keep: int = 128
+        self,
+        root: VerifiedBlock,
+        weigh: Callable[[VerifiedQC], int],
+        *,
+        keep: int = 128,
+        rule: ForkRule | None = None,
     ) -> None:
         node = TreeNode(root, _FINAL, None)
         node.marked = True
         self._nodes = {root.id: node}
         self._weigh = weigh
+        self._rule = rule or LongestBranch()
         self._keep = keep
         self._chain = deque([node])
         self._by_place = {root.place: node}
@@ -261,7 +268,7 @@ class BlockTree:
     def fork_choice(self) -> BlockId:
         """Return the best certified descendant of the final block, or else the final block.
 
-        The order of preference is the latest epoch, the greatest height, the most vote weight since
+        The order of preference is the latest epoch, the fork rule's score of the branch since
         the final block, and the lowest id. The epoch comes first because the blocks that follow the
         previous epoch's last one are discarded. Only descendants of the final block are considered,
         so no length or weight can override finality.
@@ -320,7 +327,7 @@ class BlockTree:
     def advantage(self, conflicting: BlockId) -> int:
         """Return how much more vote weight the winner of `reconcile` has than the loser.
 
-        The result is negative if the winner is longer but lighter.
+        The result is negative if the fork rule prefers the lighter branch.
         """
         tip = self._chain[-1]
         other = self._require_node(conflicting)
@@ -328,7 +335,7 @@ class BlockTree:
         assert base is not None, "a dead block's branch is pruned with its fork point"
         ours = self._best_tip(tip, base)
         theirs = self._best_tip(other, base)
-        lead = self._branch_weight(ours, base) - self._branch_weight(theirs, base)
+        lead = self._branch(ours, base).weight - self._branch(theirs, base).weight
         return -lead if self._outranks(theirs, ours, base) else lead
 
     def reconcile(self, conflicting: BlockId) -> Reconciliation:
@@ -397,26 +404,31 @@ class BlockTree:
         return path
 
     def _best_tip(self, start: TreeNode, base: TreeNode) -> TreeNode:
-        """Return the best certified block in the subtree of `start`, or else `start` itself."""
+        """Return the best certified tip in the subtree of `start`, or else `start` itself."""
         best = start
-        for node in _subtree(start):
-            if node.qc is None or node is start:
-                continue
-            if best.qc is None or self._outranks(node, best, base):
-                best = node
+        extended: set[BlockId] = set()
+        for node in reversed(_subtree(start)):
+            if node.block.id not in extended:
+                if node.qc is None or node is start:
+                    continue
+                if best is start or self._outranks(node, best, base):
+                    best = node
+            extended.add(node.block.parent)
         return best
 
     def _outranks(self, one: TreeNode, other: TreeNode, base: TreeNode) -> bool:
-        """Return whether `fork_choice` prefers `one` to `other`, counting votes above `base`."""
+        """Return whether `fork_choice` prefers `one` to `other`, by their branches above `base`."""
         a, b = one.block, other.block
-        if a.epoch != b.epoch or a.height != b.height:  # No need to count votes.
-            return a.epoch > b.epoch or (a.epoch == b.epoch and a.height > b.height)
-        lead = self._branch_weight(one, base) - self._branch_weight(other, base)
-        return lead > 0 or (lead == 0 and a.id < b.id)
+        if a.epoch != b.epoch:
+            return a.epoch > b.epoch
+        first = self._rule.score(self._branch(one, base))
+        second = self._rule.score(self._branch(other, base))
+        return bool(first > second or (first == second and a.id < b.id))
 
-    def _branch_weight(self, node: TreeNode, base: TreeNode) -> int:
-        certificates = (step.qc for step in self._path_between(base, node))
-        return sum(self._weigh(qc) for qc in certificates if qc is not None)
+    def _branch(self, node: TreeNode, base: TreeNode) -> Branch:
+        path = self._path_between(base, node)
+        weight = sum([self._weigh(step.qc) for step in path if step.qc is not None])
+        return Branch(tuple([step.block for step in path]), weight)
 
     def _finalize_child(self, parent: TreeNode, node: TreeNode) -> None:
         node.state = _FINAL

@@ -247,7 +247,8 @@ class Ledger:
 
     def _epoch_of(self, state: LedgerState) -> NextEpoch:
         """Return the parameters of the epoch to which the next block after a state belongs."""
-        return _derive_epoch(state, self._leader_seed(state.root, state.epoch - 1))
+        beacon = self._leader_seed(state.root, state.epoch - 1)
+        return _derive_epoch(state, beacon, self.parameters.quorum.levels_ppm)
 
     def next_epoch(self, root: Block) -> NextEpoch:
         """Return the parameters of the epoch that starts at `root`, and any change of level.
@@ -492,7 +493,9 @@ def _close_epoch(state: LedgerState, root: BlockId, parameters: LedgerParameters
     table = accounts.weights
     if not kept:
         table = weight_table(voting, scores.scores, uptimes, parameters.weights)
-        if parameters.max_join_ppm is not None:
+        if not table.total:  # A rule has given weight only to members below the limit on uptime.
+            kept, table = True, accounts.weights
+        elif parameters.max_join_ppm is not None:
             held = stakes.without_unbonded(weights, accounts.stake, state.epoch, terms)
             table = limit_churn(held, table, parameters.max_join_ppm, parameters.weights.cap_ppm)
     window = parameters.quorum.window_epochs if parameters.quorum.distinct_offenders else 0
@@ -591,14 +594,14 @@ def _activities(
     ]
 
 
-def _derive_epoch(state: LedgerState, beacon: bytes) -> NextEpoch:
+def _derive_epoch(state: LedgerState, beacon: bytes, levels_ppm: tuple[int, ...]) -> NextEpoch:
     """Return the parameters of the epoch that starts at this state."""
     accounts = state.books
     root = state.root
     old = accounts.old_level
     new = accounts.level.level
     table = accounts.weights
-    quorum = quorum_weight(table.total, new)
+    quorum = quorum_weight(table.total, new, levels_ppm)
     join = table.total - quorum
     place = (state.epoch, root, state.root_height)
     pinned = EpochParameters(*place, table, new, quorum, join, beacon, accounts.draw_weights)

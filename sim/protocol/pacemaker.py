@@ -13,6 +13,7 @@ from typing import Final, NamedTuple, TypeAlias
 
 from sim.protocol.effects import SetTimer, ViewChanged
 from sim.protocol.multi_signature import AcceptedTimeout, RejectedVote, TimeoutCollector
+from sim.protocol.policies import ForkRule
 from sim.protocol.state_sync.messages import StateSyncParameters
 from sim.protocol.types import EpochParameters, Timeout, ValidatorId, WeightTable, digest
 from sim.protocol.units import PPM, SECOND_NS
@@ -75,6 +76,8 @@ class ConsensusParameters:
     """The reaction to conflicting commits: halt or reconcile."""
     fork_margin_ppm: int | None = None
     """The share of the total weight by which a branch must be heavier to win a reconciliation."""
+    fork_rule: ForkRule | None = None
+    """The rule that ranks branches, if it is not `LongestBranch`."""
 
     def __post_init__(self) -> None:
         if self.leader not in ("weighted", "round_robin", "shuffled"):

@@ -336,7 +336,7 @@ class EpochParameters:
     root_height: int
     weights: WeightTable
     level: int
-    """The quorum level: an index into `adaptive_quorum.LEVELS` (67 %, 75 % and 82 %)."""
+    """The quorum level: an index into `QuorumParameters.levels_ppm`."""
     quorum: int
     """The minimum weight of a certificate: ceil(q W), for quorum share q and total weight W."""
     join: int

@@ -221,6 +221,7 @@ class Validator:
             keep=parameters.store_blocks,
             on_safety_violation=parameters.on_safety_violation,
             margin_ppm=parameters.fork_margin_ppm,
+            fork_rule=parameters.fork_rule,
         )
         self._reset_volatile()
 

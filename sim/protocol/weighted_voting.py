@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from sim.protocol.policies import Member, WeightRule
 from sim.protocol.types import WEIGHT_UNIT, WeightTable
 from sim.protocol.units import PPM
 
@@ -26,7 +27,8 @@ class WeightParameters:
     `raw_scores` divides only the stake by its total, and adds the two scores as they are.
 
     A validator whose uptime is below `min_uptime_ppm` has no weight. With `one_vote_each`, all who
-    have any weight get the same, so that a quorum is a number of nodes.
+    have any weight get the same, so that a quorum is a number of nodes. A `rule` replaces the
+    formula, but neither the cap nor the limit on uptime.
     """
 
     stake_ppm: int = 400_000
@@ -36,6 +38,7 @@ class WeightParameters:
     combine: str = "additive"
     min_uptime_ppm: int = 0
     one_vote_each: bool = False
+    rule: WeightRule | None = None
 
     def __post_init__(self) -> None:
         coefficients = (self.stake_ppm, self.reputation_ppm, self.uptime_ppm)
@@ -45,6 +48,24 @@ class WeightParameters:
             raise ValueError(f"cap_ppm {self.cap_ppm} must be within 1..{PPM}")
         if self.combine not in COMBINE:
             raise ValueError(f"combine {self.combine!r} must be one of {COMBINE}")
+
+
+class Phase7Weights(WeightRule):
+    """The built-in formulas. A component that is 0 for all members is left out."""
+
+    def __init__(self, parameters: WeightParameters) -> None:
+        self._parameters = parameters
+
+    def weigh(self, members: Sequence[Member]) -> list[int]:
+        parameters = self._parameters
+        _, *columns = zip(*members, strict=True)
+        if parameters.combine == "additive":
+            raw = _additive(columns, parameters)
+        elif parameters.combine == "raw_scores":
+            raw = _raw_scores(columns, parameters)
+        else:
+            raw = _stake_times_scores(columns, parameters)
+        return [min(share, 1) for share in raw] if parameters.one_vote_each else raw
 
 
 def effective_cap_ppm(positive: int, parameters: WeightParameters) -> int:
@@ -67,25 +88,19 @@ def weight_table(
 
     Stakes are in stake units, and reputations and uptimes in ppm. The sequences must have equal
     lengths and no negative values. A validator without stake is not a member: its weight is 0, and
-    its reputation and uptime are ignored. A component that is 0 for all members is left out, and
-    the others keep their proportions. Without members, all weights are 0.
+    its reputation and uptime are ignored. Without members, all weights are 0.
     """
     if not len(stakes) == len(reputations) == len(uptimes):
         raise ValueError(f"lengths differ: {len(stakes)}, {len(reputations)}, {len(uptimes)}")
-    members = [i for i, stake in enumerate(stakes) if stake > 0]
-    columns = [[values[i] for i in members] for values in (stakes, reputations, uptimes)]
-    if members and min(map(min, columns)) < 0:
+    accounts = enumerate(zip(stakes, reputations, uptimes, strict=True))
+    members = tuple(Member(who, *account) for who, account in accounts if account[0] > 0)
+    if any(min(member) < 0 for member in members):
         raise ValueError("reputation and uptime must not be negative")
-    if parameters.combine == "additive":
-        raw = _additive(columns, parameters)
-    elif parameters.combine == "raw_scores":
-        raw = _raw_scores(columns, parameters)
-    else:
-        raw = _stake_times_scores(columns, parameters)
+    raw = (parameters.rule or Phase7Weights(parameters)).weigh(members) if members else ()
     weights = [0] * len(stakes)
-    for i, share in zip(members, raw, strict=True):
-        if uptimes[i] >= parameters.min_uptime_ppm:
-            weights[i] = min(share, 1) if parameters.one_vote_each else share
+    for member, share in zip(members, raw, strict=True):
+        if member.uptime_ppm >= parameters.min_uptime_ppm:
+            weights[member.id] = share
     return capped_table(weights, parameters.cap_ppm)
 
 
@@ -95,7 +110,7 @@ def capped_table(raw: list[int], cap_ppm: int) -> WeightTable:
     return WeightTable(tuple(weights), sum(weights))
 
 
-def _additive(columns: list[list[int]], parameters: WeightParameters) -> list[int]:
+def _additive(columns: list[tuple[int, ...]], parameters: WeightParameters) -> list[int]:
     """Return the numerators of c_s s/S + c_r r/R + c_u u/U over the common denominator S R U."""
     coefficients = (parameters.stake_ppm, parameters.reputation_ppm, parameters.uptime_ppm)
     sums = [sum(column) or 1 for column in columns]
@@ -104,7 +119,7 @@ def _additive(columns: list[list[int]], parameters: WeightParameters) -> list[in
     return [s * a + r * b + u * c for a, b, c in zip(*columns, strict=True)]
 
 
-def _raw_scores(columns: list[list[int]], parameters: WeightParameters) -> list[int]:
+def _raw_scores(columns: list[tuple[int, ...]], parameters: WeightParameters) -> list[int]:
     """Return the numerators of c_s s/S + c_r r + c_u u over the common denominator S."""
     total = sum(columns[0])
     s = parameters.stake_ppm * PPM
@@ -113,7 +128,7 @@ def _raw_scores(columns: list[list[int]], parameters: WeightParameters) -> list[
     return [s * a + r * b + u * c for a, b, c in zip(*columns, strict=True)]
 
 
-def _stake_times_scores(columns: list[list[int]], parameters: WeightParameters) -> list[int]:
+def _stake_times_scores(columns: list[tuple[int, ...]], parameters: WeightParameters) -> list[int]:
     base = parameters.stake_ppm * PPM
     r = parameters.reputation_ppm
     u = parameters.uptime_ppm

@@ -14,9 +14,11 @@ from typing import Annotated, Any, Literal, NamedTuple, TypeAlias
 from sim.attacks.kinds import Attack
 from sim.faults.effects import with_own_classes
 from sim.faults.kinds import AnyFault
+from sim.protocol.rules import AuthorError
 from sim.scenario.files.placing import complete_validators
 from sim.scenario.formats import filling
 from sim.scenario.formats.defaults import FIRST_FORMAT
+from sim.scenario.notes.exposure import genesis_weights
 from sim.scenario.rules.applied import broken_rules
 from sim.scenario.rules.rulebook import inside
 from sim.scenario.sections.alerts import Alerts, block_interval_ns, rules_in_force
@@ -26,6 +28,7 @@ from sim.scenario.sections.chain import (
     LedgerSettings,
     NetworkSettings,
     OperationSettings,
+    OwnRule,
     Quorum,
     Validators,
     Weights,
@@ -94,7 +97,7 @@ class Scenario:
     weights: Weights = Weights()
     """How stake, reputation and uptime combine into voting weight."""
     quorum: Quorum = Quorum()
-    """When the quorum rises from 67 % to 75 % or 82 %, and when it comes back down."""
+    """The quorum levels, when the quorum rises, and when it comes back down."""
     ledger: LedgerSettings = LedgerSettings()
     """Rules for staking, slashing, jail and reputation."""
     operations: tuple[OperationSettings, ...] = ()
@@ -180,6 +183,15 @@ class Scenario:
     def to_yaml(self) -> str:
         """Return every field, defaults included, as YAML that loads to an equal scenario."""
         return yaml_text(to_plain(self))
+
+    def own_rules(self) -> dict[str, OwnRule]:
+        """Return the custom weight, quorum and fork rules that are stated, by their keys."""
+        rules = {
+            "weights.rule": self.weights.rule,
+            "quorum.rule": self.quorum.rule,
+            "consensus.fork_choice": self.consensus.fork_choice,
+        }
+        return {key: rule for key, rule in rules.items() if rule is not None}
 
     def alert_rules(self) -> tuple[AlertRule, ...]:
         """Return the alert rules that runs evaluate and that `export` writes."""
@@ -332,8 +344,12 @@ def validate(
     return Scenario(**{item.name: valid[yaml_key(item.name)] for item in fields(Scenario)}), []
 
 
-def own_fault_findings(scenario: Scenario) -> list[Finding]:
-    """Apply the rules again, now that the classes of the user's faults say what these do."""
+def own_class_findings(scenario: Scenario) -> list[Finding]:
+    """Apply the rules again, now that the user's faults and weight rule say what they do."""
+    try:
+        genesis_weights(scenario.validators, scenario.weights, ledger=scenario.ledger)
+    except AuthorError as error:
+        return [(("weights", "rule", "kind"), str(error))]
     valid = filling.sections_of(scenario)
     return _broken_rules(valid | {"faults": with_own_classes(scenario.faults)})
 

@@ -18,10 +18,11 @@ from sim.engine.probe import Probe
 from sim.monitor.base import Violation
 from sim.monitor.progress import Liveness as LivenessMonitor
 from sim.monitor.verdict import CONFLICT, SAFETY
-from sim.protocol.adaptive_quorum import LEVELS
 from sim.protocol.rules import AuthorError
+from sim.protocol.units import PPM
 from sim.record.tables.recorder import NullRecorder
 from sim.scenario.model import Scenario, validate
+from sim.scenario.notes.exposure import safety_limit_ppm
 from sim.scenario.sections.checks import Safety
 
 ALL_REJOIN = {"metric": "validators_not_rejoined", "at_most": 0}
@@ -123,12 +124,11 @@ def may_disagree(replicate: Replicate) -> bool:
     accountable = replicate.monitors.accountable
     for parameters in replicate.chain_rows.epochs():
         weights = parameters.weights
-        level = parameters.level
-        numerator, denominator = LEVELS[level]
+        limit_ppm = safety_limit_ppm(parameters.level, replicate.scenario.quorum.levels_ppm)
         held = sum(w for i, w in enumerate(weights.weights) if not accountable >> i & 1)
         if replicate.ledger is None:
             if held > weights.total - parameters.quorum:
                 return True
-        elif held * denominator >= (2 * numerator - denominator) * weights.total:
+        elif held * PPM >= limit_ppm * weights.total:
             return True
     return False

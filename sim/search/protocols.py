@@ -28,6 +28,11 @@ def parts_of(protocol: ProtocolLike) -> dict[str, Any]:
     """
     parts: dict[str, Any] = {}
     if isinstance(protocol := _load_protocol(protocol), Scenario):
+        if keys := [*protocol.own_rules(), *(["quorum.levels"] if protocol.quorum.levels else [])]:
+            raise Unworkable(
+                f"this search builds its own networks, which would lack `{'`, `'.join(keys)}`: "
+                "test custom rules with `run` or `worst`"
+            )
         plain = to_plain(protocol)
         protocol = plain.pop("protocol")
         for (section, _), part in own.own_parts(plain):

@@ -40,7 +40,7 @@ Patch = pytest.MonkeyPatch
 def quorum_off_by_one(patch: Patch) -> None:
     """One vote less than the ratio asks for."""
     sound = ledger_module.quorum_weight
-    patch.setattr(ledger_module, "quorum_weight", lambda w, level: sound(w, level) - w // 5)
+    patch.setattr(ledger_module, "quorum_weight", lambda w, *level: sound(w, *level) - w // 5)
 
 
 def stale_timer(patch: Patch) -> None:

@@ -84,8 +84,9 @@ class RunCourse:
     def __init__(self, recorded: Recorded) -> None:
         self.recorded = recorded
         streams = Chance(recorded.scenario.seed, recorded.data.replicate)
-        self.scenario = with_numbered_attackers(recorded.scenario, streams)
-        self._census = census_of(self.scenario, streams)
+        numbered = with_numbered_attackers(recorded.with_known_weights(), streams)
+        self._census = census_of(numbered, streams)
+        self.scenario = replace(numbered, weights=recorded.scenario.weights)
         self._census.regions = validator_regions(self.scenario)
         self.regions = [site.partition("/")[0] for site in self._census.regions]
         self.places = list(map(place_texts(self.regions).__getitem__, self.regions))

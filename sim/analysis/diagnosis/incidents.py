@@ -21,7 +21,6 @@ from sim.analysis.load.judgement import LoadJudgement
 from sim.analysis.replicate import RunData
 from sim.analysis.story.agent_outages import has_stranded, stranded_text
 from sim.escapes import command_line
-from sim.protocol.adaptive_quorum import LEVELS
 from sim.protocol.units import PPM
 from sim.record.folder.runs import ReplicateResult, Run, RunError, read_result
 from sim.record.metrics.outcomes import few
@@ -420,6 +419,11 @@ class Diagnosis:
             return waited
         if kind == "stall" and signing >= quorum:
             return f"{waited}, but commits may resume" if may_resume else waited
+        level = self.result.metrics.get("level_last")
+        if self.scenario.protocol.kind == "creto" and level is not None:
+            # The metric counts whole validators, whereas readers are told the rule.
+            stated = self.scenario.quorum.levels_ppm[level]
+            quorum = stated if stated > signing else quorum
         is_close = SHARE.approximate(signing, DIGITS) == SHARE.approximate(quorum, DIGITS)
         able, figure = (SHARE.approximate(v, 6 if is_close else DIGITS) for v in (signing, quorum))
         needed = self.recorded.stated_quorum.text(quorum / PPM, figure)
@@ -455,10 +459,11 @@ def _stall_texts(kind: str, from_ns: int, to_ns: int) -> tuple[str, str, str]:
 
 def _setting_hint(scenario: Scenario, signing_ppm: int) -> str:
     """Name, in parentheses, the setting that may have caused a halt; empty if there is none."""
-    numerator, denominator = LEVELS[0]
-    raised = scenario.protocol.kind == "creto" and signing_ppm * denominator >= numerator * PPM
-    if raised and scenario.quorum.adaptive is not False:
-        guard = "" if scenario.quorum.liveness_guard else " and `quorum.liveness_guard`"
+    quorum = scenario.quorum
+    raised = scenario.protocol.kind == "creto" and signing_ppm >= quorum.levels_ppm[0]
+    if raised and quorum.may_change:
+        other = "rule" if quorum.rule else "liveness_guard"
+        guard = "" if quorum.liveness_guard else f" and `quorum.{other}`"
         return f" (the lowest quorum level would suffice: see `quorum.adaptive`{guard})"
     recovery = None if scenario.clouds is None else scenario.clouds.recovery
     if recovery is not None and recovery.standby != "none" and not recovery.sites:

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from functools import cached_property
 from typing import Any, Literal
 
@@ -13,11 +14,14 @@ import polars as pl
 from sim.analysis.replicate import RunData
 from sim.analysis.stated_quorum import StatedQuorum
 from sim.engine.recording.pauses import PAUSE_TIMERS
+from sim.protocol.policies import Member, WeightRule
 from sim.record.folder.runs import NotRecorded, RunError
 from sim.record.metrics.outcomes import few
 from sim.record.metrics.unfinished import CommitWaits
 from sim.record.tables.definitions import table_of
 from sim.scenario.names import Names
+from sim.scenario.model import Scenario
+from sim.scenario.notes.stake_notes import knows_weights
 
 _PAUSE_GAPS = 5
 """A pause also lasts longer than this many usual intervals between commits."""
@@ -61,6 +65,17 @@ class Recorded:
     def epochs(self) -> pl.DataFrame:
         """The epochs in the order in which they began."""
         return few(self.table("epochs").sort("started_ns", "epoch"))
+
+    def with_known_weights(self) -> Scenario:
+        """Return the scenario, with the recorded weights in place of a rule that was not executed.
+
+        Reading a run must not execute its code.
+        """
+        if knows_weights(self.scenario):
+            return self.scenario
+        first = few(self.table("validators").filter(epoch=1).select("validator", "weight"))
+        rule: Any = _RecordedWeights(dict(first.rows()))
+        return replace(self.scenario, weights=replace(self.scenario.weights, rule=rule))
 
     @cached_property
     def stated_quorum(self) -> StatedQuorum:
@@ -108,3 +123,11 @@ class Recorded:
             return None
         rivals = self.committed.filter(~pl.col("height").is_first_distinct())
         return min(rivals["committed_ns"], default=None)
+
+
+class _RecordedWeights(WeightRule):
+    def __init__(self, weights: Mapping[int, int]) -> None:
+        self._weights = weights
+
+    def weigh(self, members: Sequence[Member]) -> list[int]:
+        return [self._weights.get(member.id, 0) for member in members]

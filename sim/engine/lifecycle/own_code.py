@@ -18,7 +18,7 @@ from sim.settings.user_code.own_state import fingerprints, restore, state_of
 def own_kinds(scenario: Scenario) -> list[str]:
     """Return the user's classes in one point of a scenario."""
     parts = (scenario.protocol, *scenario.faults, *scenario.adversaries, *(scenario.monitors or ()))
-    return [part.kind for part in parts if is_own(part.kind)]
+    return [part.kind for part in (*parts, *scenario.own_rules().values()) if is_own(part.kind)]
 
 
 def installed_kinds(scenario: Scenario) -> list[str]:

@@ -13,6 +13,7 @@ from sim.protocol.stake_manager import OFFENCES, StakeParameters
 from sim.protocol.state_sync.messages import PARALLEL_CHUNKS, StateSyncParameters
 from sim.protocol.units import PPM
 from sim.protocol.weighted_voting import WeightParameters
+from sim.scenario.custom_rules import fork_rule, quorum_rule, weight_rule
 from sim.scenario.hardware import hardware_of
 from sim.scenario.model import Scenario
 from sim.scenario.sections.state_sync import StateSyncSettings, application_bytes
@@ -39,7 +40,7 @@ def ledger_parameters(scenario: Scenario) -> LedgerParameters:
         leader=scenario.consensus.leader,
         leader_window=0 if reputation is None else reputation.blocks,
         seed_by_vrf=scenario.consensus.leader_seed == "vrf",
-        weights=_build(WeightParameters, scenario.weights),
+        weights=_build(WeightParameters, scenario.weights, rule=weight_rule(scenario.weights.rule)),
         quorum=quorum_parameters(scenario),
         reputation=_reputation_parameters(scenario),
     )
@@ -51,6 +52,7 @@ def quorum_parameters(scenario: Scenario) -> QuorumParameters:
     return _build(
         QuorumParameters,
         quorum,
+        rule=quorum_rule(quorum.rule),
         timeouts_ppm=quorum.timeouts_per_block_ppm,
         window_epochs=_epochs(scenario, quorum.window_ns) or quorum.window_epochs,
         cooldown_epochs=_epochs(scenario, quorum.cooldown_ns) or quorum.cooldown_epochs,
@@ -66,7 +68,8 @@ def level_by_stability(scenario: Scenario, absent_ppm: int) -> int:
     # Absent validators count in the mean uptime up to and including the epoch that takes them
     # below the limit for a vote.
     lowest_ppm = (scenario.weights.min_uptime_ppm or 0) * (PPM - scenario.ledger.uptime_gain_ppm)
-    return stability.level(PPM - absent_ppm + absent_ppm * lowest_ppm // PPM**2)
+    level = stability.level(PPM - absent_ppm + absent_ppm * lowest_ppm // PPM**2)
+    return min(level, scenario.quorum.top_level)
 
 
 def _reputation_parameters(scenario: Scenario) -> ReputationParameters:
@@ -99,6 +102,7 @@ def consensus_parameters(scenario: Scenario) -> ConsensusParameters:
         consensus,
         timer_max_ns=consensus.longest_timer_ns,
         leader_window=consensus.leader_reputation.blocks if consensus.leader_reputation else 0,
+        fork_rule=fork_rule(consensus.fork_choice),
         sync_by_weight=consensus.fair_queueing is not None,
         state_sync=_state_sync_parameters(scenario),
     )

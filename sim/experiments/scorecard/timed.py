@@ -33,6 +33,7 @@ def weight_figures(scenario: Scenario) -> Iterator[Figure]:
             value=median_ns(times_ns),
             note=f"{plural(validators, 'validator')}, {len(times_ns)} times",
             is_main=combine == scenario.weights.combine,
+            doubt="`weights.rule` was not timed" if scenario.weights.rule else "",
             statistic="p50",
         )
 
@@ -95,7 +96,7 @@ def _other_reading(part: str, found: timings.AggregationTimings, timed: int, not
     )
 
 
-def fork_figures(_: Scenario) -> Iterator[Figure]:
+def fork_figures(scenario: Scenario) -> Iterator[Figure]:
     """Time finding and resolving the forks among 1,000 blocks. The slowest tree counts."""
     times_ns = {width: timings.fork(width).elapsed_ns for width in WIDTHS}
     slowest = max(times_ns, key=times_ns.__getitem__)
@@ -103,7 +104,12 @@ def fork_figures(_: Scenario) -> Iterator[Figure]:
         part = f"{timings.BLOCKS:,} blocks, {width} branches"
         note = "forks are found, decided and reconciled"
         yield Figure(
-            key="fork_detection", part=part, value=time_ns, note=note, is_main=width == slowest
+            key="fork_detection",
+            part=part,
+            value=time_ns,
+            note=note,
+            is_main=width == slowest,
+            doubt="`consensus.fork_choice` was not timed" if scenario.consensus.fork_choice else "",
         )
 
 

@@ -14,7 +14,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path, PurePosixPath
 from typing import Any
 
-from sim.scenario.loading.own import BASES, own_parts
+from sim.scenario.loading.own import may_hold_class, own_parts
 from sim.scenario.loading.run_folders import manifest_of, resolve_latest
 from sim.scenario.model import Scenario
 from sim.settings.document import YamlNode
@@ -66,7 +66,7 @@ def read_files(root: YamlNode, scenario: str) -> None:
         typed = node.place.file == "--set"
         if not isinstance(text, str) or isinstance(text, OwnKind | InputPath):
             continue
-        is_code = path[0] in (*BASES, "sweep") and ".py:" in text and is_own(text)
+        is_code = ".py:" in text and is_own(text) and may_hold_class(".".join(_key(path)))
         if not (is_code or _is_input(_key(path), text)):
             continue
         file = Path(scenario if typed else node.place.file)

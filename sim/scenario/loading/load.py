@@ -26,7 +26,7 @@ from sim.scenario.model import (
     Point,
     Scenario,
     checked_points,
-    own_fault_findings,
+    own_class_findings,
     validate,
 )
 from sim.scenario.rules.validators import MAX_AGENT_REGIONS
@@ -175,15 +175,16 @@ def _is_stored(path: FilePath) -> bool:
 def _own_errors(root: YamlNode, scenario: Scenario | None) -> list[ScenarioError]:
     """Return the errors in user-defined classes, at every point of the sweep if there is one."""
     axes = scenario.sweep.axes if scenario and scenario.sweep else ()
-    varies = scenario and any(path.partition(".")[0] in own.BASES for path, _ in axes)
+    varies = scenario and any(own.may_hold_class(path) for path, _ in axes)
     plains = scenario.plain_points() if scenario and varies else [root.plain()]
     found = map(own.check_classes, plains)
     errors = [error for findings, in_files in found for error in _locate(root, findings) + in_files]
     if errors or scenario is None:
         return errors
-    if not (varies or any(isinstance(fault, OwnFault) for fault in scenario.faults)):
+    has_own_faults = any(isinstance(fault, OwnFault) for fault in scenario.faults)
+    if not (varies or has_own_faults or scenario.weights.rule):
         return []
-    broken = (each for point in scenario.points() for each in own_fault_findings(point.scenario))
+    broken = (each for point in scenario.points() for each in own_class_findings(point.scenario))
     return _locate(root, list(dict.fromkeys(broken)))
 
 

@@ -14,6 +14,7 @@ from sim.attacks.base import ValidatorAttack
 from sim.faults.base import ValidatorFault
 from sim.protocol.dag_rules import DagRules
 from sim.protocol.invariant import Invariant
+from sim.protocol.policies import ForkRule, QuorumRule, WeightRule
 from sim.protocol.rules import AuthorError, Rules
 from sim.protocol.words import Certificate, phases_of
 from sim.settings.errors import Finding, ScenarioError
@@ -28,7 +29,11 @@ BASES: Mapping[str, type] = {
     "adversaries": ValidatorAttack,
     "faults": ValidatorFault,
     "monitors": Invariant,
+    "weights.rule": WeightRule,
+    "quorum.rule": QuorumRule,
+    "consensus.fork_choice": ForkRule,
 }
+"""The base class of the user's classes at each key."""
 _CLOCK = "reads the real clock: use `self.now_ns` for simulated time, and `self.timer` to wait"
 _RANDOMNESS = "differs from run to run: `self.coin(...)` gives random bits that follow the seed"
 _FORBIDDEN = dict.fromkeys(("time", "datetime"), _CLOCK) | dict.fromkeys(
@@ -37,13 +42,20 @@ _FORBIDDEN = dict.fromkeys(("time", "datetime"), _CLOCK) | dict.fromkeys(
 _SPEAKING = ("say", "propose", "repeat", "spoke")
 
 
+def may_hold_class(path: str) -> bool:
+    """Return whether the setting at a dotted path lies in or around a user-defined part."""
+    return any(f"{path}.".startswith(f"{key}.") or key.startswith(f"{path}.") for key in BASES)
+
+
 def own_parts(plain: Mapping[str, Any]) -> Iterator[tuple[Place, dict[str, Any]]]:
     """Yield the parts of plain YAML values that name a user-defined class, with their paths."""
-    for section in BASES:
-        value = plain.get(section)
+    for key in BASES:
+        value: Any = plain
+        for step in (path := tuple(key.split("."))):
+            value = value.get(step) if isinstance(value, Mapping) else None
         for index, part in enumerate(value if isinstance(value, list) else [value]):
             if isinstance(part, dict) and is_own(part.get("kind")):
-                yield ((section, index) if isinstance(value, list) else (section,)), part
+                yield ((*path, index) if isinstance(value, list) else path), part
 
 
 def seen_from(folder: Path, plain: Mapping[str, Any]) -> dict[str, Any]:
@@ -85,7 +97,7 @@ def check_classes(plain: Mapping[str, Any]) -> tuple[list[Finding], list[Scenari
     errors = list[ScenarioError]()
     for path, part in own_parts(plain):
         kind = part["kind"]
-        base = BASES[str(path[0])]
+        base = BASES[".".join(step for step in path if isinstance(step, str))]
         given = part.get("settings")
         try:
             made = load(kind)

@@ -16,7 +16,7 @@ from sim.scenario.coalitions import are_allied, differ_only_in_nodes, overlap_in
 from sim.scenario.model import Scenario
 from sim.scenario.notes.exposure import WeightRules, genesis_stakes, ids_of
 from sim.scenario.notes.notable import differs
-from sim.scenario.notes.stake_notes import voting_weights
+from sim.scenario.notes.stake_notes import knows_weights, voting_weights
 from sim.scenario.sections.protocols import Creto
 from sim.scenario.sections.validators import DEALT_STAKES
 from sim.scenario.sybils import groups_of, seats_taken, stakes_of
@@ -70,7 +70,7 @@ def _share_ppm(amounts: Sequence[int], chosen: Sequence[int]) -> int:
 
 def _of_selection(scenario: Scenario, nodes: Any) -> Iterator[str]:
     """Warn if whole validators cannot fill the share that a selection states."""
-    if not isinstance(nodes, Heaviest | Lightest | DrawnShare):
+    if not isinstance(nodes, Heaviest | Lightest | DrawnShare) or not knows_weights(scenario):
         return
     if scenario.start_from is not None:
         return  # The stakes are those of an earlier run.
@@ -186,6 +186,8 @@ def _of_minimum(scenario: Scenario, stakes: list[int], own: range) -> Iterator[s
 
 
 def _of_weight(scenario: Scenario, group: Sybils, stakes: list[int], own: range) -> Iterator[str]:
+    if not knows_weights(scenario):
+        return
     joined = replace(scenario, validators=replace(scenario.validators, count=len(stakes)))
     weight_ppm = _share_ppm(voting_weights(joined, stakes), own)
     without_limit = {

@@ -17,10 +17,11 @@ from sim.attacks.sybils import Sybils
 from sim.faults.effects import NOT_RUNNING, NOT_SIGNING, FaultEffect, lasts_for_good, stated_effects
 from sim.faults.kinds import Outage
 from sim.faults.places import in_place, places_of
-from sim.protocol.adaptive_quorum import LEVELS
+from sim.protocol.adaptive_quorum import LEVELS_PPM
 from sim.protocol.membership import seated_stakes
 from sim.protocol.types import WeightTable
 from sim.protocol.weighted_voting import WeightParameters, weight_table
+from sim.scenario.custom_rules import weight_rule
 from sim.scenario.sections.chain import LedgerSettings, Weights
 from sim.scenario.sections.validators import (
     DEALT_STAKES,
@@ -45,6 +46,7 @@ from sim.settings.selection import (
     measured_by,
     up_to_share,
 )
+from sim.settings.user_code.own import is_executed
 
 _WHOLE = 1_000_000
 
@@ -62,21 +64,36 @@ class WeightRules(NamedTuple):
             return cls(weights, ledger)
         return cls(Weights(stake_ppm=_WHOLE, reputation_ppm=0, uptime_ppm=0, cap_ppm=_WHOLE), None)
 
+    def are_known(self, validators: Validators) -> bool:
+        """Return whether the weights can be computed without executing a user's file.
+
+        Reading a stored run must execute none. Loading reports a rule that fails.
+        """
+        if self.weights.rule is None:
+            return True
+        try:
+            return is_executed(self.weights.rule.kind) and bool(self.at_genesis(validators))
+        except Exception:  # A user's class may raise anything.
+            return False
+
     def at_genesis(self, validators: Validators) -> tuple[int, ...]:
         """Return the weights that belong to `genesis_stakes`."""
         return genesis_weights(validators, self.weights, ledger=self.ledger).weights
 
 
-def safety_limit_ppm(level: int) -> int:
+def safety_limit_ppm(level: int, levels_ppm: Sequence[int] = LEVELS_PPM) -> int:
     """Return 2q - 1 of a level: safety holds while Byzantine weight is below it."""
-    numerator, denominator = LEVELS[level]
-    return (2 * numerator - denominator) * _WHOLE // denominator
+    return 2 * levels_ppm[level] - _WHOLE
 
 
-def liveness_limit_ppm(level: int) -> int:
+def overlaps_in_a_third(limit_ppm: int) -> bool:
+    """Return whether a `safety_limit_ppm` is what the invariant `quorum_overlap` demands."""
+    return 3 * limit_ppm > _WHOLE
+
+
+def liveness_limit_ppm(level: int, levels_ppm: Sequence[int] = LEVELS_PPM) -> int:
     """Return 1 - q of a level: the chain is live while unavailable weight is within it."""
-    numerator, denominator = LEVELS[level]
-    return (denominator - numerator) * _WHOLE // denominator
+    return _WHOLE - levels_ppm[level]
 
 
 def byzantine_ppm(
@@ -171,6 +188,7 @@ def genesis_weights(
 
     If the three shares of weight do not add up to 100 %, which another rule reports, only stake
     counts. With a `ledger`, only validators that have its minimum stake and a seat get weight.
+    A custom rule is executed.
     """
     stakes = genesis_stakes(validators) if stakes is None else stakes
     if ledger is not None:
@@ -180,8 +198,8 @@ def genesis_weights(
     stake_ppm, reputation_ppm, uptime_ppm = parts if sum(parts) == _WHOLE else (_WHOLE, 0, 0)
     return weight_table(
         stakes,
-        [validators.initial_reputation_ppm] * validators.count,
-        [validators.initial_uptime_ppm] * validators.count,
+        [validators.initial_reputation_ppm] * len(stakes),
+        [validators.initial_uptime_ppm] * len(stakes),
         WeightParameters(
             stake_ppm=stake_ppm,
             reputation_ppm=reputation_ppm,
@@ -189,6 +207,7 @@ def genesis_weights(
             cap_ppm=weights.cap_ppm,
             combine=weights.combine,
             one_vote_each=bool(weights.one_vote_each),
+            rule=weight_rule(weights.rule),
         ),
     )
 
@@ -199,7 +218,7 @@ def ids_of(selection: Any, validators: Validators, weight_rules: WeightRules) ->
         return None
     if isinstance(selection, Ids | Located | WithLabel):
         return _fixed_ids(selection, validators)
-    if isinstance(validators.stake, DEALT_STAKES):
+    if isinstance(validators.stake, DEALT_STAKES) or not weight_rules.are_known(validators):
         return None
     weights = weight_rules.at_genesis(validators)
     return _select(selection, validators, genesis_stakes(validators), weights)
@@ -211,6 +230,8 @@ def _least_share(
     """Return the smallest share of weight, in ppm, that the selections can hold together."""
     selections = [each for each in selections if not isinstance(each, Sybils)]
     if not selections or not any(genesis_stakes(validators)):
+        return 0
+    if not WeightRules(weights, ledger).are_known(validators):
         return 0
     stakes = genesis_stakes(validators)
     table = genesis_weights(validators, weights, ledger=ledger)

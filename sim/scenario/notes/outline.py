@@ -6,7 +6,6 @@ import shlex
 from dataclasses import MISSING, fields
 from typing import Any
 
-from sim.protocol.adaptive_quorum import LEVELS
 from sim.scenario.hardware import hardware_of
 from sim.scenario.model import Scenario
 from sim.scenario.notes.estimate import estimate_text
@@ -15,7 +14,7 @@ from sim.scenario.sections.checks import LivenessCheck, Safety, place_of
 from sim.scenario.sections.sweep import Sobol, value_text
 from sim.scenario.sizing import fleet, fleet_lines
 from sim.settings.fields import to_plain, yaml_key
-from sim.settings.quantities import BANDWIDTH, DURATION, plural
+from sim.settings.quantities import BANDWIDTH, DURATION, SHARE, plural
 
 _MOST_LINES = 8
 
@@ -40,9 +39,10 @@ def outline(scenario: Scenario) -> dict[str, list[str]]:
     bandwidth = " to ".join(map(BANDWIDTH.format, sorted({min(rates), max(rates)})))
     protocol = [scenario.protocol.kind]
     if scenario.protocol.kind == "creto":
-        numerator, denominator = LEVELS[scenario.quorum.initial_level]
-        kind = "fixed" if scenario.quorum.adaptive is False else "initial"
-        protocol.append(f"{kind} quorum {round(100 * numerator / denominator)} %")
+        quorum = scenario.quorum
+        kind = "initial" if quorum.may_change else "fixed"
+        protocol.append(f"{kind} quorum {SHARE.format(quorum.levels_ppm[quorum.initial_level])}")
+        protocol += [f"{key} {rule.kind}" for key, rule in scenario.own_rules().items()]
         if scenario.consensus.leader_reputation is not None:
             protocol.append("leader reputation")
         if scenario.consensus.leader_seed == "vrf":

@@ -14,7 +14,7 @@ from sim.protocol.units import PPM
 from sim.readers.table.files import some
 from sim.scenario.files.roster import Roster, RosterPlacement
 from sim.scenario.model import Scenario
-from sim.scenario.notes.exposure import genesis_stakes, genesis_weights
+from sim.scenario.notes.exposure import WeightRules, genesis_stakes, genesis_weights
 from sim.scenario.notes.notable import is_notable, is_reweighted
 from sim.scenario.sections.chain import Weights
 from sim.scenario.sections.protocols import Creto
@@ -31,6 +31,11 @@ def voting_weights(scenario: Scenario, stakes: Sequence[int]) -> Sequence[int]:
     if not isinstance(scenario.protocol, Creto):
         return stakes
     return genesis_weights(scenario.validators, scenario.weights, stakes, scenario.ledger).weights
+
+
+def knows_weights(scenario: Scenario) -> bool:
+    """Return whether `voting_weights` would execute no further file, so that a note may use it."""
+    return WeightRules(scenario.weights, scenario.ledger).are_known(scenario.validators)
 
 
 def over_a_third(amounts: Sequence[int]) -> int:
@@ -51,9 +56,11 @@ def file_notes(scenario: Scenario) -> list[str]:
         scale = f" times 10^{roster.stake_exponent}" if roster.stake_exponent else ""
         notes.append(
             f"stakes are the column `{roster.stake_column}` of {validators.file}{scale}; the "
-            f"largest {over_a_third(stakes)} hold over a third of the stake, and the largest "
-            f"{over_a_third(voting_weights(scenario, stakes))} over a third of the voting weight"
+            f"largest {over_a_third(stakes)} hold over a third of the stake"
         )
+        if knows_weights(scenario):
+            fewest = over_a_third(voting_weights(scenario, stakes))
+            notes[0] += f", and the largest {fewest} over a third of the voting weight"
     notes += roster.account
     counts = {
         label: len(set(map(fold_label, values)) - {""}) for label, values in roster.labels.items()
@@ -132,6 +139,8 @@ def _weight_warnings(scenario: Scenario, stakes: Sequence[int]) -> Iterator[str]
             f"{_share(small, stakes)} of the stake, below {least:,} stake units each; "
             "`ledger: {min_stake: 1}` admits them all"
         )
+    if weights.rule is not None:
+        return
     voting = voting_weights(scenario, stakes)
     largest = f"{_share([max(stakes)], stakes)} of the stake"
     has = f"the largest validator has {largest} and {_share([max(voting)], voting)} of the weight"

@@ -5,8 +5,10 @@ from __future__ import annotations
 import math
 import re
 import unicodedata
+from dataclasses import replace
 
 from sim.faults.effects import with_own_classes
+from sim.protocol.units import PPM
 from sim.protocol.weighted_voting import WeightParameters, effective_cap_ppm
 from sim.readers.load.tables import NS_NHZ
 from sim.scenario.geography import mean_round_trip_ns
@@ -17,12 +19,14 @@ from sim.scenario.notes.exposure import (
     WeightRules,
     genesis_stakes,
     liveness_limit_ppm,
+    overlaps_in_a_third,
+    safety_limit_ppm,
     unavailable_ppm,
 )
 from sim.scenario.notes.fault_model import fault_model_warnings
 from sim.scenario.notes.notable import is_reweighted
 from sim.scenario.notes.offered import offered_requests
-from sim.scenario.notes.stake_notes import stake_warnings
+from sim.scenario.notes.stake_notes import knows_weights, stake_warnings, voting_weights
 from sim.scenario.sections.chain import Weights
 from sim.scenario.sections.checks import CountCheck, LivenessCheck
 from sim.scenario.sections.protocols import Creto
@@ -48,6 +52,7 @@ def warnings_of(scenario: Scenario) -> list[str]:
     if isinstance(scenario.protocol, Creto):
         # The other protocols use stakes as weights, and a quorum of n - f.
         found += [*_effective_cap(scenario), *_liveness(scenario), *_unstable(scenario)]
+        found += _unsafe_quorum(scenario)
     found += fault_model_warnings(scenario) + stake_warnings(scenario) + latency_warnings(scenario)
     found += graph_warnings(scenario) + attacker_warnings(scenario)
     if scenario.protocol.kind == "autobahn" and scenario.clients and not scenario.clients.batches:
@@ -75,6 +80,8 @@ def _effective_cap(scenario: Scenario) -> list[str]:
     least = scenario.ledger.min_stake
     stakes = [stake for stake in genesis_stakes(scenario.validators) if stake >= least]
     members = len(stakes)
+    if weights.cap_ppm == Weights().cap_ppm and weights.rule is not None:
+        return _cap_on_rule(scenario) if knows_weights(scenario) else []
     if weights.cap_ppm == Weights().cap_ppm and not is_reweighted(stakes, [1] * members):
         return []
     parameters = WeightParameters(
@@ -93,13 +100,35 @@ def _effective_cap(scenario: Scenario) -> list[str]:
     ]
 
 
+def _cap_on_rule(scenario: Scenario) -> list[str]:
+    """Warn if the default cap notably changes the weights that a custom rule gives at genesis."""
+    stakes = genesis_stakes(scenario.validators)
+    uncapped = replace(scenario, weights=replace(scenario.weights, cap_ppm=PPM))
+    if not is_reweighted(voting_weights(uncapped, stakes), voting_weights(scenario, stakes)):
+        return []
+    cap = SHARE.format(scenario.weights.cap_ppm)
+    return [f"weights.cap: the default of {cap} changes the rule's weights; `cap: 100 %` lifts it"]
+
+
+def _unsafe_quorum(scenario: Scenario) -> list[str]:
+    quorum = scenario.quorum
+    lowest = 0 if quorum.may_change else quorum.initial_level
+    if overlaps_in_a_third(limit_ppm := safety_limit_ppm(lowest, quorum.levels_ppm)):
+        return []
+    overlap = f"overlap in only {SHARE.format(limit_ppm)}" if limit_ppm > 0 else "need not overlap"
+    return [
+        f"quorum.levels: two quorums of {SHARE.format(quorum.levels_ppm[lowest])} {overlap}; the "
+        "invariant `quorum_overlap` demands more than a third of the weight, even without a fork"
+    ]
+
+
 def _liveness(scenario: Scenario) -> list[str]:
     if not any(isinstance(check, LivenessCheck) for check in scenario.expect):
         return []
     weights, ledger = WeightRules.of(scenario.protocol, scenario.weights, scenario.ledger)
     faults = with_own_classes(scenario.faults)
     away = unavailable_ppm(scenario.validators, weights, scenario.adversaries, faults, ledger)
-    limit = liveness_limit_ppm(scenario.quorum.initial_level)
+    limit = liveness_limit_ppm(scenario.quorum.initial_level, scenario.quorum.levels_ppm)
     if away <= limit:
         return []
     return [

@@ -363,10 +363,12 @@ def _copies_outlast_what_they_are_for(
     if not sites or isinstance(validators.stake, DEALT_STAKES):
         # If stakes are assigned at random, the weight of a region is not known yet.
         return
+    if not WeightRules(weights, ledger).are_known(validators):
+        return
     table = genesis_weights(
         validators, weights, ledger=ledger if protocol.kind == "creto" else None
     )
-    needed = quorum_weight(table.total, quorum.initial_level)
+    needed = quorum_weight(table.total, quorum.initial_level, quorum.levels_ppm)
     regions = _regions(validators)
     homes = regions
     if clouds.recovery.survives == "provider":

@@ -6,7 +6,12 @@ from collections.abc import Iterator
 from typing import Any
 
 from sim.faults.rollout import Rollout
-from sim.scenario.notes.exposure import WeightRules, byzantine_ppm, safety_limit_ppm
+from sim.scenario.notes.exposure import (
+    WeightRules,
+    byzantine_ppm,
+    overlaps_in_a_third,
+    safety_limit_ppm,
+)
 from sim.scenario.rules.rulebook import Finding, each, expecting, hint, needs
 from sim.scenario.rules.validators import unknown_labels
 from sim.scenario.sections.checks import (
@@ -202,8 +207,9 @@ def _safety_can_hold(
         return
     weights, ledger = WeightRules.of(protocol, weights, ledger)
     share = byzantine_ppm(validators, weights, adversaries, faults, ledger)
-    limit = safety_limit_ppm(quorum.initial_level)
-    if share >= limit and not is_foreign(protocol):
+    limit = safety_limit_ppm(quorum.initial_level, quorum.levels_ppm)
+    # A quorum that is unsafe by itself gets a warning and runs, so that the monitors show why.
+    if share >= limit and not is_foreign(protocol) and overlaps_in_a_third(limit):
         yield (
             (*stated[0][0], "safety"),
             f"validators that may sign twice hold {SHARE.format(share)} of the voting weight at "

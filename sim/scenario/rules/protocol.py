@@ -53,6 +53,7 @@ _CONSENSUS: Mapping[str, str] = {
     "mempool_operations": "no validator operations",
     "on_safety_violation": "no reconciliation: a validator that sees two conflicting commits halts",
     "fork_margin_ppm": "no reconciliation",
+    "fork_choice": "no reconciliation",
 }
 """Settings of the main protocol, each with the feature that the other protocols lack."""
 _BY_THE_CLOCK: Mapping[str, str] = {

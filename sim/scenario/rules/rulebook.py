@@ -28,16 +28,18 @@ def needs(*sections: str, maybe: tuple[str, ...] = ()) -> Callable[[Check], Chec
 
     A section whose name ends in `!` must also be present. The check then receives the `maybe`
     sections, each replaced by its default if it is not valid. The name `weight_rules` stands for
-    the `WeightRules` that follow from `weights`, `ledger` and `protocol`.
+    the `WeightRules` that follow from `weights`, `ledger` and `protocol`. A check that needs
+    them is skipped while a custom rule has not been executed, and loading repeats it afterwards.
     """
     names = [name.removesuffix("!") for name in sections]
     stated = [name.removesuffix("!") for name in sections if name.endswith("!")]
 
     def declare(check: Check) -> Check:
         def rule(valid: Mapping[str, Any]) -> Iterator[Finding]:
-            if "weight_rules" in names and "weights" in valid:
+            if "weight_rules" in names and "weights" in valid and "validators" in valid:
                 rules = WeightRules.of(valid.get("protocol"), valid["weights"], valid.get("ledger"))
-                valid = {**valid, "weight_rules": rules}
+                if rules.are_known(valid["validators"]):
+                    valid = {**valid, "weight_rules": rules}
             there = all(name in valid for name in names)
             if there and all(valid[name] is not None for name in stated):
                 optional = (valid.get(name, _ABSENT[name]) for name in maybe)

@@ -90,28 +90,6 @@ def _genesis_reputation(validators: Validators, ledger: LedgerSettings) -> Itera
         )
 
 
-@needs("weights")
-def _weights_add_up(weights: sections.Weights) -> Iterator[Finding]:
-    total = weights.stake_ppm + weights.reputation_ppm + weights.uptime_ppm
-    if total != _WHOLE:
-        message = f"stake, reputation and uptime add up to {SHARE.format(total)}, not 100 %"
-        yield ("weights",), message
-
-
-@needs("quorum")
-def _thresholds_rise(quorum: sections.Quorum) -> Iterator[Finding]:
-    for key in ("byzantine", "timeouts_per_block", "missed"):
-        low, high = getattr(quorum, f"{key}_ppm")
-        if low > high:
-            yield ("quorum", key), "the threshold of level 1 is above that of level 2"
-    if quorum.stability is not None:
-        if quorum.stability.below_ppm[0] < quorum.stability.below_ppm[1]:
-            yield ("quorum", "stability", "below"), "the score of level 1 is below that of level 2"
-        for key in ("timeouts_per_block", "missed"):
-            if getattr(quorum, f"{key}_ppm") != getattr(sections.Quorum(), f"{key}_ppm"):
-                yield ("quorum", key), "has no effect beside `stability`: leave one of them out"
-
-
 @needs("quorum", "ledger")
 def _periods(quorum: sections.Quorum, ledger: LedgerSettings) -> Iterator[Finding]:
     for path, section in (
@@ -148,8 +126,6 @@ def _consensus_fits(consensus: Consensus, validators: Validators) -> Iterator[Fi
         )
     if validators.process is not None and consensus.dissemination.kind == "coded":
         yield ("validators", "process"), "is not modelled for `coded` dissemination"
-    if consensus.fork_margin_ppm is not None and consensus.on_safety_violation != "reconcile":
-        yield ("consensus", "fork_margin"), "has no effect without `on_safety_violation: reconcile`"
     if consensus.fair_queueing is not None and validators.process is not None:
         yield ("consensus", "fair_queueing"), "is not modelled for `validators.process`"
     fair = consensus.fair_queueing

@@ -13,6 +13,7 @@ from dataclasses import field
 from typing import Annotated, Literal, TypeAlias
 
 from sim.faults.kinds import Rule
+from sim.protocol.adaptive_quorum import LEVELS_PPM, MOST_LEVELS
 from sim.protocol.pacemaker import LONGEST_TIMER, ConsensusParameters
 from sim.scenario.sections.connections import ConnectionSettings
 from sim.scenario.sections.dissemination import Dissemination, Star
@@ -42,6 +43,7 @@ from sim.settings.fields import (
     size,
 )
 from sim.settings.selection import MAX_VALIDATORS, Selection, ValidatorIndex
+from sim.settings.user_code.own import ClassName, ClassSettings
 
 Epochs: TypeAlias = Annotated[int, Count(1, 100_000)]
 
@@ -127,6 +129,18 @@ class FairQueueing:
     get it at once."""
     small_stakes_last: bool | None = None
     """The earlier name of `members_first`. Default: `false`."""
+
+
+@settings
+class OwnRule:
+    """A custom rule."""
+
+    kind: ClassName
+    """The class, as `file.py:Class` with a path relative to the scenario file, or as
+    `package.module:Class`."""
+    settings: ClassSettings | None = None
+    """Values for the annotated attributes of the class, by name. Default: the values in the
+    class."""
 
 
 _DEFAULTS = ConsensusParameters()
@@ -227,6 +241,9 @@ class Consensus:
     """With `reconcile`, the share of the total weight by which the certificates of the better
     branch must outweigh those of the other. Until they do, each validator keeps its own branch.
     Default: the better branch always wins."""
+    fork_choice: OwnRule | None = None
+    """With `reconcile`, a subclass of `sim.ForkRule` that decides which branch is better. Default:
+    the longest, and among equally long ones the heaviest."""
 
     @property
     def longest_timer_ns(self) -> int:
@@ -265,9 +282,12 @@ class Weights:
     """Count the quorum in nodes: all validators whose weight is above 0 get the same weight, in
     certificates and in the draw of leaders. Under `ledger.max_join`, a newcomer reaches that weight
     in steps. Default: `false`."""
+    rule: OwnRule | None = None
+    """A subclass of `sim.WeightRule` that replaces the three shares, `combine` and `one_vote_each`.
+    `cap` and `min_uptime` still apply. Default: the built-in formula."""
 
 
-Pair: TypeAlias = tuple[Annotated[int, share()], Annotated[int, share()]]
+Thresholds: TypeAlias = tuple[Annotated[int, share()], ...]
 
 
 @settings
@@ -277,34 +297,37 @@ class Stability:
     latency_ns: Annotated[int, duration("0 s", "1 h")] = 100_000_000
     """The mean latency that validators assume, since the chain records none. It scores 100 % below
     100 ms, 80 % below 500 ms, and otherwise 50 %."""
-    below_ppm: Pair = (900_000, 700_000)
-    """Scores below which the quorum rises to level 1 and to level 2."""
+    below_ppm: Thresholds = (900_000, 700_000)
+    """Scores below which the quorum rises to level 1, to level 2 and so on."""
 
 
 @settings
 class Quorum:
-    """The adaptive quorum, which is 67 % of the weight at level 0, 75 % at level 1 and 82 % at
-    level 2. Each threshold is a list of two values: the first raises the quorum to level 1, and the
-    second to level 2."""
+    """The adaptive quorum, which moves between `levels`. Each threshold is a list with one value
+    for each level above 0: the first raises the quorum to level 1, and the second to level 2."""
 
+    levels: tuple[Annotated[int, share("1 %", "100 %")], ...] | None = None
+    """Share of the weight that a certificate needs at each level, ascending from level 0. Default:
+    `[67 %, 75 %, 82 %]`."""
+    rule: OwnRule | None = None
+    """A subclass of `sim.QuorumRule` that chooses the level, in place of the thresholds, the
+    cooldown and the liveness guard. Default: the built-in policy."""
     adaptive: Annotated[bool, Flag()] | None = None
-    """With `false`, the quorum stays at `initial_level`, and the thresholds have no effect.
-    Default: `true`, as the design specifies."""
-    initial_level: Annotated[int, Count(0, 2)] = 0
-    """Quorum level in the first epoch: 0 (67 %), 1 (75 %) or 2 (82 %)."""
+    """With `false`, the quorum stays at `initial_level`, and the thresholds or the `rule` have no
+    effect. Default: `true`, as the design specifies."""
+    initial_level: Annotated[int, Count(0, MOST_LEVELS - 1)] = 0
+    """Quorum level in the first epoch, as an index into `levels`."""
     window_epochs: Annotated[int, Count(1, 1_000)] = 2
     """Number of past epochs over which the thresholds are evaluated."""
     cooldown_epochs: Annotated[int, Count(1, 1_000)] = 2
     """Minimum number of epochs between a change of level and a step down."""
-    byzantine_ppm: Pair = (10_000, 50_000)
+    byzantine_ppm: Thresholds = (10_000, 50_000)
     """Shares of weight proven Byzantine, summed over the window, that call for level 1 and for
     level 2."""
-    timeouts_per_block_ppm: tuple[
-        Annotated[int, decimal("0", "1000")], Annotated[int, decimal("0", "1000")]
-    ] = (200_000, 500_000)
+    timeouts_per_block_ppm: tuple[Annotated[int, decimal("0", "1000")], ...] = (200_000, 500_000)
     """Numbers of timeouts per committed block, over the window, that call for level 1 and for level
     2."""
-    missed_ppm: Pair = (100_000, 200_000)
+    missed_ppm: Thresholds = (100_000, 200_000)
     """Shares of weight that did not vote, averaged over the window, that call for level 1 and for
     level 2."""
     liveness_guard: Annotated[bool, Flag()] = False
@@ -326,6 +349,21 @@ class Quorum:
     direct_fall: Annotated[bool, Flag()] | None = None
     """After the cooldown, fall to the level that is called for, and not by one step. Default:
     `false`."""
+
+    @property
+    def levels_ppm(self) -> tuple[int, ...]:
+        """Return the quorum share of each level, stated or not."""
+        return self.levels or LEVELS_PPM
+
+    @property
+    def top_level(self) -> int:
+        """Return the number of the highest level."""
+        return len(self.levels_ppm) - 1
+
+    @property
+    def may_change(self) -> bool:
+        """Return whether the level can differ from `initial_level`."""
+        return self.adaptive is not False and self.top_level > 0
 
 
 @settings

@@ -16,6 +16,7 @@ from decimal import Decimal
 from pathlib import Path
 from typing import Annotated, Any, Literal, TypeAlias
 
+from sim.protocol.adaptive_quorum import MOST_LEVELS
 from sim.settings.fields import ByKey, Count, OneOf, duration, settings, share, size
 from sim.settings.labels import Labels, labels_text
 from sim.settings.selection import REGION_NAME
@@ -182,11 +183,11 @@ class LivenessCheck:
 
 @settings
 class LevelCourse:
-    """Expected course of the quorum level. Levels: 0 (67 %), 1 (75 %), 2 (82 %)."""
+    """Expected course of the quorum level. Levels are indices into `quorum.levels`."""
 
-    reached: Annotated[int, Count(0, 2)] | None = None
+    reached: Annotated[int, Count(0, MOST_LEVELS - 1)] | None = None
     """At least one epoch must run at this level or above. Default: not checked."""
-    returned: Annotated[int, Count(0, 2)] | None = None
+    returned: Annotated[int, Count(0, MOST_LEVELS - 1)] | None = None
     """The last epoch must run at this level or below, after an epoch at a higher level. Default:
     not checked."""
 

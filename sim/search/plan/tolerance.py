@@ -8,7 +8,6 @@ from statistics import pstdev
 from typing import NamedTuple
 
 from sim.faults.places import PLACES, in_place
-from sim.protocol.adaptive_quorum import LEVELS
 from sim.protocol.units import PPM
 from sim.scenario.model import Scenario
 from sim.scenario.notes.exposure import genesis_stakes, liveness_limit_ppm, safety_limit_ppm
@@ -16,6 +15,7 @@ from sim.scenario.notes.stake_notes import voting_weights
 from sim.scenario.sections.validators import DEALT_STAKES
 from sim.search.plan import obstacles
 from sim.search.plan.records import Survive
+from sim.settings.quantities import SHARE
 from sim.study.survival import losses
 from sim.study.survival.chain import highest_level
 from sim.study.survival.outcomes import GOES_ON, UNCONFIRMED
@@ -101,11 +101,11 @@ def _halt_with_another_deal(scenario: Scenario, survive: Survive) -> HaltingLoss
     place, share = next(iter(places(scenario, survive).items()))
     level = highest_level(scenario, ceil(share * scenario.validators.count))
     level = level if may_rise(scenario) else scenario.quorum.initial_level
-    if share * PPM <= liveness_limit_ppm(level):
+    if share * PPM <= liveness_limit_ppm(level, scenario.quorum.levels_ppm):
         return None
     reason = (
         f"the chain may halt: another seed can deal that place {share * 100:.0f} % of the voting "
-        f"weight, too much for a quorum of {_quorum(level)} ({UNCONFIRMED})"
+        f"weight, too much for a quorum of {quorum_text(scenario, level)} ({UNCONFIRMED})"
     )
     return HaltingLoss(place, reason, obstacles.STAKE, is_confirmed=False)
 
@@ -117,19 +117,21 @@ def fault_tolerance(scenario: Scenario, validators: int) -> tuple[int, int]:
     it safe at the lowest.
     """
     start = scenario.quorum.initial_level
-    top = len(LEVELS) - 1 if may_rise(scenario) else start
+    top = scenario.quorum.top_level if may_rise(scenario) else start
     lowest = 0 if _is_adaptive(scenario) else start
-    down = validators * liveness_limit_ppm(top) // PPM
-    return down, ceil(validators * safety_limit_ppm(lowest) / PPM) - 1
+    down = validators * liveness_limit_ppm(top, scenario.quorum.levels_ppm) // PPM
+    overlap_ppm = safety_limit_ppm(lowest, scenario.quorum.levels_ppm)
+    return down, ceil(validators * overlap_ppm / PPM) - 1
 
 
 def quorum_caveat(scenario: Scenario, share: float) -> str:
     """Return what the adaptive quorum means for the loss of a share of the weight, if anything."""
-    top = len(LEVELS) - 1
+    top = scenario.quorum.top_level
     if not _is_adaptive(scenario):
         return ""
-    room = liveness_limit_ppm(top) / PPM - share
-    start = f"The quorum is adaptive: an attack or an outage can raise it to {_quorum(top)}."
+    room = liveness_limit_ppm(top, scenario.quorum.levels_ppm) / PPM - share
+    cause = "`quorum.rule` may" if scenario.quorum.rule else "an attack or an outage can"
+    start = f"The quorum is adaptive: {cause} raise it to {quorum_text(scenario, top)}."
     if room < 0:
         return (
             f"{start} If the heaviest place, with up to {share * 100:.0f} % of the voting weight, "
@@ -142,7 +144,7 @@ def quorum_caveat(scenario: Scenario, share: float) -> str:
 
 
 def _is_adaptive(scenario: Scenario) -> bool:
-    return scenario.protocol.kind == "creto" and scenario.quorum.adaptive is not False
+    return scenario.protocol.kind == "creto" and scenario.quorum.may_change
 
 
 def may_rise(scenario: Scenario) -> bool:
@@ -150,5 +152,6 @@ def may_rise(scenario: Scenario) -> bool:
     return _is_adaptive(scenario) and not scenario.quorum.liveness_guard
 
 
-def _quorum(level: int) -> str:
-    return f"{100 - liveness_limit_ppm(level) / 1e4:.0f} %"
+def quorum_text(scenario: Scenario, level: int) -> str:
+    """Return the quorum share of a level."""
+    return SHARE.format(scenario.quorum.levels_ppm[level])

@@ -298,8 +298,11 @@ class Wording:
             f"With the scenario's {own} validators, the chain stays live with {down} down, and "
             f"stays safe with {bad} dishonest. These counts are for validators of average weight."
         )
-        if tolerance.may_rise(self.scenario):
-            note += " So few may be down because the adaptive quorum can rise to 82 %."
+        if bad < 0:
+            note = "Two quorums need not overlap, so even honest validators can fork the chain."
+        elif tolerance.may_rise(self.scenario):
+            top = tolerance.quorum_text(self.scenario, self.scenario.quorum.top_level)
+            note += f" So few may be down because the adaptive quorum can rise to {top}."
         best = self.plan.best
         if any(each.is_untested for each in self.plan.others):
             note += (

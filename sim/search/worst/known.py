@@ -147,8 +147,8 @@ class KnownAttacks:
         strategy = self._strategy
         for bisection in self._bisections(strategy.small):
             offer = bisection.offer(stake)
-            for attack in bisection.goal.attacks:
-                if attack.suits(strategy.small.baseline) and not self.cheapest_on(strategy.small):
+            for attack in bisection.goal.attacks_on(strategy.small.baseline):
+                if not self.cheapest_on(strategy.small):
                     with self._noting_obstacles():
                         bisection.test(attack, offer)
         if trials := self.on(strategy.small):

@@ -17,6 +17,7 @@ from typing import Any, TypeAlias
 
 from sim.attacks.base import OwnAttack, ValidatorAttack
 from sim.attacks.kinds import Attack
+from sim.attacks.triggers import LevelRange
 from sim.scenario.model import Scenario
 from sim.scenario.rules.protocol import ON_SIGNED_MESSAGES
 from sim.search.worst.listed import ListedAttacks
@@ -181,9 +182,9 @@ def space_of(scenario: Scenario, request: WorstRequest, epochs: int) -> AttackSp
             until = {"epochs": {"from": 2, "to": epoch - 1}}
             turns[f"from epoch {epoch}"] = {"epochs": {"from": epoch}}, until
     if is_main and scenario.quorum.adaptive is not False:
-        for level in range(scenario.quorum.initial_level + 1, 3):
+        for level in range(scenario.quorum.initial_level + 1, scenario.quorum.top_level + 1):
             below = {"level": {"at_most": level - 1}}
-            turns[f"from level {level}"] = {"level": {"at_least": level}}, below
+            turns[f"from level {level}"] = from_level(scenario, level), below
     places = ["spread", *_regions(scenario)] if is_main else []
     places += ["seats"] if "seats" in request.powers else []
     corruption: dict[str, Any] | None = None
@@ -193,6 +194,12 @@ def space_of(scenario: Scenario, request: WorstRequest, epochs: int) -> AttackSp
         corruption |= delay
     listed = ListedAttacks.of(scenario, request.powers)
     return AttackSpace(moves, turns, tuple(places), corruption, listed)
+
+
+def from_level(scenario: Scenario, level: int) -> dict[str, Any]:
+    """Return the trigger that holds at a quorum level and at all higher ones."""
+    top = scenario.quorum.top_level
+    return {"level": {"at_least": level} | ({"at_most": top} if top > LevelRange().at_most else {})}
 
 
 def _regions(scenario: Scenario) -> list[str]:

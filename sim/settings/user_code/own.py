@@ -22,11 +22,13 @@ import typing
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import MISSING, dataclass, fields
+from decimal import Decimal
 from functools import cache, partial
 from pathlib import Path, PurePath
 from types import ModuleType
 from typing import Annotated, Any, TypeAlias
 
+from sim.protocol.policies import Policy
 from sim.protocol.rules import OWN_MARK, AuthorError
 from sim.settings.errors import Finding, Key
 from sim.settings.fields import (
@@ -282,7 +284,7 @@ def settings_of(
 
     The settings are the annotated attributes that the class adds to `base`. The notation of each
     follows from its marker, from the suffix of its name (`_ns`, `_bytes`, `_ppm`), or from its type
-    (int, bool, str).
+    (int, bool, str). A weight, quorum or fork rule may also have floats.
     """
     inherited = {name for each in base.__mro__ for name in vars(each).get("__annotations__", ())}
     declared = getattr(kind, "__dataclass_fields__", {})
@@ -293,6 +295,7 @@ def settings_of(
     for name, type_ in typing.get_type_hints(kind, include_extras=True).items():
         unit = _BY_UNIT.get(name.rpartition("_")[2]) if type_ is int else None
         marker = marker_of(type_, Marker) or unit or _BY_TYPE.get(type_)
+        marker = _Float() if type_ is float and issubclass(base, Policy) else marker
         if marker is None or name in inherited or name.startswith("_"):
             continue
         known.append(key := yaml_key(name))
@@ -334,12 +337,22 @@ def _call(method: Any, *given: Any, **named: Any) -> Any:
         pairs = map("=".join, zip(inspect.signature(method).parameters, shown, strict=False))
         raise AuthorError.of(error, f"in {method.__name__}({', '.join(pairs)})") from None
     if method.__name__ in _OF_EFFECTS and type(result) not in (list, tuple):
-        code = method.__code__
-        place = f"{PurePath(code.co_filename).name}:{code.co_firstlineno}:1"
-        raise AuthorError(
-            f"{place}: `{method.__name__}` must yield effects, or return a list of them"
-        )
+        raise error_in(method, "must yield effects, or return a list of them")
     return result
+
+
+def error_in(method: Any, text: str) -> AuthorError:
+    """Return an error about the result of a user's method, at the line that defines it."""
+    code = inspect.unwrap(method).__code__
+    place = f"{PurePath(code.co_filename).name}:{code.co_firstlineno}:1"
+    return AuthorError(f"{place}: `{method.__name__}` {text}")
+
+
+class _Float(Marker):
+    def parse(self, value: object) -> float:
+        if isinstance(value, bool) or not isinstance(value, int | Decimal):
+            raise QuantityError("expected a number without a unit, such as 0.5")
+        return float(value)
 
 
 @dataclass(frozen=True, slots=True)

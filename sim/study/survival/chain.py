@@ -13,7 +13,7 @@ from sim.engine.build import Replicate
 from sim.engine.judging.halts import chain_state
 from sim.engine.probe import Probe
 from sim.engine.validators.protocol_parameters import level_by_stability, quorum_parameters
-from sim.protocol.adaptive_quorum import TOP_LEVEL, LevelState, next_level, quorum_weight
+from sim.protocol.adaptive_quorum import LevelState, next_level
 from sim.protocol.types import Block
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.metrics.summary import ChainState
@@ -48,12 +48,15 @@ _FOREVER_NS = 365 * 86_400 * SECOND_NS
 
 
 def highest_level(scenario: Scenario, absent: int) -> int:
-    """Return the highest level that the quorum can reach while so many validators are absent."""
+    """Return the highest level that the quorum can reach while so many validators are absent.
+
+    A custom rule may choose any level.
+    """
     start = scenario.quorum.initial_level
     if scenario.protocol.kind != "creto" or scenario.quorum.adaptive is False:
         return start
     if scenario.quorum.stability is None:
-        return TOP_LEVEL
+        return scenario.quorum.top_level
     absent_ppm = min(PPM, -(-absent * PPM // scenario.validators.count))
     return max(start, level_by_stability(scenario, absent_ppm))
 
@@ -145,13 +148,14 @@ class _SurvivalWatch:
         """Return the outcome for a chain that commits, or None while its quorum may still rise."""
         scenario = self._replicate.scenario
         top = highest_level(scenario, len(self._loss.validators))
-        if self._replicate.ledger is None or self._left_ppm >= quorum_weight(PPM, top):
+        levels_ppm = scenario.quorum.levels_ppm
+        if self._replicate.ledger is None or self._left_ppm >= levels_ppm[top]:
             return self._risk or self._outcome(GOES_ON)
         whole_epochs = self._epoch - self._first_epoch - (self._at_ns > 0)
         if self._epoch == self._first_epoch:
             return None
         level = self._unlucky_level(is_partial=whole_epochs < 1)
-        quorum_ppm = quorum_weight(PPM, min(top, level))
+        quorum_ppm = levels_ppm[min(top, level)]
         if self._left_ppm >= quorum_ppm:
             is_steady = whole_epochs >= quorum_parameters(scenario).window_epochs
             return (self._risk or self._outcome(GOES_ON)) if is_steady else None
@@ -168,8 +172,9 @@ class _SurvivalWatch:
         replicate = self._replicate
         assert replicate.ledger is not None
         rules = replicate.ledger.parameters.quorum
-        if rules.stability is not None:
-            return TOP_LEVEL  # Uptimes keep falling for many epochs.
+        if rules.stability is not None or rules.rule is not None:
+            # Uptimes keep falling for many epochs, and a custom rule may wait for any number.
+            return replicate.scenario.quorum.top_level
         state = replicate.ledger.state(replicate.chain_rows.tip).books.level
         last = state.window[-1]
         unlucky = last._replace(timeouts=last.timeouts + isqrt(_SIGMAS**2 * last.timeouts))

@@ -134,7 +134,7 @@ class LossSurvival:
         if left_ppm < self.quorum_ppm:
             left_ppm = min(left_ppm, self.quorum_ppm - 1_000)  # It must not be rounded to a quorum.
         left = f"{left_ppm / 10_000:.1f} % of the voting weight is left"
-        quorum = self.quorum_rule or f"{self.quorum_ppm / 10_000:.0f} %"
+        quorum = self.quorum_rule or f"{self.quorum_ppm / 10_000:.3g} %"
         if self.chain == STALLS:
             text = f"{left}, which is a quorum, but it commits no block"
         elif not self.has_risen:

@@ -69,8 +69,9 @@ class Trials:
             left = self.graph.without(bitmap_of(loss.validators))
         top = highest_level(self._scenario, len(loss.validators))
         may_rise = top > self._scenario.quorum.initial_level
-        is_exposed = may_rise and self.quorum <= left < quorum_weight(total, top)
-        quorum = quorum_weight(total, top) if is_exposed else self.quorum
+        highest = quorum_weight(total, top, self._scenario.quorum.levels_ppm)
+        is_exposed = may_rise and self.quorum <= left < highest
+        quorum = highest if is_exposed else self.quorum
         return LossSurvival(
             down=MAY_HALT if is_exposed else GOES_ON if left >= quorum else HALTS,
             basis=BY_ARITHMETIC,
@@ -170,6 +171,8 @@ class Trials:
 
     def _is_far_short(self, early: LossSurvival, expected: LossSurvival) -> bool:
         """Return whether a chain that stopped would not be saved by a later rise of its quorum."""
+        if self._scenario.own_rules():
+            return False  # Custom rules may move the weights and the quorum at any pace.
         gained_ppm = max(0, early.left_ppm - expected.left_ppm)
         epochs = quorum_parameters(self._scenario).window_epochs
         return early.stops and early.left_ppm + epochs * gained_ppm < early.quorum_ppm

@@ -4,7 +4,8 @@ All members are taken to have the same reputation and uptime. An attacker with t
 members' stake, and k of the m members, then has the weight c s + (1 - c) k / m, where c is the part
 of the weight that follows stake. On raw scores c falls as m grows; with one vote each it is 0.
 Where the cap holds honest members down, their excess goes to all others, and the price is bisected
-with the protocol's own rule for the cap.
+with the protocol's own rule for the cap. A custom weight rule is asked instead, for identities of
+equal stake with the reputation and uptime of genesis.
 
 In the other protocols, weight equals stake, and an attacker's identities replace validators.
 """
@@ -12,7 +13,7 @@ In the other protocols, weight equals stake, and an attacker's identities replac
 from __future__ import annotations
 
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cache, cached_property
 from itertools import accumulate
 
 from sim.engine import genesis
@@ -20,6 +21,7 @@ from sim.engine.attacks.twins_sides import split_by_weight
 from sim.protocol.units import PPM
 from sim.protocol.weighted_voting import capped_table
 from sim.scenario.model import Scenario
+from sim.scenario.notes.stake_notes import voting_weights
 from sim.scenario.sybils import honest_stake, seats_taken
 from sim.search.worst.networks import IDENTITIES_PER_VALIDATOR
 from sim.world.chance import Chance
@@ -27,6 +29,8 @@ from sim.world.chance import Chance
 _PLAIN_SPLIT = 4
 """Where splitting gains nothing, the attacker takes this many identities to divide its roles."""
 _HALVINGS = 24
+_SPLITS_COMPARED = 6
+"""A custom rule is asked about this many numbers of identities, and then around the best one."""
 _FEW_VALIDATORS = 30
 """Among more validators, one seat hardly changes how evenly the honest ones can be split."""
 
@@ -106,11 +110,9 @@ class Market:
         members = self._members
         best = 1.0
         if not self.is_open:
-            count = next(
-                k
-                for k in range(1, len(members) + 1)
-                if self._weight([*members[:k]], members[k:]) >= weight
-            )
+            counts = range(1, len(members))
+            enough = (k for k in counts if self._weight([*members[:k]], members[k:]) >= weight)
+            count = next(enough, len(members))
             return sum(members[:count]) / total
         seats = self.scenario.ledger.max_seats or 10**9
         for count, least, *_ in self._entries():
@@ -127,6 +129,45 @@ class Market:
                     low = share
         return best
 
+    def _best_split_by_rule(self, stake: float) -> tuple[float, int]:
+        """Return the most weight that a custom rule gives to a stake, and for how many identities.
+
+        The search is exact if the weight has one peak over the number of identities.
+        """
+        stakes = self._stakes
+        amount = int(sum(stakes) * stake / (1 - stake))
+
+        @cache
+        def merit(count: int) -> tuple[float, int]:
+            weights = voting_weights(self.scenario, [*stakes, *[amount // count] * count])
+            # Rounding keeps the last digits of the weights from deciding between equal splits.
+            share = round(sum(weights[len(stakes) :]) / sum(weights), 5)
+            return share, -abs(count - _PLAIN_SPLIT)
+
+        fewest = -(-amount // (self.scenario.ledger.max_stake or amount or 1))
+        counts = range(max(1, fewest), self.most_identities(stake) + 1)
+        while counts:
+            step = -(-len(counts) // _SPLITS_COMPARED)
+            best = max([*counts[::step], counts[-1]], key=merit)
+            if step == 1:
+                return merit(best)[0], best
+            counts = range(max(counts[0], best - step + 1), min(counts.stop, best + step))
+        return 0.0, 0
+
+    def _price_by_rule(self, weight: float) -> float:
+        if not self.is_open:
+            weights = voting_weights(self.scenario, self._stakes)
+            order, _ = self.buy_members(1.0)
+            held = accumulate(weights[who] for who in order)
+            count = 1 + sum(each < weight * sum(weights) for each in held)
+            return sum(self._members[:count]) / sum(self._stakes)
+        low, high = 0.0, 1.0
+        for _ in range(_HALVINGS):
+            middle = (low + high) / 2
+            is_enough = self._best_split_by_rule(middle)[0] >= weight
+            low, high = (low, middle) if is_enough else (middle, high)
+        return high
+
     def largest(self) -> int:
         """Return the validator with the most stake."""
         stakes = self._stakes
@@ -134,6 +175,8 @@ class Market:
 
     def identities(self, stake: float) -> int:
         """Return the number of identities that gets the most weight for a stake, or 0."""
+        if self.scenario.weights.rule is not None:
+            return self._best_split_by_rule(stake)[1]
         amount = sum(self._stakes) * stake / (1 - stake)
         weights = {
             count: min(by_stake * amount / (amount + honest) + free, self._cap(count))
@@ -183,17 +226,20 @@ class Market:
         """Return the least share of all stake that gets a share of the weight."""
         if self.is_open and not self.is_main:
             return weight
+        if self.scenario.weights.rule is not None:
+            return self._price_by_rule(weight)
         if genesis.held_by_cap(self.scenario, self._stakes):
             return self._price_under_cap(weight)
         total = sum(self._stakes)
         members = self._members
         if not self.is_open:
             by_stake = self._by_stake(len(members))
-            return next(
+            enough = (
                 held / total
                 for count, held in enumerate(accumulate(members), 1)
                 if by_stake * held / sum(members) + (1 - by_stake) * count / len(members) >= weight
             )
+            return next(enough, 1.0)
         amounts = {
             count: max(least, honest * needed / (by_stake - needed) if needed > 0 else 0)
             for count, least, honest, free, by_stake in self._entries()

@@ -3,22 +3,23 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from sim.engine.validators.protocol_parameters import ledger_parameters, level_by_stability
-from sim.protocol.adaptive_quorum import LEVELS, TOP_LEVEL
 from sim.protocol.hosting.electorate import Electorate
 from sim.protocol.units import PPM
 from sim.scenario.model import Scenario
 from sim.scenario.notes.exposure import liveness_limit_ppm
 from sim.scenario.rules.protocol import NEXT_LEADER_COLLECTS
 from sim.search.worst.networks import declared_fault_model, newcomers_lead_late, suspends_leaders
-from sim.search.worst.plans import VICTIM
+from sim.search.worst.plans import VICTIM, from_level
 from sim.search.worst.trial import PUNISHED, AttackOutcome
+from sim.settings.quantities import SHARE
 
-_BELOW_TOP = {"level": {"at_most": 1}}
-_AT_TOP = {"level": {"at_least": 2}}
+_BELOW_TOP = "below the top level"
+_AT_TOP = "at the top level"
+"""These stand for triggers, which depend on a design's quorum levels."""
 _NO_PROPOSALS = {"kind": "withhold", "what": ["proposals"]}
 _MUTE = {"kind": "mute_leader"}
 _VETO = {"kind": "censor", "validators": VICTIM, "refuse_votes": True}
@@ -42,6 +43,17 @@ class KnownAttack:
     splits_fully: bool = False
     """Whether the stake is split among as many identities as it can seat, whatever their weight."""
 
+    def against(self, design: Scenario) -> KnownAttack:
+        """Return the attack with a design's highest quorum in its name and its triggers."""
+        top = design.quorum.top_level
+        triggers = {_BELOW_TOP: {"level": {"at_most": top - 1}}, _AT_TOP: from_level(design, top)}
+        moves = tuple(
+            {key: triggers.get(v, v) if isinstance(v, str) else v for key, v in move.items()}
+            for move in self.moves
+        )
+        name = self.name.format(top=SHARE.format(design.quorum.levels_ppm[top]))
+        return replace(self, name=name, moves=moves)
+
 
 @dataclass(frozen=True, slots=True)
 class Goal:
@@ -52,6 +64,10 @@ class Goal:
     is_unslashed: bool = False
     needs_downtime_slashing: bool = False
 
+    def attacks_on(self, design: Scenario) -> list[KnownAttack]:
+        """Return the attacks that are worth trying on a design."""
+        return [attack.against(design) for attack in self.attacks if attack.suits(design)]
+
     def is_reached(self, outcome: AttackOutcome) -> bool:
         if not outcome.reached or (self.is_unslashed and outcome.burned):
             return False
@@ -59,7 +75,10 @@ class Goal:
         return not self.needs_downtime_slashing or any(each in PUNISHED for each in checks)
 
     def weight(self, scenario: Scenario, *, is_open: bool = True) -> float | None:
-        """Return the share of the weight that the goal needs, if the quorum alone decides that."""
+        """Return the share of the weight that the goal needs, if the quorum alone decides that.
+
+        For a custom quorum rule it is a guess, since the rule may choose any level.
+        """
         if self.judged_as == "fork":
             # Newcomers vote from the second epoch on, when latency alone may have raised the level.
             baseline = level_by_stability(scenario, 0) if is_open else 0
@@ -74,23 +93,23 @@ class Goal:
         if quorum.adaptive is False:
             return quorum.initial_level
         if quorum.stability is None or not self.is_unslashed:
-            return TOP_LEVEL
+            return quorum.top_level
         # The chain must go on while the absent validators lower the mean uptime.
-        return max(quorum.initial_level, level_by_stability(scenario, liveness_limit_ppm(0)))
+        absent_ppm = liveness_limit_ppm(0, quorum.levels_ppm)
+        return max(quorum.initial_level, level_by_stability(scenario, absent_ppm))
 
 
 def _quorum(design: Scenario, level: int) -> float:
     """Return the share of the weight in a quorum. Only the main protocol has levels."""
     if design.protocol.kind == "creto":
-        numerator, denominator = LEVELS[level]
-        return numerator / denominator
+        return design.quorum.levels_ppm[level] / PPM
     voters = Electorate((1, PPM - 1), 0, "round_robin", declared_fault_model(design))
     return voters.quorum / voters.total
 
 
 def adapts(design: Scenario) -> bool:
     """Return whether a design raises its quorum when it is attacked."""
-    return design.protocol.kind == "creto" and design.quorum.adaptive is not False
+    return design.protocol.kind == "creto" and design.quorum.may_change
 
 
 def _spares_offenders(design: Scenario) -> bool:
@@ -112,14 +131,14 @@ _MUTING = "count no votes and propose nothing"
 _QUIET_HALTS = (
     KnownAttack("fall silent", ({"kind": "silent"},)),
     KnownAttack(
-        f"{_MUTING} until the quorum is 82 %, then fall silent",
+        f"{_MUTING} until the quorum is {{top}}, then fall silent",
         ({**_MUTE, "when": _BELOW_TOP}, {"kind": "silent", "when": _AT_TOP}),
         suits=adapts,
     ),
     KnownAttack(_MUTING, (_MUTE,), lambda each: _can_mute(each) and not adapts(each)),
 )
 _PROVOKED_HALT = KnownAttack(
-    "a quarter vote twice, and the rest fall silent once the quorum is 82 %",
+    "a quarter vote twice, and the rest fall silent once the quorum is {top}",
     ({"kind": "silent", "when": _AT_TOP},),
     suits=adapts,
     provokes=True,
@@ -138,7 +157,7 @@ _VETOES = (
         provokes=True,
     ),
     KnownAttack(
-        "withhold proposals while the quorum is below 82 %, and refuse to vote for the operation",
+        "withhold proposals while the quorum is below {top}, and refuse to vote for the operation",
         ({**_NO_PROPOSALS, "when": _BELOW_TOP}, _VETO),
         suits=adapts,
     ),

@@ -204,22 +204,22 @@ class Bisection:
         baseline = self.network.baseline
         offers = self.offers()
         best = None
-        weight = (
-            self.goal.weight(baseline, is_open=self.is_open) or _GUESSED_WEIGHT[self.goal.judged_as]
-        )
+        weight = self.goal.weight(baseline, is_open=self.is_open)
+        weight = _GUESSED_WEIGHT[self.goal.judged_as] if weight is None else weight
         if adapts(baseline) and baseline.quorum.stability is None:
             weight *= _RAISING.get(self.goal.judged_as, 1)
         guess = Market(baseline, self.is_open).price(weight)
         start = bisect_left([each.stake for each in offers], guess)
-        if self.goal.judged_as == "fork":
+        if self.goal.judged_as == "fork" and not (baseline.weights.rule or baseline.quorum.rule):
             # Two quorums cannot overlap in less weight, and runs that fail to fork are the longest.
+            # A custom rule may lower the quorum or move the weights after genesis.
             offers = offers[start:]
             start = 0
         if below is not None:
             offers = [each for each in offers if each.stake < below]
             start = len(offers)
-        for attack in self.goal.attacks:
-            if offers and attack.suits(baseline):
+        for attack in self.goal.attacks_on(baseline):
+            if offers:
                 best = self.bisect(attack, offers, start) or best
             if best is not None:
                 # A further attack matters only if it is cheaper.

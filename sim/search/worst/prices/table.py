@@ -15,7 +15,7 @@ from sim.scenario.loading.load import scenario_of
 from sim.scenario.model import Scenario
 from sim.search.worst.networks import BaselineNetwork, full_network, loses_graph, small_network
 from sim.search.worst.prices.arithmetic import Market
-from sim.search.worst.prices.attacks import GOALS, Goal
+from sim.search.worst.prices.attacks import GOALS, Goal, adapts
 from sim.search.worst.prices.bisection import Bisection
 from sim.search.worst.request import SMALL
 from sim.search.worst.runs import AttackRuns
@@ -76,9 +76,10 @@ def price_attacks(
         safe. `attack` and `identities` say how the goal was reached, `weight` is the attacker's
         largest voting weight, and `lost` is the share of its stake that was slashed until then.
         `arithmetic` is the stake that buys the weight which the quorum makes necessary, among all
-        of the scenario's validators. `stake_text` is that stake as `with_attack`, `sweep` and
-        `worst` take it, such as "4.6 %". `left_out` names the graph of peers if the copy lacks it,
-        and is otherwise null. Attacks on that graph may cost less.
+        of the scenario's validators. It asks a custom weight rule, and is null under a custom
+        quorum rule. `stake_text` is `stake` as `with_attack`, `sweep` and `worst` take it, such as
+        "4.6 %". `left_out` names the graph of peers if the copy lacks it, and is otherwise null.
+        Attacks on that graph may cost less.
 
     Raises:
         ValueError: An argument is wrong, or the scenario cannot be attacked this way.
@@ -120,6 +121,8 @@ def _for_goal(network: BaselineNetwork, goal: Goal) -> BaselineNetwork:
 
 def _row(bisection: Bisection, market: Market) -> dict[str, Any]:
     weight = bisection.goal.weight(market.scenario, is_open=market.is_open)
+    if market.scenario.quorum.rule is not None and adapts(market.scenario):
+        weight = None
     row: dict[str, Any] = {
         "validators": bisection.network.count,
         "seeds": bisection.seeds,

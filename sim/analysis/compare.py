@@ -1,12 +1,12 @@
 """Compare runs or studies with the first of them, by the paired differences of their metrics.
 
-Points are paired by their settings, and replicates by their number. Replicates with the same number
+Points are paired by their values, and replicates by their number. Replicates with the same number
 use the same random numbers, so the noise that they share cancels.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from string import ascii_uppercase
 from textwrap import shorten
@@ -22,12 +22,15 @@ from sim.analysis.results import (
     Settings,
     honest_first,
     metric_of,
+    named_settings,
     point_labels,
     readable_scenario,
     results_of,
     settings_text,
     shown_name,
+    sweep_of,
 )
+from sim.analysis.story.caveats import point_caveats
 from sim.record.folder.runs import Run, RunError
 from sim.record.metrics.asked import find_metric
 from sim.record.metrics.catalogue import RunMetric
@@ -35,7 +38,7 @@ from sim.record.metrics.outcomes import FLOODS
 from sim.scenario.formats.filling import unset_text
 from sim.scenario.model import Scenario
 from sim.scenario.sections.checks import HONEST
-from sim.scenario.sections.sweep import value_text
+from sim.scenario.sections.sweep import by_value, value_text, values_at
 from sim.settings.fields import to_plain
 
 _HEADS = ("metric", "pairs", "A", "B", "B - A", "relative")
@@ -96,8 +99,9 @@ class Comparison(Displayed):
     def point_tables(self) -> dict[str, TextTable]:
         """Return the differences as one table of text for each point, by its settings."""
         rows: dict[str, list[Difference]] = {}
+        named = dict(zip(self.runs[0].settings, named_settings(self.runs[0]), strict=True))
         for row in self.differences:
-            rows.setdefault(settings_text(row.settings), []).append(row)
+            rows.setdefault(settings_text(named[row.settings]), []).append(row)
         return {settings: self._table(found) for settings, found in rows.items()}
 
     def whole_table(self) -> TextTable:
@@ -105,7 +109,7 @@ class Comparison(Displayed):
         table = self._table(self.differences)
         if len(self.runs[1].settings) == 1:
             return table
-        labels = point_labels(self.runs[0].settings)
+        labels = point_labels(self.runs[0])
         pairs = zip(self.differences, table.rows, strict=True)
         rows = [[labels[row.settings], *cells] for row, cells in pairs]
         return TextTable(["settings", *table.heads], rows, table.labels + 1)
@@ -226,7 +230,7 @@ def _changed_settings(path: str, a: object, b: object) -> Iterator[tuple[str, ob
     if isinstance(a, dict) and isinstance(b, dict):
         for key in a | b:
             yield from _changed_settings(f"{path}.{key}", a.get(key), b.get(key))
-    elif a != b:
+    elif by_value(a) != by_value(b) and not path.startswith(".sweep.names"):
         yield path[1:], a, b
 
 
@@ -299,10 +303,11 @@ def _compare_points(
             f"seeds {seeds[0]} and {seeds[1]}: the replicates use different random numbers, so "
             "they cannot be paired; run both scenarios with the same seed"
         )
-    ours = results_of(left)
-    theirs = results_of(right)
-    partners = {settings: point for point, settings in enumerate(right.settings)}
-    shared = [(p, partners[s], s) for p, s in enumerate(left.settings) if s in partners]
+    ours, theirs = (results_of(run, [each.name for each in chosen]) for run in (left, right))
+    partners = _partners(left, right)
+    shared = [
+        (p, partners[p], settings) for p, settings in enumerate(left.settings) if p in partners
+    ]
     if not shared:
         raise RunError(f"no point in common: {_first(left)} against {_first(right)}")
     differences: list[Difference] = []
@@ -324,18 +329,46 @@ def _compare_points(
             listed.append(replace(found, side=side))
     if not pairs:
         raise RunError("no replicate is complete on both sides")
-    left_settings = dict.fromkeys(left.settings)
+    paired = set(partners.values())
     return Comparison(
         differences,
         unchanged,
-        [settings for settings in left.settings if settings not in partners],
-        [settings for settings in right.settings if settings not in left_settings],
+        [settings for point, settings in enumerate(left.settings) if point not in partners],
+        [settings for point, settings in enumerate(right.settings) if point not in paired],
         pairs,
         len(ours.by_place) + len(theirs.by_place) - 2 * pairs,
-        list(_caveats(left, right, side)),
+        [*_caveats(left, right, side), *grave_points("A", left), *grave_points(side, right)],
         (left, right),
         confidence,
     )
+
+
+def _partners(left: Run, right: Run) -> dict[int, int]:
+    """Return for each point of `left` the point of `right` with the same values, if it has one."""
+    keys = [_point_values(run) for run in (left, right)]
+    # The texts decide if this version cannot read the scenario of either run.
+    ours, theirs = keys if all(keys) else (left.settings, right.settings)
+    points: dict[Hashable, list[int]] = {}
+    for point, key in enumerate(theirs):
+        points.setdefault(key, []).append(point)
+    return {point: points[key].pop(0) for point, key in enumerate(ours) if points.get(key)}
+
+
+def _point_values(run: Run) -> Sequence[Hashable]:
+    if (sweep := sweep_of(run)) is None:
+        return []
+    return [by_value(values_at(sweep, ranks)) for ranks in sweep.indices()]
+
+
+def grave_points(side: str, run: Run) -> Iterator[str]:
+    """Yield a sentence for each of the first points at which the chain did not work."""
+    caveats = point_caveats(run, only_grave=True)
+    marked = [(point, text) for point, text in zip(run.settings, caveats, strict=True) if text]
+    labels = point_labels(run) if marked else {}
+    for point, text in marked[:_NAMED_CHANGES]:
+        yield f"{side}{f' at {labels[point]}' if point else ''}: {text}"
+    if (rest := len(marked) - _NAMED_CHANGES) > 0:
+        yield f"{side} has a violation, a halt or a stall at {plural(rest, 'more point')}"
 
 
 def _caveats(left: Run, right: Run, side: str) -> Iterator[str]:

@@ -36,6 +36,8 @@ _MULTIPLES = {
     "ppm": ((1e4, "%"),),
     "bytes": ((1e9, "GB"), (1e6, "MB"), (1e3, "kB"), (1, "B")),
 }
+_FRACTIONAL = ("_per_s", "_hops")
+"""The endings of the metrics whose values are no whole numbers."""
 _NAME = re.compile(
     r"""
     (?P<own> “[^”]*” | \S+=\S+ )  # The user's name for a validator, or the value of a label.
@@ -185,6 +187,8 @@ def quantity_spread(name: str, value: Interval) -> str:
     unit = name.rpartition("_")[2]
     if unit in _DIMENSIONS:
         return spread(value, float(f"{round(value.estimate):.{_ESTIMATE_DIGITS}g}"), unit)
+    if name.endswith(_FRACTIONAL):
+        return spread(value, as_printed(value.estimate, "", _ESTIMATE_DIGITS))
     return spread(value, round(value.estimate, 1))
 
 
@@ -275,6 +279,8 @@ def quantity(name: str, value: float | None) -> str:
     if dimension is not None:
         whole = value if isinstance(value, int) else round(value)
         return dimension.approximate(whole, _ESTIMATE_DIGITS)
+    if name.endswith(_FRACTIONAL):
+        return number_text(value, _ESTIMATE_DIGITS)
     return f"{value:,.0f}" if float(value).is_integer() else f"{value:,.1f}"
 
 

@@ -16,16 +16,19 @@ import polars as pl
 from sim.analysis.result_frame import ResultFrame
 from sim.analysis.results import (
     SHOWN_UNITS,
+    VARIANT,
     honest_first,
     metric_of,
     overview,
     plain_name,
     results_of,
     shown_name,
+    variant_names,
 )
 from sim.record.folder.runs import Run, RunError
 from sim.record.metrics.asked import find_metric
 from sim.record.metrics.catalogue import METRICS
+from sim.record.metrics.derived import DERIVED, RATES_AND_HOPS
 from sim.record.metrics.histogram import bucket_edges
 from sim.record.tables.definitions import NO_ID, TABLES
 from sim.scenario.rules.rulebook import hint
@@ -98,10 +101,11 @@ def table_frame(
 ) -> pl.DataFrame:
     """Return a stored table with nulls and real units. Raises RunError if the run lacks it."""
     if name not in TABLES:
-        if any(name in (each.name, plain_name(each), shown_name(each.name)) for each in METRICS):
+        known = (*METRICS, *DERIVED)
+        if any(name in (each.name, plain_name(each), shown_name(each.name)) for each in known):
             raise RunError(f"{name!r} is a metric, not a table: use `metrics=` or `--metric`")
-        known = f"this run has {', '.join(run.tables())}"
-        raise RunError(f"there is no table {name!r}; {hint(name, TABLES, known)}")
+        held = f"this run has {', '.join(run.tables())}"
+        raise RunError(f"there is no table {name!r}; {hint(name, TABLES, held)}")
     columns = TABLES[name].columns
     rows = run.table(name, point=point, replicate=replicate).collect()
     compared = _ALERT_VALUES if name == "alerts" else ()
@@ -139,9 +143,11 @@ def settings_frame(run: Run) -> pl.DataFrame:
     """Return one row for each point of a sweep, with a column for each setting that varies.
 
     A quantity has two columns: its text under the setting's path, and its number under the path
-    followed by the unit, such as `consensus.timer_base_s`.
+    followed by the unit, such as `consensus.timer_base_s`. A sweep with `names` adds `variant`.
     """
     columns = [pl.Series("point", range(len(run.settings)), pl.Int64)]
+    if names := variant_names(run):
+        columns.append(pl.Series(VARIANT, names))
     for path in dict(run.settings[0]):
         columns += _typed_columns(path, [dict(point)[path] for point in run.settings])
     return pl.DataFrame(columns)
@@ -164,17 +170,20 @@ def _typed_columns(path: str, texts: Sequence[str]) -> list[pl.Series]:
 def runs_frame(run: Run, metrics: Sequence[str] = ()) -> pl.DataFrame:
     """Return one row for each replicate: its settings, state, verdict and metrics.
 
-    `metrics` names the metrics to include; by default there are all, and those of honest users come
-    first if attacks sent requests. Metrics are null where there was nothing to measure, and in
+    `metrics` names the metrics to include; by default there are all but the mean latencies, and
+    those of honest users come first if attacks sent requests.
+    Metrics are null where there was nothing to measure, and in
     replicates that are not complete. The column `lower_bounds` names the metrics of a row whose
     true value may be larger, because the run ended during a wait. The column `estimates` names
     those that are not known exactly, each with the range that holds its true value.
     """
-    results = results_of(run)
     names = [metric_of(name).name for name in metrics]
+    fractional = [each.name for each in RATES_AND_HOPS]
+    results = results_of(run, names or fractional)
     if not names:
         measured = (name for each in results.by_place.values() for name in each.result.metrics)
         names = [each.name for each in (honest_first() if results.has_attack_traffic else METRICS)]
+        names += fractional
         names += sorted(filter(find_metric, set(measured) - set(names)))
     states = dict.fromkeys(results.damaged, "incomplete")
     with suppress(RunError):
@@ -194,7 +203,7 @@ def runs_frame(run: Run, metrics: Sequence[str] = ()) -> pl.DataFrame:
     schema = {
         **dict.fromkeys(("point", "replicate"), pl.Int64),
         **dict.fromkeys(("state", "verdict"), pl.String),
-        **dict.fromkeys(names, pl.Int64),
+        **{name: pl.Float64 if name in fractional else pl.Int64 for name in names},
         **dict.fromkeys(("lower_bounds", "estimates"), pl.String),
     }
     frame = in_real_units(pl.DataFrame(rows, schema=schema).sort("point", "replicate"))
@@ -233,7 +242,7 @@ def means_frame(run: Run, metrics: Sequence[str], confidence: float = 0.95) -> p
     one, unless it is inexact: they then give its range. `is_lower_bound` is true where the
     mean includes a value that may be larger.
     """
-    results = results_of(run)
+    results = results_of(run, [metric_of(name).name for name in metrics])
     rows = []
     for row in overview(run, metrics, confidence):
         for name, mean in row.means.items():

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import cached_property
+from typing import Any
 
 from sim.analysis.formatting import brief
 from sim.analysis.stats.intervals import Interval, mean_interval, measured
@@ -15,11 +17,13 @@ from sim.record.folder.runs import ReplicateResult, Run, RunError, StoredResult
 from sim.record.folder.stored_scenario import checked_scenario
 from sim.record.metrics.asked import find_metric
 from sim.record.metrics.catalogue import METRICS, RunMetric
+from sim.record.metrics.derived import DERIVED, derived_values
 from sim.record.metrics.earlier_shares import with_share_ranges
 from sim.record.metrics.outcomes import FLOODS, GROUPS
 from sim.scenario.model import Scenario
 from sim.scenario.rules.rulebook import hint
 from sim.scenario.sections.checks import HONEST, MetricCheck, is_part_of_whole, summary_name
+from sim.scenario.sections.sweep import GridDesign, Sweep, Zip
 from sim.settings.errors import ScenarioErrors
 from sim.settings.quantities import AtLeast, range_of
 
@@ -29,8 +33,12 @@ HEADLINES = ("blocks_committed", "block_latency_p50_ns", "commit_latency_p50_ns"
 """The metrics that are shown if neither the user nor the scenario names any."""
 _FLOOD_HEADLINES = ("served_in_time_ppm", "honest_commit_latency_p50_ns", "blocks_committed")
 """The default metrics of a scenario in which attacks send requests."""
+VARIANT = "variant"
+"""Stands for the path of a setting, where the points of a zip have names."""
 SHOWN_UNITS = {"ns": ("s", 1e9), "ppm": ("percent", 1e4)}
 """For a stored unit: the unit that frames use instead, and how many stored units it has."""
+_LAST_SWEEP: dict[str, Sweep | None] = {}
+"""The sweep that was read last, by its scenario's digest, since reading checks every point."""
 
 
 @dataclass(frozen=True)
@@ -111,7 +119,7 @@ def honest_first() -> list[RunMetric]:
 
 def plain_name(metric: RunMetric) -> str:
     """Return a metric's name without its unit, as `expect` has it."""
-    return metric.name.removesuffix("_ns").removesuffix("_ppm")
+    return metric.name.removesuffix("_ns").removesuffix("_ppm").removesuffix("_per_s")
 
 
 def shown_name(name: str) -> str:
@@ -125,12 +133,13 @@ def metric_of(name: str) -> RunMetric:
 
     Raises RunError, which names the closest one.
     """
-    for metric in METRICS:
+    for metric in (*METRICS, *DERIVED):
         if name in (metric.name, plain_name(metric), shown_name(metric.name), metric.title):
             return metric
     if asked := find_metric(name):
         return asked
-    advice = hint(name, map(plain_name, METRICS), "`creto-sim explain metrics` lists all")
+    known = map(plain_name, (*METRICS, *DERIVED))
+    advice = hint(name, known, "`creto-sim explain metrics` lists all")
     raise RunError(f"there is no metric {name!r}; {advice}")
 
 
@@ -147,6 +156,17 @@ def readable_scenario(run: Run) -> Scenario | None:
         return None
 
 
+def sweep_of(run: Run) -> Sweep | None:
+    """Return a run's sweep, or None if it has none or its scenario cannot be read."""
+    digest = run.manifest["scenario"]["digest"]
+    if digest not in _LAST_SWEEP and run.settings[0]:
+        with suppress(RunError, ScenarioErrors, OSError):
+            sweep = stored_scenario(run).sweep
+            _LAST_SWEEP.clear()
+            _LAST_SWEEP[digest] = sweep
+    return _LAST_SWEEP.get(digest)
+
+
 def settings_text(settings: Sequence[tuple[str, str]]) -> str:
     """Describe a point by its values, each with the shortest end of its path that is distinct."""
     paths = [path.split(".") for path, _ in settings]
@@ -155,22 +175,55 @@ def settings_text(settings: Sequence[tuple[str, str]]) -> str:
         length = 2 if parts[-1].isdigit() else 1
         while length < len(parts) and sum(p[-length:] == parts[-length:] for p in paths) > 1:
             length += 1
-        named.append(f"{'.'.join(parts[-length:])} {value}")
+        named.append(value if parts == [VARIANT] else f"{'.'.join(parts[-length:])} {value}")
     return ", ".join(named) or "-"
 
 
-def point_labels(points: Sequence[Settings]) -> dict[Settings, str]:
-    """Return the `settings_text` of each point of a sweep, with classes and maps by their names."""
+def named_settings(run: Run) -> Sequence[Settings]:
+    """Return each point's settings, with the `names` of the sweep in place of their values.
+
+    A named point of a zip has the single setting `VARIANT`.
+    """
+    sweep = sweep_of(run)
+    if isinstance(sweep, Zip) and sweep.names:
+        return [((VARIANT, name),) for name in sweep.names]
+    if not isinstance(sweep, GridDesign) or not (names := sweep.names):
+        return run.settings
+    return [
+        tuple(
+            (path, names[path][rank] if path in names else text)
+            for (path, text), rank in zip(point, ranks, strict=True)
+        )
+        for point, ranks in zip(run.settings, sweep.indices(), strict=True)
+    ]
+
+
+def variant_names(run: Run) -> list[str] | None:
+    """Return the names that the sweep gives to each point or to its values, if it gives any."""
+    if not (names := getattr(sweep_of(run), "names", None)):
+        return None
+    return [
+        ", ".join(text for path, text in point if path == VARIANT or path in names)
+        for point in named_settings(run)
+    ]
+
+
+def point_labels(run: Run) -> dict[Settings, str]:
+    """Return a short text for each point of a sweep, by its settings.
+
+    Classes, maps and named variants appear by their names.
+    """
+    points = named_settings(run)
     columns = [brief([value for _, value in column]) for column in zip(*points, strict=True)]
     return {
-        point: settings_text([(path, columns[at][row]) for at, (path, _) in enumerate(point)])
-        for row, point in enumerate(points)
+        settings: settings_text([(path, columns[at][row]) for at, (path, _) in enumerate(point)])
+        for row, (settings, point) in enumerate(zip(run.settings, points, strict=True))
     }
 
 
 def point_label(run: Run, point: int) -> str:
     """Return the entry of `point_labels` for one point of a run."""
-    return point_labels(run.settings)[run.settings[point]]
+    return point_labels(run)[run.settings[point]]
 
 
 def is_single(run: Run) -> bool:
@@ -208,10 +261,11 @@ def _read_results(run: Run) -> Iterator[tuple[tuple[int, int], StoredResult | st
             yield place, str(error)
 
 
-def results_of(run: Run) -> Results:
+def results_of(run: Run, metrics: Sequence[str] = ()) -> Results:
     """Read the results of a run's replicates. Raises RunError if a complete run is damaged.
 
-    In any other run, damaged replicates count as incomplete, because `resume` repeats them.
+    In any other run, damaged replicates count as incomplete, because `resume` repeats them. Those
+    of `metrics`, by their full names, that a replicate has not stored are derived from its tables.
     """
     by_place = {}
     damaged = {}
@@ -220,6 +274,9 @@ def results_of(run: Run) -> Results:
             damaged[place] = stored
         elif stored.result.state != "complete":
             damaged[place] = f"it is {stored.result.state}"
+        elif more := derived_values(run, stored.result, tuple(metrics)):
+            whole: dict[str, Any] = {**stored.result.metrics, **more}
+            by_place[place] = replace(stored, result=replace(stored.result, metrics=whole))
         else:
             by_place[place] = stored
     return Results(by_place, damaged)
@@ -235,7 +292,7 @@ def overview(
     values; `sim.study.runner` limits that bias.
     """
     names = [metric_of(name).name for name in metrics]
-    results = results_of(run)
+    results = results_of(run, names)
     wanted = int(run.manifest["replicates"])
     rows = []
     for point, settings in enumerate(run.settings):

@@ -3,21 +3,27 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from functools import cached_property
 from typing import Any
 
-from sim.analysis.formatting import brief, percent
+from sim.analysis.formatting import brief, percent, plural
 from sim.analysis.paired import Difference, difference
 from sim.analysis.results import (
+    VARIANT,
     PointRow,
     Results,
     metric_of,
     metrics_asked,
+    named_settings,
     overview,
     results_of,
     stored_scenario,
+    sweep_of,
+    variant_names,
 )
 from sim.analysis.stats.intervals import Interval
+from sim.analysis.story.caveats import point_caveats
 from sim.record.folder.runs import Run, RunError
 from sim.record.metrics.catalogue import RunMetric
 from sim.scenario.model import Scenario
@@ -38,8 +44,10 @@ _SHARES = {
 """Ways to select validators that take a share, in words."""
 _COUNTS = ("count", "random", "by stake", "by weight")
 """Ways to select validators that take a number of them."""
-_VAGUE = ("count", "kind", "rate", "size", "share", "start", "at", "until", "duration")
+_VAGUE = ("count", "kind", "rule", "rate", "size", "share", "start", "at", "until", "duration")
 """Names of settings that say little without the name of their section."""
+_SWITCHES = {"{}": "on", "true": "on", "false": "off", "null": "default"}
+_MOST_LISTED = 6
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,11 +58,15 @@ class Axis:
     texts: tuple[str, ...]
     numbers: tuple[float, ...] | None
     unit: str
+    title: str = ""
+    """The name of an axis whose texts stand for several settings."""
+    companions: tuple[str, ...] = ()
+    """The further settings of a zip that change along a numeric axis, each with its values."""
 
     @property
     def name(self) -> str:
         """The setting's name in words."""
-        return path_name(self.path)
+        return self.title or path_name(self.path)
 
     @property
     def ranks(self) -> list[int]:
@@ -77,38 +89,37 @@ class Study:
         self.confidence = confidence
         names = metrics or metrics_asked(self.scenario)[:MOST_METRICS]
         self.metrics: tuple[RunMetric, ...] = tuple(metric_of(name) for name in names)
-        self.results: Results = results_of(run)
+        self.results: Results = results_of(run, [m.name for m in self.metrics])
         self.rows: list[PointRow] = overview(run, [m.name for m in self.metrics], confidence)
         self.axes: tuple[Axis, ...] = axes_of(self.scenario)
 
-    @property
-    def caption(self) -> str:
-        """The seed, the number of replicates and the confidence, which every figure states."""
-        counts = sorted({row.replicates for row in self.rows})
-        n = f"{counts[0]}" if len(counts) == 1 else f"{counts[0]} to {counts[-1]}"
-        intervals = f", {percent(self.confidence)} intervals" if counts[-1] > 1 else ""
-        return f"seed {self.scenario.seed}, n = {n} per point{intervals}"
+    def caption(self, counts: Sequence[int]) -> str:
+        """Return the seed, the confidence, and the `counts` of replicates behind the points."""
+        drawn = sorted(set(counts) - {0}) or [0]
+        n = f"{drawn[0]}" if len(drawn) == 1 else f"{drawn[0]} to {drawn[-1]}"
+        empty = f", no value at {plural(counts.count(0), 'point')}" if 0 in counts else ""
+        intervals = f", {percent(self.confidence)} intervals" if drawn[-1] > 1 else ""
+        return f"seed {self.scenario.seed}, n = {n} per point{intervals}{empty}"
 
-    def words(self, point: int) -> str:
-        """Describe a point by its settings; a point of a zip by its first setting only."""
-        paths = [axis.path for axis in self.axes] or list(dict(self.rows[point].settings))
-        parts = []
-        for path in paths:
-            texts = brief([dict(each.settings)[path] for each in self.rows])
-            parts.append(f"{path_name(path)} {texts[point]}")
-        return ", ".join(parts) or "all runs"
+    def count(self, point: int, metric: RunMetric) -> int:
+        """Return the number of replicates in a point's mean."""
+        mean = self.rows[point].means[metric.name]
+        return 0 if mean is None else mean.n
+
+    @cached_property
+    def caveats(self) -> list[str]:
+        """For each point, the violations, halts and stalls that a figure must show."""
+        return point_caveats(self.run, only_grave=True)
 
     def point_names(self) -> tuple[str, list[str]]:
-        """Return the names of the settings that tell points apart, and each point's values.
-
-        A point of a zip is named by its first setting alone, unless that has a value twice.
-        """
-        paths = list(dict(self.rows[0].settings))
-        columns = [brief([dict(row.settings)[path] for row in self.rows]) for path in paths]
-        if len(self.axes) == 1 and len(set(columns[0])) == len(self.rows):
-            paths, columns = paths[:1], columns[:1]
+        """Return the names of the settings that vary, and each point's values or its name."""
+        points = named_settings(self.run)
+        paths = list(dict(points[0]))
+        if paths == [VARIANT]:
+            return self.axes[0].name, list(self.axes[0].texts)
+        columns = [brief([dict(point)[path] for point in points]) for path in paths]
         values = ["; ".join(texts) for texts in zip(*columns, strict=True)]
-        return "; ".join(map(path_name, paths)), values or ["all runs"]
+        return "; ".join(path_names(paths)), values or ["all runs"]
 
     def arranged(self, x: str | None = None, series: str | None = None) -> list[int]:
         """Return the positions in `axes` of a figure's x axis, of its series, and of the others.
@@ -187,15 +198,63 @@ def path_name(path: str) -> str:
     return parts[-1]
 
 
+def path_names(paths: Sequence[str]) -> list[str]:
+    """Return the names of some settings in words, or their paths if two names would be equal."""
+    names = [path_name(path) for path in paths]
+    return names if len(set(names)) == len(names) else list(paths)
+
+
+def point_names(run: Run) -> list[str]:
+    """Return a name for each point; see `Result.point_names`."""
+    points = named_settings(run)
+    first = points[0]
+    if len(first) == 1 and (names := variant_names(run)):
+        return names
+    columns = [brief([text for _, text in column]) for column in zip(*points, strict=True)]
+    words = path_names([path for path, _ in first])
+    changes = [[at for at in range(len(first)) if point[at] != first[at]] for point in points]
+    has_baseline = not first or (
+        isinstance(sweep_of(run), Zip) and max(map(len, changes)) < len(first)
+    )
+
+    def described(row: int, at: int) -> str:
+        return f"{words[at]}: {_SWITCHES.get(columns[at][row], columns[at][row])}"
+
+    return [
+        ", ".join(described(row, at) for at in (changed if has_baseline else range(len(first))))
+        or "baseline"
+        for row, changed in enumerate(changes)
+    ]
+
+
 def axes_of(scenario: Scenario) -> tuple[Axis, ...]:
-    """Return the axes of a grid, or the first setting of a zip. Other scenarios have none."""
+    """Return the axes of a grid, or the single axis of a zip. Other scenarios have none."""
     sweep = scenario.sweep
     if isinstance(sweep, GridDesign):
-        return tuple(axis(path, values) for path, values in sweep.axes)
-    if isinstance(sweep, Zip):
-        path, values = sweep.axes[0]
-        return (axis(path, values),)
-    return ()
+        names = sweep.names or {}
+        return tuple(
+            Axis(path, names[path], None, "") if path in names else axis(path, values)
+            for path, values in sweep.axes
+        )
+    return (_zipped_axis(sweep),) if isinstance(sweep, Zip) else ()
+
+
+def _zipped_axis(sweep: Zip) -> Axis:
+    """Return an axis that names every setting which varies, and has numbers if the first does."""
+    axes = [axis(path, values) for path, values in sweep.axes]
+    first, *others = varying = [each for each in axes if len(set(each.texts)) > 1] or axes[:1]
+    names = path_names([each.path for each in varying])
+    if sweep.names:
+        return Axis(first.path, sweep.names, None, "", f"{VARIANT} ({', '.join(names)})")
+    if first.numbers is not None and (not others or len(set(first.numbers)) == sweep.size):
+        companions = []
+        for name, other in zip(names[1:], others, strict=True):
+            texts = [other.texts[rank] for rank in first.ranks]
+            shown = texts if len(texts) <= _MOST_LISTED else [*texts[:2], "...", texts[-1]]
+            companions.append(f"{name}: {'; '.join(shown)}")
+        return replace(first, title=names[0], companions=tuple(companions))
+    joined = zip(*(each.texts for each in varying), strict=True)
+    return Axis(first.path, tuple(map("; ".join, joined)), None, "", "; ".join(names))
 
 
 def axis(path: str, values: Sequence[Any]) -> Axis:

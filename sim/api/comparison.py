@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import fields, replace
 from math import isfinite, nan
+from string import ascii_uppercase
 from typing import TYPE_CHECKING, Any
 
 import polars as pl
@@ -16,6 +17,7 @@ from sim.analysis.paired import Difference
 from sim.analysis.results import point_labels
 from sim.answers.answer import INCONCLUSIVE, MET, Answer
 from sim.plots.simple import bars
+from sim.plots.style import wrap_label
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
@@ -64,7 +66,7 @@ class ComparisonAnswer(Answer, comparisons.Comparison):
 
         The bar of a range ends at its smallest change, and its label gives the whole range.
         """
-        labels = point_labels(self.runs[0].settings)
+        labels = point_labels(self.runs[0])
         shares: dict[str, float] = {}
         for row in self.differences[:_DRAWN]:
             point = f"at {labels[row.settings]}" if row.settings else ""
@@ -74,6 +76,10 @@ class ComparisonAnswer(Answer, comparisons.Comparison):
         title = "Differences from A"
         if len(self.differences) > _DRAWN:
             title += f"\n(first {_DRAWN} of {len(self.differences):,})"
+        for side, run in zip(ascii_uppercase, self.runs, strict=False):
+            title += "".join(
+                f"\n({wrap_label(text)})" for text in comparisons.grave_points(side, run)
+            )
         return bars(title, "relative difference (%)", shares, "{:+,.10g}")
 
 

@@ -23,6 +23,7 @@ from sim.analysis.result_frame import ResultFrame
 from sim.analysis.results import stored_results, stored_scenario
 from sim.analysis.story.means_table import means_table
 from sim.analysis.story.overview import default_metrics, result_card
+from sim.analysis.sweep_axes import point_names
 from sim.analysis.timeline import timeline_frame
 from sim.answers.answer import Answer
 from sim.api.comparison import ComparisonAnswer
@@ -215,7 +216,8 @@ class Result(Answer, Run):
 
         Args:
             table: One of `tables()`, such as `"blocks"`. By default the frame has the runs.
-            metrics: The metrics in the frame of runs. By default it has all that have a value.
+            metrics: The metrics in the frame of runs. By default it has all that have a value,
+                except mean latencies and percentiles that the scenario does not expect.
             point: Keep only this point of a sweep.
             replicate: Keep only the replicates with this number.
             empty: Whether the frame of runs also lists the metrics that are null in every row.
@@ -228,6 +230,14 @@ class Result(Answer, Run):
             return self.means(metrics)
         found = frames.frame_of(self, table, _names(metrics), point, replicate)
         return found if empty or table or metrics else ResultFrame.without_empty(found)
+
+    def point_names(self) -> list[str]:
+        """Return a name for each point, for the labels of your own figures.
+
+        These are the sweep's `names`, or else the settings in words. If each point of a zip changes
+        only some settings of the first, that is called `baseline`, and the others by their changes.
+        """
+        return point_names(self)
 
     def validator_names(self) -> dict[int, str]:
         """Return the name that your files give each validator, by its number in the tables.
@@ -489,8 +499,8 @@ def compare(
 ) -> ComparisonAnswer:
     """Compare runs or studies that have the same seed, by the paired differences B - A.
 
-    Points are paired by their settings, and replicates by their number. The comparison displays as
-    a card, and warns if different versions of creto-sim made them.
+    Points are paired by their values, so `20 ms` equals `0.02 s`, and replicates by their number.
+    The comparison displays as a card, and warns if different versions of creto-sim made them.
 
     Args:
         a: A result, or the folder of one.

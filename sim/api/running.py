@@ -113,6 +113,7 @@ def sweep(
     workers: WorkerPool | int | None = None,
     progress: Callable[[StudyProgress], None] | bool | None = None,
     detail: Detail | None = None,
+    names: Iterable[str] | Mapping[str, Iterable[str]] | None = None,
 ) -> Result:
     """Run a scenario for several values of some settings, on all cores.
 
@@ -132,12 +133,16 @@ def sweep(
             By default there are as many as cores and memory allow.
         progress: As for `run`. A function is called with the progress of the study.
         detail: Replaces the scenario's level of detail: `rounds`, `blocks` or `messages`.
+        names: Names that tables and figures show: one for each point of a zip or of a single
+            setting. A larger grid takes them by path: `{"quorum.adaptive": ["adaptive", "fixed"]}`.
 
     Raises:
         Interrupted: After Ctrl-C or Stop, once the study is saved.
         ScenarioErrors: If the scenario is not valid at some point. Nothing has run then.
     """
-    swept = load_scenario(scenario).with_sweep(axes, replicates=replicates, design=design)
+    swept = load_scenario(scenario).with_sweep(
+        axes, replicates=replicates, design=design, names=names
+    )
     result = run_study(swept, out, workers=workers, progress=progress, detail=detail)
     return _raise_if_interrupted(result)
 

@@ -86,6 +86,7 @@ class Scenario(model.Scenario, Displayed):
         *,
         replicates: int | None = None,
         design: Literal["grid", "zip", "sobol"] = "grid",
+        names: Iterable[str] | Mapping[str, Iterable[str]] | None = None,
     ) -> Scenario:
         """Return a copy that varies some settings. The sweep replaces any earlier one.
 
@@ -93,8 +94,12 @@ class Scenario(model.Scenario, Displayed):
         runs every combination, `zip` takes the lists side by side, and `sobol` samples between two
         ends for each setting. `replicates` is the number of runs per point; None keeps the
         scenario's own. Empty `axes` give a scenario without a sweep.
+        `names` are as for `sim.sweep`.
         """
-        changes: dict[str, Any] = {"sweep": {design: axes} if axes else None}
+        if design == "grid" and len(axes) == 1 and not isinstance(names, Mapping | None):
+            names = dict.fromkeys(axes, names)
+        named = {} if names is None else {"names": names}
+        changes: dict[str, Any] = {"sweep": {design: axes, **named} if axes else None}
         return self.set(changes if replicates is None else changes | {"replicates": replicates})
 
     def without(self, *paths: str) -> Scenario:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from sim.docs.entries import Entry, code, sentence
 from sim.record.metrics.catalogue import METRICS, RunMetric
+from sim.record.metrics.derived import DERIVED
 from sim.record.tables.definitions import TABLES, Column, TableDefinition
 from sim.scenario.sections.alerts import shipped_rules
 from sim.scenario.sections.checks import DIMENSION, measured_name
@@ -69,7 +70,7 @@ def _type(column: Column) -> str:
 
 def metrics() -> list[Entry]:
     """Return an entry for each metric of a replicate."""
-    return [_metric(metric) for metric in METRICS]
+    return [_metric(metric) for metric in (*METRICS, *DERIVED)]
 
 
 def _metric(metric: RunMetric) -> Entry:

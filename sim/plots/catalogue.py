@@ -28,6 +28,7 @@ from sim.plots.registry import registry
 from sim.plots.style import save_figure
 from sim.record.folder.runs import Run, RunError
 from sim.record.metrics.catalogue import METRICS
+from sim.record.metrics.derived import DERIVED
 from sim.scenario.rules.rulebook import hint
 
 if TYPE_CHECKING:
@@ -136,7 +137,7 @@ def _plot_named(
     except RunError:
         known = [*RUN_PLOTS, "verdicts"]
         listed = f"the plots are {', '.join(known)}, and the names of metrics"
-        advice = hint(name, [*known, *map(plain_name, METRICS)], listed)
+        advice = hint(name, [*known, *map(plain_name, (*METRICS, *DERIVED))], listed)
         raise RunError(f"there is no plot or metric {name!r}; {advice}") from None
     study = Study(run, [metric.name], confidence)
     return Plot(name, METRIC_PLOTS[kind or _suitable(study)[0]], (study, metric))

@@ -8,8 +8,10 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
 
+from matplotlib import rc_context
 from matplotlib.figure import Figure
 
+_TRUETYPE = 42
 _SCREEN_DPI = 130
 _SHARPNESS = 2
 """Pixels of the image for each pixel of the page, for screens of high density."""
@@ -32,6 +34,11 @@ class NotebookFigure(Figure):
     def draw(self, renderer: Any) -> None:
         with missing_glyphs_allowed():
             super().draw(renderer)
+
+    def savefig(self, *given: Any, **named: Any) -> None:
+        """Save the figure with TrueType fonts, because many publishers refuse Type 3."""
+        with rc_context({"pdf.fonttype": _TRUETYPE, "ps.fonttype": _TRUETYPE}):
+            super().savefig(*given, **named)
 
     def _repr_mimebundle_(self, **_: Any) -> tuple[dict[str, bytes], dict[str, Any]]:
         image = io.BytesIO()

@@ -5,7 +5,7 @@ Each function takes optionally the caller's axes, and returns None if there is n
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from itertools import pairwise
 from math import inf, isfinite, isinf, isnan
@@ -13,14 +13,16 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
 
-from sim.analysis.formatting import capitalise, metric_label, multiple, thousands
+from sim.analysis.formatting import capitalise, metric_label, multiple, plural, thousands
 from sim.analysis.stats.intervals import Interval
 from sim.analysis.stats.sensitivity import Sensitivity, sobol_of
+from sim.analysis.story.caveats import GRAVE
 from sim.analysis.study_frames import shares_met
 from sim.analysis.sweep_axes import Axis, Study, against_first, path_name
 from sim.plots.style import (
     COLOURS,
     FAINT,
+    INK,
     MARKERS,
     draw_curve,
     draw_heat_map,
@@ -51,6 +53,10 @@ _OPEN: dict[str, Any] = {"linestyle": ":", "linewidth": 1, "ms": 5, "clip_on": F
 """The look of an arrow from a bound to the edge of the plot: the value lies anywhere along it."""
 _BY_OPEN_ENDS = ("o", "|", "none")
 """The marker of an estimate whose interval is unbounded on no side, on one, or on both."""
+_CROSS: dict[str, Any] = {"marker": "x", "color": INK, "ms": 9, "zorder": 4, "clip_on": False}
+"""The mark of a point at which safety was violated, or the chain halted or stalled."""
+_CROSS_SIGN = "\N{MULTIPLICATION SIGN}"
+_MOST_CAVEATS = 3
 _DODGE = 0.012
 """The horizontal distance between neighbouring curves, as a share of the x axis."""
 _DODGE_OF_NAMES = 0.1
@@ -80,24 +86,27 @@ def curves(
     is_numeric = along.numbers is not None
     places = along.numbers or tuple(float(i) for i in range(len(along.texts)))
     scale, unit = _scale(study, metric)
-    ranks = study.ranks(point)
-    figure, (axes,) = new_figure(study.caption, ax=ax)
     shown = [0] if across is None else across.ranks[:MOST_LINES]
+    cells = {
+        (rank, step): _point_at(study, point, order, step, rank)
+        for rank in shown
+        for step in range(len(places))
+    }
+    counts = [study.count(each, metric) for each in cells.values()]
+    figure, (axes,) = new_figure(study.caption(counts), ax=ax)
     dodge = _dodge(along) if len(shown) > 1 else 0
     bounds = []
     for look, rank in enumerate(shown):
-        label = None
-        if across is not None:
-            ranks[order[1]] = rank
-            label = wrap_label(across.texts[rank])
+        label = None if across is None else wrap_label(across.texts[rank])
         points = []
         shift = dodge * (look - (len(shown) - 1) / 2)
         for step, place in enumerate(places):
-            ranks[order[0]] = step
-            mean, is_bound = _mean(study, study.point(ranks), metric)
+            mean, is_bound = _mean(study, cells[rank, step], metric)
             if mean is None:
                 continue
             at = place + shift
+            if study.caveats[cells[rank, step]]:
+                axes.plot(at, mean.estimate / scale, **_CROSS)
             points.append((at, replace(mean, upper=inf) if is_bound else mean))
             if is_bound:
                 bounds.append((at, mean.estimate / scale, mean.upper / scale, COLOURS[look]))
@@ -118,13 +127,32 @@ def curves(
         axes.plot([at, at], span, marker=_UP, markevery=[1], color=colour, **_OPEN)
     if bounds:
         axes.plot([], [], marker=_UP, color=COLOURS[6], ls="none", label="lower bound")
-    notes = _fixed_settings(study, order, point)
+    notes = _fixed_settings(study, order, point) + _caveat_notes(study, cells.values())
     if across is not None and len(across.texts) > MOST_LINES:
         notes.append(f"first {MOST_LINES} of {len(across.texts)} curves")
     axes.set_title(_with_notes(_title(metric), notes))
     if across is not None or bounds:
         legend_beside(axes, None if across is None else across.name)
     return _finish_figure(figure, ax)
+
+
+def _point_at(study: Study, point: int, order: Sequence[int], *ranks: int) -> int:
+    """Return the point that has some ranks on the first axes of `order`, and else is as `point`."""
+    place = study.ranks(point)
+    for at, rank in zip(order, ranks, strict=False):
+        place[at] = rank
+    return study.point(place)
+
+
+def _caveat_notes(study: Study, points: Iterable[int]) -> list[str]:
+    """Say what went wrong at the points that a figure marks with a cross, or lacks a value for."""
+    marked = [point for point in points if study.caveats[point]]
+    names = study.point_names()[1] if marked else []
+    notes = [f"{_CROSS_SIGN} {names[point]}: {study.caveats[point]}" for point in marked]
+    if len(notes) <= _MOST_CAVEATS:
+        return notes
+    kinds = [kind for kind in GRAVE if any(kind in study.caveats[point] for point in marked)]
+    return [f"{_CROSS_SIGN} at {len(marked)} points: {' or '.join(kinds)}"]
 
 
 def _mean(study: Study, point: int, metric: RunMetric) -> tuple[Interval | None, bool]:
@@ -186,25 +214,31 @@ def heat_map(
     if any(not 2 <= len(axis.texts) <= MOST_BARS for axis in (along, down)):
         return None
     grid = np.full((len(down.texts), len(along.texts)), np.nan)
-    ranks = study.ranks(point)
+    cells = {
+        (row, column): _point_at(study, point, order, along.ranks[column], down.ranks[row])
+        for row, column in np.ndindex(*grid.shape)
+    }
     bounds = []
-    for row, column in np.ndindex(*grid.shape):
-        ranks[order[0]] = along.ranks[column]
-        ranks[order[1]] = down.ranks[row]
-        mean, is_bound = _mean(study, study.point(ranks), metric)
+    for (row, column), each in cells.items():
+        mean, is_bound = _mean(study, each, metric)
         if mean is not None:
             grid[row, column] = mean.estimate
             bounds += [(row, column)] if is_bound else []
     if np.isnan(grid).all():
         return None
     scale, unit = _scale(study, metric)
-    figure, (axes,) = new_figure(study.caption, ax=ax)
+    counts = [study.count(each, metric) for each in cells.values()]
+    figure, (axes,) = new_figure(study.caption(counts), ax=ax)
     digits = ",.0f" if np.nanmax(np.abs(grid)) / scale >= 100 else ".3g"
     draw_heat_map(figure, axes, grid / scale, digits, "lower", bounds)
+    for (row, column), each in cells.items():
+        if study.caveats[each]:
+            axes.plot(column + 0.35, row + 0.3, "X", color=INK, mec="white", ms=8)
     _name_ticks(axes, along)
     axes.set_yticks(range(len(down.texts)), [wrap_label(down.texts[rank]) for rank in down.ranks])
     axes.set(xlabel=literal(along.name), ylabel=literal(down.name))
     notes = _fixed_settings(study, order, point) + (["hatched: lower bounds"] if bounds else [])
+    notes += _caveat_notes(study, cells.values())
     axes.set_title(_with_notes(_label(metric, unit, _title(metric)), notes))
     return _finish_figure(figure, ax)
 
@@ -234,7 +268,8 @@ def differences(study: Study, metric: RunMetric, ax: Axes | None = None) -> Figu
     ]
     figure, axes = _points(study, rows, _title(metric), scale, ax, with_zero=True)
     first = wrap_label(study.point_names()[1][0])
-    axes.set_xlabel(f"{_label(metric, unit, 'paired difference')} to the first point:\n{first}")
+    first += f"\n({study.caveats[0]})" if study.caveats[0] else ""
+    axes.set_xlabel(f"{_label(metric, unit, 'paired difference')} from\n{first}")
     axes.locator_params(axis="x", nbins=5)
     return _finish_figure(figure, ax)
 
@@ -287,10 +322,15 @@ def _points(
     notes = [f"first {MOST_BARS} of {len(rows)} rows"] if len(rows) > MOST_BARS else []
     rows = rows[:MOST_BARS]
     settings, names = study.point_names()
+    names = [
+        f"{name} ({why})" if why else name for name, why in zip(names, study.caveats, strict=True)
+    ]
     labels = [wrap_label(names[row.point]) for row in rows]
     lines = 1 + max(label.count("\n") for label in labels)
     height = max(2.2, 1.1 + (0.09 + 0.11 * lines) * len(rows))
-    figure, (axes,) = new_figure(study.caption, size=(4.7, height), ax=ax)
+    figure, (axes,) = new_figure(
+        study.caption([row.found.n for row in rows]), size=(4.7, height), ax=ax
+    )
     places = list(reversed(range(len(rows))))
     for place, (point, found, colour, is_bound) in zip(places, rows, strict=True):
         if not isnan(found.lower):
@@ -331,7 +371,10 @@ def sensitivity(study: Study, metric: RunMetric, ax: Axes | None = None) -> Figu
     Raises RunError if the study has no Sobol sweep, or is not complete.
     """
     found = sobol_of(study.run, metric.name, study.confidence)
-    return draw_indices(found, metric.name, study.caption, ax)
+    caption = study.caption([study.count(row.point, metric) for row in study.rows])
+    if marked := sum(map(bool, study.caveats)):
+        caption += f", with violations, halts or stalls at {plural(marked, 'point')}"
+    return draw_indices(found, metric.name, caption, ax)
 
 
 @style()
@@ -370,7 +413,8 @@ def draw_indices(
 
 def _label_x_axis(axes: Axes, axis: Axis, places: Sequence[float]) -> None:
     """Label the x axis; values that span two decades are drawn on a logarithmic scale."""
-    axes.set_xlabel(literal(axis.label))
+    lines = [wrap_label(axis.label)] if axis.title else [literal(axis.label)]
+    axes.set_xlabel("\n".join([*lines, *(wrap_label(f"with {each}") for each in axis.companions)]))
     if axis.numbers is None:
         _name_ticks(axes, axis)
         axes.set_xlim(-0.5, len(places) - 0.5)

@@ -77,7 +77,7 @@ def test_the_printed_examples_load_as_the_page_says(
     (tmp_path / "base.yaml").write_text(as_yaml(base()), "utf-8")
     file = tmp_path / "example.yaml"
     for key in keys:
-        if key.children and key.name not in ("own", "monitors") and ".own." not in key.path:
+        if key.children and "mine.py" not in as_yaml(example_of(key)):
             stated = {"title": "An example", "question": "Does it load?"} | example_of(key)
             file.write_text(f"extends: base.yaml\n{as_yaml(stated)}", "utf-8")
             assert load_scenario(file).points(), key.path

@@ -19,8 +19,8 @@ from sim.record.folder.runs import NotRecorded, RunError
 from sim.record.metrics.outcomes import few
 from sim.record.metrics.unfinished import CommitWaits
 from sim.record.tables.definitions import table_of
-from sim.scenario.names import Names
 from sim.scenario.model import Scenario
+from sim.scenario.names import Names
 from sim.scenario.notes.stake_notes import knows_weights
 
 _PAUSE_GAPS = 5

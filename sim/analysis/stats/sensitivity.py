@@ -132,7 +132,7 @@ def sobol_of(run: Run, metric: str, confidence: float = 0.95) -> list[Sensitivit
     swept = stored_scenario(run).sweep
     if not isinstance(swept, Sobol):
         raise RunError(f"{run.path.name}: no `sweep: {{sobol: ...}}`, so it has no indices")
-    results = results_of(run)
+    results = results_of(run, [name])
     settings: Sequence[Mapping[str, str]] = [dict(point) for point in run.settings]
     means = []
     errors = []

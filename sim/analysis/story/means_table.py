@@ -16,9 +16,10 @@ from sim.analysis.formatting import (
     plus_minus,
     spread,
 )
-from sim.analysis.results import PointRow, Results, readable_scenario, results_of
+from sim.analysis.results import PointRow, Results, named_settings, readable_scenario, results_of
+from sim.analysis.story.caveats import point_caveats
 from sim.analysis.story.overview import default_metrics, mean_notes, measured_means
-from sim.analysis.sweep_axes import path_name
+from sim.analysis.sweep_axes import path_names
 from sim.record.folder.runs import Run
 from sim.record.metrics.catalogue import RunMetric
 
@@ -29,21 +30,25 @@ _DIGITS = 4
 def means_table(run: Run, metrics: Sequence[str], confidence: float) -> TextTable:
     """Return a row for each point. Without `metrics`, it has those of the result's card."""
     chosen, rows = measured_means(run, metrics, confidence, default_metrics)
-    results = results_of(run)
-    paths = [path for path, _ in run.settings[0]]
-    names = [path_name(path) for path in paths]
-    heads = names if len(set(names)) == len(names) else paths
+    results = results_of(run, [metric.name for metric in chosen])
+    pairs = zip(named_settings(run), run.settings, strict=True)
+    # The name of a zip's point comes before its settings, and the name of a value replaces it.
+    points = [dict(named) | dict(stated) | dict(named) for named, stated in pairs]
     columns = [
-        [head, *brief([dict(row.settings)[path] for row in rows])]
-        for head, path in zip(heads, paths, strict=True)
+        [head, *brief([point[path] for point in points])]
+        for head, path in zip(path_names(list(points[0])), points[0], strict=True)
     ]
+    if any(caveats := point_caveats(run)):
+        columns.append(["caveats", *(text or "-" for text in caveats)])
+    labels = len(columns)
     columns.append(["runs", *(row.runs_text for row in rows)])
     columns += [_column(metric, rows, results) for metric in chosen]
     head_row, *cells = zip(*columns, strict=True)
     scenario = readable_scenario(run)
     title = str(run.manifest["scenario"]["name"]) if scenario is None else title_of(scenario)
     notes = [*mean_notes(run, chosen, rows, confidence), f"seed {run.manifest['seed']}"]
-    return TextTable(head_row, cells, len(paths), notes, title)
+    notes += ["the means include the runs with caveats"] if any(caveats) else []
+    return TextTable(head_row, cells, labels, notes, title)
 
 
 def _column(metric: RunMetric, rows: Sequence[PointRow], results: Results) -> list[str]:

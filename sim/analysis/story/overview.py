@@ -23,6 +23,7 @@ from sim.analysis.results import (
     is_single,
     metric_of,
     metrics_asked,
+    named_settings,
     overview,
     readable_scenario,
     results_of,
@@ -106,14 +107,15 @@ def point_table(
     """
     chosen, rows = measured_means(run, metrics, confidence, defaults)
     names = [metric.name for metric in chosen]
-    results = results_of(run)
+    results = results_of(run, names)
+    settings = named_settings(run)
     notes = mean_notes(run, chosen, rows[:most], confidence)
     if len(rows) > most:
         notes.append(f"{plural(len(rows) - most, 'more point')}: see frame(), or show --csv")
     cells = [
         [
             f"{row.point}",
-            settings_text(row.settings),
+            settings_text(settings[row.point]),
             tally([word for word, count in row.verdicts.items() for _ in range(count)]) or "none",
             row.runs_text,
             *(_mean(row, name, results.mark(row.point, name)) for name in names),
@@ -140,7 +142,7 @@ def mean_notes(
     run: Run, metrics: Sequence[RunMetric], rows: Sequence[PointRow], confidence: float
 ) -> list[str]:
     """Return the notes that explain the marks in a table of means."""
-    results = results_of(run)
+    results = results_of(run, [metric.name for metric in metrics])
     cells = [(row, each.name, row.means[each.name]) for row in rows for each in metrics]
     notes = []
     if any(row.replicates > 1 for row in rows):

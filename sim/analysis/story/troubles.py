@@ -8,7 +8,6 @@ scenario expects.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import suppress
 
 from sim.analysis.diagnosis import Diagnosis
 from sim.analysis.diagnosis.recorded import stop_of
@@ -16,7 +15,8 @@ from sim.analysis.diagnosis.service import may_be_overloaded
 from sim.analysis.diagnosis.wording import UNKNOWN
 from sim.analysis.results import results_of
 from sim.analysis.story.agent_outages import has_stranded
-from sim.record.folder.runs import Run, RunError
+from sim.analysis.story.caveats import forked_runs
+from sim.record.folder.runs import Run
 from sim.scenario.model import Scenario
 
 TROUBLES = ("forked", "halted", "stalled", "stranded", "unserved", "overloaded")
@@ -41,7 +41,7 @@ def troubles_of(diagnosis: Diagnosis) -> Iterator[tuple[str, str]]:
 def study_troubles(run: Run, scenario: Scenario) -> list[tuple[str, str]]:
     """Return (label, text) for each trouble in a study: how many runs had it, and the first."""
     results = results_of(run).by_place
-    forks = _forks(run)
+    forks = forked_runs(run)
     points = scenario.points()
     found: dict[str, list[tuple[int, int]]] = {label: [] for label in TROUBLES}
     for place, stored in sorted(results.items()):
@@ -75,11 +75,3 @@ def _where(run: Run, places: list[tuple[int, int]]) -> str:
         return f", first in replicate {replicate}"
     points = len({point for point, _ in places})
     return f", at {points:,} of {len(run.settings):,} points, first at point {point}"
-
-
-def _forks(run: Run) -> set[tuple[int, int]]:
-    """Return the points and replicates in which conflicting blocks were committed."""
-    with suppress(RunError):
-        rows = run.table("violations").filter(monitor="agreement")
-        return set(rows.select("point", "replicate").collect().iter_rows())
-    return set()

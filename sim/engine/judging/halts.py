@@ -18,6 +18,7 @@ from sim.attacks.triggers import ByProbability, ByReputation, ByViews, Trigger
 from sim.engine.attacks.attach import TimedAttack
 from sim.engine.build import Replicate
 from sim.engine.faults.rollouts import RolloutState
+from sim.engine.judging.least_quorum import least_quorum
 from sim.engine.transport.node import Node, state_machine_of
 from sim.faults.effects import NOT_RUNNING, NOT_SIGNING, FaultEffects
 from sim.protocol.hosting.replica import Replica
@@ -33,14 +34,20 @@ _BLOCKS_IN_FLIGHT = 3
 """Votes that were sent before a quorum was lost can still commit at most this many blocks."""
 
 
-def chain_state(replicate: Replicate) -> ChainState:
-    """Return how much weight can still sign together, and whether the chain has halted."""
+def chain_state(replicate: Replicate, *, in_whole_validators: bool = False) -> ChainState:
+    """Return how much weight can still sign together, and whether the chain has halted.
+
+    With `in_whole_validators`, the quorum is rounded up to a weight that some validators have.
+    """
     losses = _Losses(replicate)
     groups = _connected_groups(replicate, losses)
     shares = [(_weight(e, groups, losses), _quorum(replicate, e), e) for e in _epochs(replicate)]
     signing, quorum, epoch = max(shares, key=lambda each: each[0] - each[1])
     halted = signing < quorum and _is_final(replicate, epoch, losses)
     total = epoch.weights.total
+    if in_whole_validators:
+        least = least_quorum(epoch.weights.weights, quorum)
+        quorum = min(least, signing) if signing >= quorum else least
     since_ns = replicate.chain_rows.last_commit_ns
     return ChainState(signing * PPM // total, quorum * PPM // total, since_ns if halted else None)
 

@@ -36,7 +36,7 @@ def study_section(run: Run, *, with_figures: bool = True) -> dict[str, Any] | No
         drawn, silent = _indices(study)
     elif with_figures:
         drawn = _figures(study)
-    labels = point_labels(run.settings)
+    labels = point_labels(run)
     return {
         "metrics": [metric.title for metric in study.metrics],
         "points": [_point(study, row, labels[row.settings]) for row in study.rows[:POINTS]],

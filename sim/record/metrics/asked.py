@@ -1,7 +1,8 @@
 """The metrics that are measured only if an expectation names them.
 
 These are the percentiles of latencies other than p50 and p99, the utilisations, and the metrics of
-one region. `sim.engine.judging.asked_metrics` measures them when a replicate has ended.
+one region. `sim.engine.judging.asked_metrics` measures them when a replicate has ended. `derived`
+also gives the percentiles of the whole network for any stored run.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ from functools import partial
 import polars as pl
 
 from sim.record.metrics.catalogue import METRICS, RunMetric
+from sim.record.metrics.derived import DERIVED
 from sim.record.metrics.measures import Measure, SharedFigure, latency_measure
 from sim.record.metrics.outcomes import Tables
 from sim.scenario.sections.checks import (
@@ -24,7 +26,7 @@ from sim.scenario.sections.checks import (
     percentile_of,
 )
 
-_LISTED = {metric.name: metric for metric in METRICS}
+_LISTED = {metric.name: metric for metric in (*METRICS, *DERIVED)}
 _NAMED_RANKS = {500_000: "median", 1_000_000: "highest"}
 _FROM_REQUESTS = {
     "transactions_committed": SharedFigure(lambda s: s.outcomes.of("transaction").count("served")),

@@ -387,8 +387,8 @@ METRICS: tuple[RunMetric, ...] = (
         ),
         quorum_weight_ppm=(
             "least weight that reaches the quorum",
-            "voting weight that a certificate needs at the end, in whole stakes: for a quorum of "
-            "more than two thirds, it is that of four among five equal validators",
+            "least voting weight with which whole validators reach the quorum at the end, to "
+            "within 0.001 %: for 67 %, or more than two thirds, four of five equal ones have 80 %",
             None,
         ),
         attacker_weight_ppm=(

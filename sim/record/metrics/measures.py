@@ -406,3 +406,14 @@ def latency_measure(name: str, ppm: int) -> Measure:
     if name == "block_latency":
         return SharedFigure(partial(_block_latency, ppm))
     return SharedFigure(partial(_request_latency, _TIMED[name], ppm))
+
+
+def completed_latencies(name: str, tables: Tables) -> LatencyHistogram:
+    """Return the waits that have ended, among those of a latency such as `commit_latency`."""
+    if name.startswith(HONEST):
+        return completed_latencies(name.removeprefix(HONEST), honest_tables(tables))
+    if name == "directory_latency":
+        return latency_histogram(tables, "lookup_latency")
+    if name == "block_latency":
+        return LatencyHistogram.of_values(unfinished.block_latencies(tables))
+    return latency_histogram(tables, "latency", pl.col("kind").is_in(_TIMED[name]))

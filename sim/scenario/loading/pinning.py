@@ -38,6 +38,7 @@ def pin_axes(root: YamlNode, names: list[str], value: YamlNode | None) -> None:
     is_item_removed = is_item and value is None
     depth = len(names) - 1
     kept = {}
+    moved = {}
     for path, values in axes.items():
         steps = path.split(".")
         if steps == names:
@@ -51,6 +52,11 @@ def pin_axes(root: YamlNode, names: list[str], value: YamlNode | None) -> None:
             if index.isdecimal() and int(index) > int(names[depth]):
                 steps[depth] = str(int(index) - 1)
         kept[".".join(steps)] = values
+        moved[path] = ".".join(steps)
+    if (named := node_at(root, ("sweep", "names"))) and isinstance(named.content, dict):
+        # The names of a grid's values follow their axes.
+        stated = named.content.items()
+        named.content = {moved.get(k, k): v for k, v in stated if k in moved or k not in axes}
     if axes and not kept:
         assert isinstance(root.content, dict)
         del root.content["sweep"]

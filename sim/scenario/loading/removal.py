@@ -108,7 +108,8 @@ def _remove(plain: dict[str, Any], steps: Path) -> None:
     elif isinstance(last, int) or last in at:
         del at[last]
     prefix = [str(step) for step in outer]
-    for kind, axes in list(plain.get("sweep", {}).items()):
+    sweep = plain.get("sweep", {})
+    for kind, axes in list(sweep.items()):
         if not isinstance(axes, dict):
             continue
         kept = {}
@@ -121,8 +122,8 @@ def _remove(plain: dict[str, Any], steps: Path) -> None:
                 if isinstance(last, int) and name.isdecimal() and int(name) > last:
                     names[len(prefix)] = str(int(name) - 1)
             kept[".".join(names)] = values
-        plain["sweep"][kind] = kept
-        if not kept:
+        sweep[kind] = kept
+        if not kept and kind != "names":
             del plain["sweep"]
 
 

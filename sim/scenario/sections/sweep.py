@@ -6,15 +6,16 @@ A path that names no setting is reported when the points are checked.
 from __future__ import annotations
 
 import itertools
-from collections.abc import Iterator, Mapping
+from collections.abc import Hashable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from decimal import Decimal
 from functools import cache
 from typing import Annotated, Any, TypeAlias
 
-from sim.scenario.rules.rulebook import Finding, needs
+from sim.scenario.rules.rulebook import Finding, hint, needs
 from sim.settings.errors import Key, Path
-from sim.settings.fields import ByKey, Count, Marker, settings
+from sim.settings.fields import ByKey, Count, Marker, Text, settings
 from sim.settings.quantities import DIMENSIONS, Dimension, QuantityError
 
 MAX_POINTS = 10_000
@@ -31,6 +32,7 @@ Axis: TypeAlias = tuple[str, tuple[Value, ...]]
 End: TypeAlias = str | int | Decimal
 Range: TypeAlias = tuple[str, tuple[End, End]]
 """A setting and the two ends between which all its values are equally likely."""
+VariantNames: TypeAlias = tuple[Annotated[str, Text(60, what="a name")], ...]
 _DIGITS = 6
 """Significant digits of a quantity that is drawn from a range."""
 _MICRO = Decimal("0.000001")
@@ -73,6 +75,9 @@ class GridDesign:
     in a path is an index into a list, as in `faults.0.at`. If a `kind` varies, a key that both
     kinds have keeps the value that it has under the scenario's own kind, even if that is a default.
     To give each kind its own defaults, vary the whole map."""
+    names: dict[str, VariantNames] | None = None
+    """Names for the values of some settings, by path, which tables and figures show in their place:
+    `quorum.adaptive: [adaptive, fixed]`. Default: the values themselves."""
 
     @property
     def axes(self) -> tuple[Axis, ...]:
@@ -96,6 +101,8 @@ class Zip:
 
     zip: Annotated[tuple[Axis, ...], Axes()]
     """Values of each setting, by its path. All lists have the same length."""
+    names: VariantNames | None = None
+    """A name for each point, which tables and figures show. Default: the point's values."""
 
     @property
     def axes(self) -> tuple[Axis, ...]:
@@ -266,6 +273,36 @@ def _check_sobol_base(sweep: Any) -> Iterator[Finding]:
             f"{sweep.base} is not a power of two, which balanced Sobol points need; use "
             f"{above // 2} or {above}",
         )
+
+
+@needs("sweep")
+def _names_fit(sweep: Any) -> Iterator[Finding]:
+    lists: list[tuple[Path, tuple[str, ...], int]] = []
+    if isinstance(sweep, Zip) and sweep.names is not None:
+        lists.append((("sweep", "names"), sweep.names, sweep.size))
+    for path, names in (sweep.names or {}).items() if isinstance(sweep, GridDesign) else ():
+        axes = dict(sweep.axes)
+        if path in axes:
+            lists.append((("sweep", "names", path), names, len(axes[path])))
+        else:
+            advice = hint(path, axes, f"it varies {', '.join(axes)}")
+            yield ("sweep", "names", Key(path)), f"the sweep does not vary `{path}`; {advice}"
+    for place, names, count in lists:
+        if not len(names) == len(set(names)) == count:
+            yield place, f"expected {count} different names"
+
+
+def by_value(value: Any) -> Hashable:
+    """Return a key that is equal for all spellings of a plain value, as `20 ms` and `0.02 s`."""
+    if isinstance(value, Mapping):
+        return frozenset((key, by_value(item)) for key, item in value.items())
+    if isinstance(value, list):
+        return tuple(map(by_value, value))
+    for dimension in DIMENSIONS if isinstance(value, str) else ():
+        with suppress(QuantityError):
+            return dimension.example, dimension.parse(value)
+    plain: Hashable = value
+    return plain
 
 
 def values_at(sweep: GridDesign | Zip | Sobol, ranks: tuple[int, ...]) -> dict[str, Value]:

@@ -1,0 +1,49 @@
+"""What a reader of a study's exported table or figure must know about each point."""
+
+from __future__ import annotations
+
+from collections import Counter
+from contextlib import suppress
+
+from sim.analysis.results import results_of
+from sim.record.folder.runs import ReplicateResult, Run, RunError
+
+FORKED = "safety violated"
+_OF_VERDICTS = {"violated": "invariant violated", "missed": "expectation missed"}
+GRAVE = (FORKED, _OF_VERDICTS["violated"], "halted", "stalled")
+"""The caveats under which a mean does not describe a working chain, the worst first."""
+
+
+def forked_runs(run: Run) -> set[tuple[int, int]]:
+    """Return the points and replicates in which conflicting blocks were committed."""
+    with suppress(RunError):
+        rows = run.table("violations").filter(monitor="agreement")
+        return set(rows.select("point", "replicate").collect().iter_rows())
+    return set()
+
+
+def point_caveats(run: Run, *, only_grave: bool = False) -> list[str]:
+    """Return a text for each point, such as `halted in 1 of 4`, which is empty if all went well.
+
+    A replicate counts under its worst caveat. An expected fork or halt counts too.
+    """
+    results = results_of(run)
+    forked = forked_runs(run)
+    texts = []
+    for point in range(len(run.settings)):
+        replicates = results.of_point(point)
+        counts = Counter(
+            FORKED if (point, number) in forked else _caveat(result)
+            for number, result in replicates.items()
+        )
+        others = () if only_grave else sorted(counts.keys() - {*GRAVE, "met"})
+        shown = (each for each in (*GRAVE, *others) if counts[each])
+        texts.append(", ".join(f"{each} in {counts[each]} of {len(replicates)}" for each in shown))
+    return texts
+
+
+def _caveat(result: ReplicateResult) -> str:
+    for state in ("halted", "stalled") if result.verdict != "violated" else ():
+        if result.metrics.get(f"{state}_since_ns") is not None:
+            return state
+    return _OF_VERDICTS.get(result.verdict, result.verdict)

@@ -1,0 +1,114 @@
+"""The metrics that are computed when a stored run is read: rates, hops, means and percentiles.
+
+They need no setting in the scenario, so every stored run has them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from functools import lru_cache, partial
+from pathlib import Path
+
+import polars as pl
+
+from sim.protocol.units import SECOND_NS
+from sim.record.folder.runs import ReplicateResult, Run, RunError, open_run
+from sim.record.metrics.catalogue import METRICS, RunMetric
+from sim.record.metrics.measures import (
+    SharedFigure,
+    SharedMetricData,
+    completed_latencies,
+    latency_measure,
+)
+from sim.record.metrics.outcomes import Tables
+from sim.scenario.sections.checks import percentile_of
+from sim.settings.quantities import AtLeast, range_of
+
+_RATES = {
+    "throughput_per_s": ("transactions per second", "transactions_served", "transactions_offered"),
+    "message_rate_per_s": ("messages per second", "messages_served", "messages_offered"),
+    "block_rate_per_s": ("blocks per second", "blocks_committed", ""),
+}
+"""For each rate: its title, the metric that it counts, and the one that shows a load."""
+_HOPS = "lookup_hops"
+RATES_AND_HOPS = (
+    *(
+        RunMetric(name, "count", f"`{counted}` per simulated second", None, title=title)
+        for name, (title, counted, _) in _RATES.items()
+    ),
+    RunMetric(
+        _HOPS,
+        "count",
+        "mean length of the chain of DHT referrals, among the queries that found their host",
+        None,
+        title="hops per lookup",
+    ),
+)
+_MEANS = {
+    median.name.replace("_p50_", "_mean_"): replace(
+        median,
+        name=median.name.replace("_p50_", "_mean_"),
+        title=median.title.replace("median", "mean", 1),
+        meaning=f"mean of the completed waits among those of `{median.name}`; it is a lower bound "
+        "if the 99th percentile is one",
+        measure=None,
+    )
+    for median in METRICS
+    if median.name.endswith("_latency_p50_ns")
+}
+DERIVED = (*RATES_AND_HOPS, *_MEANS.values())
+
+
+def derived_values(
+    run: Run, result: ReplicateResult, names: tuple[str, ...]
+) -> Mapping[str, float | None]:
+    """Return those of some metrics that a replicate has not stored, but whose data it has."""
+    stored = result.metrics
+    found: dict[str, float | None] = {}
+    for name in names:
+        if name in stored:
+            continue
+        if name in _RATES:
+            _, counted, offered = _RATES[name]
+            if (count := stored.get(counted)) is not None and stored.get(offered, 1):
+                found[name] = count * SECOND_NS / result.simulated_ns
+            elif counted in stored:
+                found[name] = None
+        elif (basis := _basis(name)) in stored:
+            place = run.path, result.point, result.replicate, result.digest
+            try:
+                value = stored[basis] and _from_tables(*place, name, stored.get("halted_since_ns"))
+            except RunError:
+                continue  # The run lacks a table, so the metric shows as not recorded.
+            is_open = name in _MEANS and isinstance(stored[basis], AtLeast)
+            found[name] = AtLeast(int(range_of(value)[0])) if value and is_open else value or None
+    return found
+
+
+def _basis(name: str) -> str:
+    """Return the stored metric that has a value if the tables give one for the metric `name`."""
+    if name in _MEANS:
+        return name.replace("_mean_", "_p99_")
+    if percentile := percentile_of(name.removesuffix("_ns")):
+        return f"{percentile[0]}_p99_ns"
+    return "lookups" if name == _HOPS else ""
+
+
+@lru_cache(maxsize=65_536)
+def _from_tables(
+    path: Path, point: int, replicate: int, _digest: str, name: str, halted_since_ns: int | None
+) -> float | None:
+    """Measure a metric. One table or figure asks several times, so the values are cached."""
+    tables: Tables = partial(open_run(path).table, point=point, replicate=replicate)
+    if name == _HOPS:
+        sums = tables("lookups").filter(outcome="found").select(pl.sum("depth", "lookups"))
+        hops, lookups = sums.collect().row(0)
+        return hops / lookups if lookups else None
+    if percentile := percentile_of(name.removesuffix("_ns")):
+        measure = latency_measure(*percentile)
+        if isinstance(measure, SharedFigure):
+            return measure.derive(SharedMetricData(tables, halted_since_ns))
+        return measure(tables)
+    latencies = completed_latencies(name.removesuffix("_mean_ns"), tables)
+    return latencies.mean_ns() if latencies.total else None

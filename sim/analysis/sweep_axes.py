@@ -93,7 +93,12 @@ class Study:
         self.rows: list[PointRow] = overview(run, [m.name for m in self.metrics], confidence)
         self.axes: tuple[Axis, ...] = axes_of(self.scenario)
 
-    def caption(self, counts: Sequence[int]) -> str:
+    @property
+    def caption(self) -> str:
+        """The caption of a figure that rests on all complete replicates."""
+        return self.caption_for([row.replicates for row in self.rows])
+
+    def caption_for(self, counts: Sequence[int]) -> str:
         """Return the seed, the confidence, and the `counts` of replicates behind the points."""
         drawn = sorted(set(counts) - {0}) or [0]
         n = f"{drawn[0]}" if len(drawn) == 1 else f"{drawn[0]} to {drawn[-1]}"
@@ -110,6 +115,10 @@ class Study:
     def caveats(self) -> list[str]:
         """For each point, the violations, halts and stalls that a figure must show."""
         return point_caveats(self.run, only_grave=True)
+
+    def words(self, point: int) -> str:
+        """Describe a point by its name or its settings."""
+        return point_names(self.run)[point]
 
     def point_names(self) -> tuple[str, list[str]]:
         """Return the names of the settings that vary, and each point's values or its name."""

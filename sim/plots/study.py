@@ -93,7 +93,7 @@ def curves(
         for step in range(len(places))
     }
     counts = [study.count(each, metric) for each in cells.values()]
-    figure, (axes,) = new_figure(study.caption(counts), ax=ax)
+    figure, (axes,) = new_figure(study.caption_for(counts), ax=ax)
     dodge = _dodge(along) if len(shown) > 1 else 0
     bounds = []
     for look, rank in enumerate(shown):
@@ -228,7 +228,7 @@ def heat_map(
         return None
     scale, unit = _scale(study, metric)
     counts = [study.count(each, metric) for each in cells.values()]
-    figure, (axes,) = new_figure(study.caption(counts), ax=ax)
+    figure, (axes,) = new_figure(study.caption_for(counts), ax=ax)
     digits = ",.0f" if np.nanmax(np.abs(grid)) / scale >= 100 else ".3g"
     draw_heat_map(figure, axes, grid / scale, digits, "lower", bounds)
     for (row, column), each in cells.items():
@@ -329,7 +329,7 @@ def _points(
     lines = 1 + max(label.count("\n") for label in labels)
     height = max(2.2, 1.1 + (0.09 + 0.11 * lines) * len(rows))
     figure, (axes,) = new_figure(
-        study.caption([row.found.n for row in rows]), size=(4.7, height), ax=ax
+        study.caption_for([row.found.n for row in rows]), size=(4.7, height), ax=ax
     )
     places = list(reversed(range(len(rows))))
     for place, (point, found, colour, is_bound) in zip(places, rows, strict=True):
@@ -371,7 +371,7 @@ def sensitivity(study: Study, metric: RunMetric, ax: Axes | None = None) -> Figu
     Raises RunError if the study has no Sobol sweep, or is not complete.
     """
     found = sobol_of(study.run, metric.name, study.confidence)
-    caption = study.caption([study.count(row.point, metric) for row in study.rows])
+    caption = study.caption_for([study.count(row.point, metric) for row in study.rows])
     if marked := sum(map(bool, study.caveats)):
         caption += f", with violations, halts or stalls at {plural(marked, 'point')}"
     return draw_indices(found, metric.name, caption, ax)

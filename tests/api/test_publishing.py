@@ -125,12 +125,14 @@ def test_exports_say_where_safety_was_violated(forked):
 
 
 def test_a_caption_counts_only_the_replicates_behind_each_mean(tmp_path):
-    study = sweep(
-        tmp_path, {"clients": {"rate": "0.7 /s"}}, {"validators.count": [4]}, replicates=12
-    )
-    measured = study.frame().select(pl.count("commit_latency_p50_s")).item()
-    assert 0 < measured < 12
-    assert f"n = {measured} per point" in words(study.plot("commit_latency_p50"))
+    # The chain halts if the validator that crashes is one of the two heavy ones.
+    changes = {"validators.stake": {"kind": "listed", "amounts": [10**8, 10**8, 10**6, 10**6]}}
+    changes["weights"] = {"stake": "100 %", "reputation": "0 %", "uptime": "0 %", "cap": "100 %"}
+    changes["faults"] = [{"kind": "crash", "nodes": {"count": 1}, "at": "0.5 s"}]
+    study = sweep(tmp_path, changes, {"validators.count": [4]}, replicates=12)
+    halts = study.frame().select(pl.count("halted_since_s")).item()
+    assert 0 < halts < 12
+    assert f"n = {halts} per point" in words(study.plot("halted_since"))
 
 
 def test_a_figure_of_a_zip_names_every_setting(zipped):

@@ -63,7 +63,7 @@ def test_the_targets():
 
 
 def test_the_price_of_a_halt():
-    book = run_cells("price_of_a_halt")
+    book = run_cells("price_of_a_halt", until_tag="own_rule")
     assert book["outcomes"]["halted_since_s"].is_not_null().to_list() == [True, False, False, False]
     assert book["outcomes"]["attacker_stake_slashed"].sum() == 0
     peak = book["at_their_peak"].row(0, named=True)

@@ -70,7 +70,7 @@ def test_the_bill_is_that_of_the_own_run(run):
 
 def test_one_of_five_equal_validators_has_a_fifth_of_the_weight(attacked, idle):
     for each, percent in ((attacked, 20), (idle, 0)):
-        peak = run_cells("price_of_a_halt", each)["at_their_peak"]
+        peak = run_cells("price_of_a_halt", each, until_tag="own_rule")["at_their_peak"]
         assert peak["weight_percent"].item() == pytest.approx(percent)
 
 
@@ -128,7 +128,7 @@ def test_a_study_is_read_with_the_settings_of_its_first_point(tmp_path):
         CALM | {"clients": {"rate": "5 /s"}}, swept, design="zip", out=tmp_path, workers=0
     )
     assert run_cells("main_run", study)["deadline_s"] == 2
-    assert run_cells("price_of_a_halt", study)["min_stake"] == 500_000
+    assert run_cells("price_of_a_halt", study, until_tag="own_rule")["min_stake"] == 500_000
 
 
 @pytest.mark.replay
@@ -230,7 +230,9 @@ def test_designs_are_compared_in_two_regions_without_their_partition(tmp_path, m
 def test_attackers_that_never_wake_still_have_their_weight(tmp_path):
     asleep = {"nodes": {"ids": [0]}, "then": "silent", "until_height": 500}
     run = sim.run(sim.load_scenario(CALM).with_attack("sleeper", **asleep), tmp_path)
-    weight = run_cells("price_of_a_halt", run)["at_the_end"]["all_at_the_end_percent"]
+    weight = run_cells("price_of_a_halt", run, until_tag="own_rule")["at_the_end"][
+        "all_at_the_end_percent"
+    ]
     assert weight.item() == pytest.approx(20)
 
 
@@ -376,7 +378,7 @@ def test_the_halts_of_all_replicates_are_counted(tmp_path):
     silent = sim.load_scenario(CALM).with_attack("silent", nodes={"random": 1})
     swept = {"adversaries.0.nodes.random": [1, 2]}
     study = sim.sweep(silent, swept, replicates=2, out=tmp_path, workers=0)
-    outcomes = run_cells("price_of_a_halt", study)["outcomes"]
+    outcomes = run_cells("price_of_a_halt", study, until_tag="own_rule")["outcomes"]
     assert outcomes["replicates_halted"].to_list() == ["0 of 2", "2 of 2"]
 
 

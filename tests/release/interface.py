@@ -19,6 +19,11 @@ CORRECTED = {
     "creto-sim targets --topology": "default none",
 }
 """The defaults that gave a wrong result: a design without its DHT, and another one's recovery."""
+_WIDENED = (
+    ("minimum 1,", "minimum 0,"),
+    ("maximum 2,", "maximum 9,"),
+    ("minItems 2, maxItems 2, ", ""),
+)
 
 
 def _names(stored: Iterable[str]) -> Facts:
@@ -30,14 +35,15 @@ def _names(stored: Iterable[str]) -> Facts:
 def promised(part: str, found: Facts) -> Facts:
     """Return the stored facts of a part, except for changes that break nothing.
 
-    What was required may now have a default, and a minimum of 1 may have fallen to 0.
+    What was required may now have a default, and a minimum of 1 may have fallen to 0. There
+    may be ten quorum levels instead of three, and so thresholds of any length.
     """
     stored = read(STORED_INTERFACE / f"{part}.json")
     for name, value in stored.items():
         before, is_required, _ = value.partition("required")
         now = str(found.get(name))
         has_default = is_required and now.startswith((f"{before}optional", f"{before}default"))
-        if has_default or found.get(name) == value.replace("minimum 1,", "minimum 0,"):
+        if has_default or now in (value.replace(*each) for each in _WIDENED):
             stored[name] = found[name]
     return {name: CORRECTED.get(name, value) for name, value in stored.items()}
 

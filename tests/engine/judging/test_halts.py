@@ -203,7 +203,7 @@ def test_views_lost_to_leaders_who_are_down_are_a_stall(tmp_path: Path) -> None:
     metrics = run.summary["replicates"][0]["metrics"]
     assert metrics["halted_since_ns"] is None
     assert metrics["stalled_since_ns"] == pytest.approx(2 * SECOND, rel=0.2)
-    assert (metrics["signing_weight_ppm"], metrics["quorum_weight_ppm"]) == (714_285, 670_000)
+    assert (metrics["signing_weight_ppm"], metrics["quorum_weight_ppm"]) == (714_285, 714_285)
     assert leads(lines, "stalled")
 
 
@@ -229,7 +229,7 @@ def test_silence_that_waits_for_a_level_halts_at_that_level(tmp_path: Path) -> N
     ten = {"validators": {"count": 10}, "quorum": {"liveness_guard": False}}
     done = ran(tmp_path, duration="3 s", adversaries=adversaries, **ten)
     assert done.metric("halted_since_ns") == done.commit_times_ns()[-1]
-    assert done.metric("quorum_weight_ppm") == 820_000
+    assert done.metric("quorum_weight_ppm") == 888_888  # Eight of nine reach 82 %.
     assert done.metric("signing_weight_ppm") == pytest.approx(7 / 9 * 10**6, abs=10_000)
 
 

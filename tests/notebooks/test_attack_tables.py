@@ -46,7 +46,7 @@ def test_newcomers_are_counted_with_the_weight_of_their_seats() -> None:
 def test_the_notebook_of_weights_counts_newcomers(tmp_path: Path) -> None:
     rules = {"weights.combine": ["additive", "stake_multiplied"]}
     study = sim.sweep(with_newcomers(), rules, out=tmp_path, workers=0)
-    peaks = run_cells("price_of_a_halt", study)["at_their_peak"]
+    peaks = run_cells("price_of_a_halt", study, until_tag="own_rule")["at_their_peak"]
     additive, multiplied = peaks["weight_percent"].round(1)
     assert additive == 33.6
     assert multiplied == pytest.approx(10, abs=0.5)

@@ -195,7 +195,8 @@ class Scenario:
 
     def alert_rules(self) -> tuple[AlertRule, ...]:
         """Return the alert rules that runs evaluate and that `export` writes."""
-        return rules_in_force(self.alerts, block_interval_ns(self.consensus, self.protocol))
+        interval_ns = block_interval_ns(self.consensus, self.protocol)
+        return rules_in_force(self.alerts, interval_ns, self.quorum.levels_ppm)
 
     def late_items(self) -> dict[Path, str]:
         """Return the name of each item that a shortened run ends too early for, by its path."""

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 import sim
+from tests.support.custom_rules import all_three
 
 pytestmark = pytest.mark.slow
 
@@ -92,6 +93,17 @@ def test_own_files_run_alike_on_machine_code(built: Path, name: str, tmp_path: P
     command = [sys.executable, "-c", code, ROOT / f"scenarios/{name}.yaml", tmp_path]
     fast, slow = (subprocess.check_output(command, env=environment(built, on)) for on in "10")
     assert fast == slow
+
+
+def test_custom_rules_run_alike_on_machine_code(built: Path, tmp_path: Path) -> None:
+    forked = sim.load_scenario("threats/fork_undone", all_three()).set({"quorum.levels": None})
+    epochs = {"consensus.epoch_blocks": [6, 1000]}  # Only a fork within an epoch is reconciled.
+    file = forked.with_sweep(epochs).save(tmp_path / "rules.yaml")
+    code = "import sim, sys; r = sim.run_study(*sys.argv[1:], workers=0); print(r.state, r.digest)"
+    command = [sys.executable, "-c", code, file, tmp_path]
+    fast, slow = (subprocess.check_output(command, env=environment(built, on)) for on in "10")
+    assert fast == slow
+    assert fast.startswith(b"complete")
 
 
 @pytest.mark.parametrize("kind", ["core", "hotstuff", "pbft"])

@@ -22,6 +22,7 @@ from sim.live.process import ProcessReport
 from sim.protocol.rules import AuthorError
 from sim.world.crypto.ed25519 import Ed25519Suite
 from tests.live.agreement import FILE, plan
+from tests.support.custom_rules import all_three
 
 SECOND = 10**9
 NEAR = "network.delays={kind: constant, delay: 20 ms}"
@@ -75,6 +76,20 @@ def test_the_start_of_an_own_protocol_runs_as_it_is_and_is_saved_anywhere(tmp_pa
     assert "too early for faults.0 (crash)" in told.output
     assert "other programs took" in told.output
     assert load_scenario(tmp_path / "far/t.yaml").validators.process.verify_ns
+
+
+@pytest.mark.slow
+def test_real_processes_run_custom_rules(tmp_path):
+    scenario = sim.load_scenario({"duration": "3 s", "validators": {"count": 4}}, all_three())
+    scenario = scenario.set({"signatures": {"kind": "ed25519"}})
+    assert sim.run_live(scenario, links="none", out=tmp_path, progress=False).conflict is None
+    (tmp_path / "mine.py").write_text(
+        "import sim\nclass Mine(sim.QuorumRule):\n    def next_level(self, signals): return 7\n"
+    )
+    broken = scenario.set({"quorum.rule": f"{tmp_path / 'mine.py'}:Mine"})
+    told = live(broken.save(tmp_path / "broken.yaml"))
+    assert told.exit_code == 2
+    assert "mine.py:3:1: `next_level` returned 7" in told.output
 
 
 def test_ed25519_signatures_hold_for_their_message_only():

@@ -13,6 +13,7 @@ from sim.protocol.effects import Forked
 from sim.protocol.fork_detector import TWINS, BlockTree
 from sim.protocol.multi_signature import members
 from sim.protocol.types import QC, TC, Block, PayloadRef, Timeout
+from tests.support.custom_rules import Heaviest
 
 GENESIS = Block(1, 0, 0, 0, b"\0" * 32, QC(1, 0, b"\0" * 32, 0))
 QUORUM = 0b0111
@@ -42,7 +43,7 @@ def child(
     return Block(epoch, view, parent.height + 1, who, parent.id, justify, tc, payload)
 
 
-def tree(root: Block = GENESIS, **limits: int) -> BlockTree:
+def tree(root: Block = GENESIS, **limits) -> BlockTree:
     return BlockTree(root, lambda qc: len(members(qc.signers)), **limits)
 
 
@@ -176,6 +177,19 @@ def test_fork_choice_prefers_the_longest_then_the_heaviest_then_the_lowest_id() 
     assert t.fork_choice() == heavy[-1].id
     twin = chain(t, GENESIS, range(40, 43), signers=0b1111)
     assert t.fork_choice() == min(heavy[-1].id, twin[-1].id)
+
+
+@pytest.mark.parametrize(("blocks", "winner"), [(3, "short"), (4, "long")])
+def test_the_heaviest_branch_need_not_be_the_longest(blocks: int, winner: str) -> None:
+    """Two blocks with five votes weigh 10. With three votes, three weigh 9 and four weigh 12."""
+    t = tree(rule=Heaviest())
+    short = chain(t, GENESIS, range(10, 12), signers=0b11111)
+    long = chain(t, GENESIS, range(20, 20 + blocks), signers=0b0111)
+    best = (short if winner == "short" else long)[-1]
+    assert t.fork_choice() == best.id
+    t.finalize(long[0].id)
+    t.reconcile(short[0].id)
+    assert t.fork_choice() == best.id
 
 
 def test_fork_choice_never_crosses_finality() -> None:

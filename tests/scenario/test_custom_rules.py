@@ -192,9 +192,15 @@ def test_checks_of_a_scenario_ask_the_weight_rule():
     assert any("changes the rule's weights" in each for each in warnings_of(capped))
 
 
+def test_a_rule_without_settings_may_be_named_alone():
+    kind = rule("SquareRoot")["kind"]
+    assert net({"weights.rule": kind}).digest == net({"weights.rule": {"kind": kind}}).digest
+
+
 def test_analyses_use_the_stated_levels():
     scenario = net({"validators.count": 100, "quorum.levels": ["70 %", "80 %", "90 %"]})
     assert fault_tolerance(scenario, 100) == (10, 39)
+    assert {r.name: r for r in scenario.alert_rules()}["weight_down"].threshold_ppm == 100_000
     assert GOALS["halt"].weight(scenario) == pytest.approx(0.1)
     assert GOALS["fork"].weight(scenario) == pytest.approx(0.4)
     five = net({"quorum": {"levels": FIVE_LEVELS, "rule": rule("Climbing")}})
@@ -240,6 +246,7 @@ def test_worst_finds_that_square_roots_reward_sybil_identities(tmp_path):
 def test_resilience_cannot_tell_what_a_quorum_rule_will_do(tmp_path):
     regions = ["aws:us-east-1", "aws:us-east-2", "aws:us-west-1", "aws:us-west-2"]
     scenario = net({"validators.placement": regions, "quorum.rule": rule("Falling")})
+    scenario = scenario.set({"consensus.epoch_blocks": 4, "consensus.late_vote_leaders": 1})
     said = str(sim.resilience(scenario, out=tmp_path, progress=False))
     assert "cannot tell whether `quorum.rule`" in " ".join(said.split())
 

@@ -71,3 +71,15 @@ class CopiedQuorum(sim.QuorumRule):
 class CopiedFork(sim.ForkRule):
     def score(self, branch):
         return len(branch.blocks), branch.weight
+
+
+def all_three():
+    """Return settings that use three custom rules in epochs that are short enough to call them."""
+    return {
+        "weights.rule": {"kind": f"{__file__}:SquareRoot"},
+        "quorum.rule": {"kind": f"{__file__}:Climbing"},
+        "quorum.levels": ["70 %", "75 %"],
+        "consensus.fork_choice": {"kind": f"{__file__}:Heaviest"},
+        "consensus.on_safety_violation": "reconcile",
+        "consensus.epoch_blocks": 6,
+    }

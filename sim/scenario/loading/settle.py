@@ -13,6 +13,7 @@ from typing import Any
 
 from sim.scenario.formats.filling import is_switch
 from sim.scenario.model import Scenario
+from sim.scenario.sections.chain import OwnRule
 from sim.scenario.sections.sweep import LEFT_OUT, Axes, Ranges
 from sim.settings.document import (
     REFUSED,
@@ -70,6 +71,8 @@ class AmbiguityResolver:
                 self.settle(item, item_of(annotation, index), (*path, index))
         elif isinstance(node.content, str) and typing.get_origin(annotation) is typing.Literal:
             node.content = one_of(node.content, typing.get_args(annotation))
+        elif annotation is OwnRule and isinstance(node.content, str):
+            node.content = {"kind": YamlNode(node.place, node.content)}
         elif _selects_all(node, annotation):
             node.content = {"share": YamlNode(node.place, "100 %")}
 

@@ -8,11 +8,13 @@ from functools import cache
 from pathlib import Path
 from typing import Annotated, Any, TypeAlias
 
-from sim.protocol.units import SECOND_NS
+from sim.protocol.adaptive_quorum import LEVELS_PPM
+from sim.protocol.units import PPM, SECOND_NS
 from sim.scenario.sections.chain import Consensus
 from sim.scenario.sections.protocols import Protocol, StreamletSettings, TendermintSettings
 from sim.settings.alerting import AlertRule, DurationRule, ShareRule
 from sim.settings.fields import ByKey, Count, Flag, OneOf, duration, settings, share
+from sim.settings.quantities import SHARE
 
 RULES_FILE = Path(__file__).with_name("alert_rules.yaml")
 """The built-in rules, in the form that a scenario uses under `alerts.rules`."""
@@ -113,17 +115,21 @@ def block_interval_ns(consensus: Consensus, protocol: Protocol) -> int:
     return max(consensus.min_block_interval_ns, pause_ns or 0)
 
 
-def rules_in_force(alerts: Alerts | None, interval_ns: int = 0) -> tuple[AlertRule, ...]:
+def rules_in_force(
+    alerts: Alerts | None, interval_ns: int = 0, levels_ppm: tuple[int, ...] = LEVELS_PPM
+) -> tuple[AlertRule, ...]:
     """Return the shipped rules with a scenario's changes, followed by the scenario's own rules.
 
-    The shipped rules are first fitted to `interval_ns`, the scenario's `block_interval_ns`. What
-    the scenario states itself is taken as it is.
+    The shipped rules are first fitted to `interval_ns`, the scenario's `block_interval_ns`, and to
+    its quorum levels. What the scenario states itself is taken as it is.
     """
     alerts = alerts or Alerts()
     if not alerts.enabled:
         return ()
     changes = {change.rule: change for change in alerts.changes}
     paced = {name: _fit_to_interval(rule, interval_ns) for name, rule in shipped_rules().items()}
+    if levels_ppm != LEVELS_PPM:
+        paced |= _fit_to_levels(paced, levels_ppm[-1])
     shipped = [
         _apply_change(rule, changes[name]) if name in changes else rule
         for name, rule in paced.items()
@@ -141,6 +147,21 @@ def _fit_to_interval(rule: AlertRule, interval_ns: int) -> AlertRule:
         for name in _PACED.get(rule.name, ())
     }
     return replace(rule, **longer)
+
+
+def _fit_to_levels(rules: Mapping[str, AlertRule], top_ppm: int) -> dict[str, AlertRule]:
+    """Return the built-in rules that speak of the highest quorum, for one of `top_ppm`."""
+    spare = (
+        f"the highest quorum level tolerates only {SHARE.format(PPM - top_ppm)} of silent weight"
+    )
+    changes: dict[str, dict[str, Any]] = {
+        "weight_down": {"threshold_ppm": PPM - top_ppm, "reason": spare},
+        "quorum_raised_twice": {"reason": f"the quorum has risen by two levels, and {spare}"},
+        "timeouts_per_block_high": {
+            "runbook": f"find out whether the timeouts are an attack, because {spare}"
+        },
+    }
+    return {name: replace(rules[name], **values) for name, values in changes.items()}
 
 
 def _apply_change(rule: AlertRule, change: AlertChange) -> AlertRule:

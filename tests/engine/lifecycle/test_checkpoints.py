@@ -19,6 +19,7 @@ from sim.study.runner import WorkerPool, resume_study
 from sim.world.pages import fresh_bytes
 from tests.release.facts import ROOT, STORED, read
 from tests.release.worlds import WORLDS
+from tests.support.custom_rules import all_three
 
 pytestmark = pytest.mark.integration
 
@@ -218,3 +219,13 @@ def test_classes_of_ones_own_go_on_in_another_process(name, tmp_path):
     first = interrupted(scenario, tmp_path, 2 * S)
     assert (checkpoints.folder_of(first.path, 0, 0) / "world").exists()
     assert resume_study(first.path, workers=1).digest == sim.run(scenario, tmp_path).digest
+
+
+@pytest.mark.slow
+def test_custom_rules_go_on_in_another_process(tmp_path):
+    scenario = sim.load_scenario({"duration": "4 s", "validators": {"count": 4}}, all_three())
+    first = interrupted(scenario, tmp_path, S // 5)
+    assert (checkpoints.folder_of(first.path, 0, 0) / "world").exists()
+    whole = sim.run(scenario, tmp_path)
+    assert whole.results[0].metrics["level_last"] == 1
+    assert resume_study(first.path, workers=1).digest == whole.digest

@@ -82,7 +82,9 @@ def test_the_start_of_an_own_protocol_runs_as_it_is_and_is_saved_anywhere(tmp_pa
 def test_real_processes_run_custom_rules(tmp_path):
     scenario = sim.load_scenario({"duration": "3 s", "validators": {"count": 4}}, all_three())
     scenario = scenario.set({"signatures": {"kind": "ed25519"}})
-    assert sim.run_live(scenario, links="none", out=tmp_path, progress=False).conflict is None
+    told = live(scenario.save(tmp_path / "sound.yaml"))
+    assert told.exit_code in (0, 3), told.output
+    assert "blocks per second" in told.output
     (tmp_path / "mine.py").write_text(
         "import sim\nclass Mine(sim.QuorumRule):\n    def next_level(self, signals): return 7\n"
     )

@@ -223,8 +223,8 @@ def test_classes_of_ones_own_go_on_in_another_process(name, tmp_path):
 
 @pytest.mark.slow
 def test_custom_rules_go_on_in_another_process(tmp_path):
-    scenario = sim.load_scenario({"duration": "4 s", "validators": {"count": 4}}, all_three())
-    first = interrupted(scenario, tmp_path, S // 5)
+    scenario = sim.load_scenario({"duration": "3 s", "validators": {"count": 4}}, all_three())
+    first = interrupted(scenario, tmp_path, S)
     assert (checkpoints.folder_of(first.path, 0, 0) / "world").exists()
     whole = sim.run(scenario, tmp_path)
     assert whole.results[0].metrics["level_last"] == 1

@@ -218,8 +218,8 @@ DEFAULTS = (
         off="1024",
         formerly="a short history",
         reason="A history of minutes understates disks, and makes a short outage need a snapshot.",
-        source="CometBFT accepts evidence for 100,000 blocks by default. That validators keep "
-        "just as many is an assumption.",
+        source="An assumption. By default, CometBFT's evidence expires once it is both 100,000 "
+        "blocks and 48 hours old.",
     ),
     FormatDefault(
         "clients.costs",
@@ -247,7 +247,8 @@ DEFAULTS = (
         off="0 s",
         formerly="plain retries",
         reason="Agents that failed together do not retry together.",
-        source="gRPC's connection backoff varies each wait by 20 % in either direction.",
+        source="An assumption. gRPC varies each wait by 20 % in either direction, so its jitter "
+        "grows with the backoff. Ours is fixed.",
     ),
     FormatDefault(
         "agents.retries.budget",
@@ -256,7 +257,8 @@ DEFAULTS = (
         off="null",
         formerly="plain retries",
         reason="Retries without a budget can keep an overload going after its cause has ended.",
-        source="The default budget of Tower also allows retries for 20 % of the requests.",
+        source="An assumption. Tower's default budget also allows retries for 20 % of the "
+        "requests, but grants 10 more per second, which would never restrain an agent.",
     ),
     FormatDefault(
         "agents.failover",
@@ -273,7 +275,7 @@ DEFAULTS = (
         value="`true` if there are several gateways",
         off="false",
         formerly="no re-homing",
-        reason="An agent that has lost only its home gateway would need a retry for every request.",
+        reason="An agent whose retry reaches its secondary gateway need not wait for its failover.",
         source="An assumption.",
     ),
     FormatDefault(

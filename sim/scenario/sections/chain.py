@@ -90,8 +90,8 @@ class NetworkSettings:
     message for all validators goes to those with the most stake first. Default: `at_once`."""
     loss_ppb: Annotated[int, probability("0 %", "50 %")] = 10_000
     """Probability that a packet of 1,460 bytes is lost (assumption: 1e-5 on cloud backbones). A
-    consensus message that loses a packet arrives one round trip later. An agent's message between
-    gateways counts as one packet, and is lost with it."""
+    consensus message that loses a packet arrives at least one round trip later. An agent's message
+    between gateways counts as one packet, and is lost with it."""
     connections: ConnectionSettings | None = None
     """What TCP or QUIC does in trouble: retransmission, reconnecting, slow start and congestion
     control. Default: none of these."""

@@ -10,7 +10,7 @@ utilisation is its mean after the warm-up.
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
@@ -27,6 +27,7 @@ from sim.record.folder.runs import Run
 from sim.scenario.geography import network_tables, peers_of
 from sim.scenario.model import Scenario
 from sim.scenario.names import cited, place_text
+from sim.scenario.sections.checks import UTILISATIONS, ShareCheck
 from sim.scenario.sybils import count_newcomers
 from sim.world.cloud import tunnels
 from sim.world.network.graphs import LinkGraph
@@ -37,6 +38,8 @@ MEMPOOL = "mempool"
 """The lane under which the mempool of clients is listed beside the space in blocks."""
 CUT = "cut"
 """The lane under which the narrowest cut of a graph of peers is listed beside the flows."""
+SEND_BUFFER, CONGESTION_WINDOW = "send buffer", "congestion window"
+"""The classes under which TCP's limits on one connection are listed."""
 NEVER_IDLE_PPM = 990_000
 _RESOURCES = {
     ("uplink", WHOLE): "uplink (all traffic together)",
@@ -52,6 +55,10 @@ _RESOURCES = {
     ("flow", "consensus"): "flow to each peer for consensus",
     ("flow", "batches"): "flow to each peer for transaction batches",
     ("flow", "agents"): "flow to each peer for agents' messages",
+    (SEND_BUFFER, "batches"): "TCP send buffer for transaction batches",
+    (SEND_BUFFER, "agents"): "TCP send buffer for agents' messages",
+    (CONGESTION_WINDOW, "batches"): "TCP congestion window for transaction batches",
+    (CONGESTION_WINDOW, "agents"): "TCP congestion window for agents' messages",
     ("flow", CUT): "narrowest cut of the graph of peers (calculated)",
     (token_buckets.ADMISSION, "agents"): "rate limit for agents' requests",
     (token_buckets.QUOTA, "agents"): "quota for agents' requests (calculated)",
@@ -79,6 +86,11 @@ _RESOURCES = {
     ("block", "payload_bytes"): "space for bytes in blocks",
     ("block", MEMPOOL): "space in the mempool",
 }
+_BATCHED = {
+    "batches": pl.col("lane") == "batches",
+    "agents": (pl.col("lane") == "gateways") & (pl.col("kind") == "message_batch"),
+}
+"""The lanes of uplinks that carry batches, each with its rows of the table `traffic`."""
 _LINKS = ("uplink", "downlink", "relay_uplink", "relay_downlink")
 LINK_RESOURCES = frozenset(name for (station, _), name in _RESOURCES.items() if station in _LINKS)
 """The names of the resources that are part of a machine's link."""
@@ -124,6 +136,11 @@ class ClassLoad:
         return self.lane not in ("consensus", LEADER) and self.station != "connections"
 
     @property
+    def has_series(self) -> bool:
+        """Whether the account has its use in each step. Single flows are only calculated."""
+        return self.station not in ("block", "flow", SEND_BUFFER, CONGESTION_WINDOW)
+
+    @property
     def where(self) -> str:
         """The location of the busiest station, in words."""
         if self.station == "block":
@@ -163,6 +180,34 @@ def resource_name(station: str, lane: str) -> str:
     return _RESOURCES.get((station, lane), f"{station}, {lane}")
 
 
+def ceiling_ppm(scenario: Scenario, station: str, region: str) -> int:
+    """Return the highest utilisation that the expectations allow a kind of station in a region."""
+    bounds = (
+        check.at_most_ppm
+        for check in scenario.expect
+        if isinstance(check, ShareCheck) and check.metric in UTILISATIONS and not check.label
+        if check.at_most_ppm is not None and check.region in (None, region)
+        if station not in ("block", *token_buckets.BUCKETS)
+        if station in (UTILISATIONS[check.metric][1] or (station,))
+    )
+    return min(bounds, default=PPM)
+
+
+def load_factors(loads: Sequence[ClassLoad], scenario: Scenario) -> list[tuple[float, ClassLoad]]:
+    """Return the factor on the load at which each resource is full, or at its expected bound.
+
+    Utilisation is taken to be proportional to the load. Consensus is left out, because its work
+    does not grow with the load.
+    """
+    return [
+        (ceiling_ppm(scenario, load.station, region) / used_ppm, load)
+        for load in loads
+        if load.follows_load
+        for region, used_ppm in load.by_region or (("", load.sustained_ppm),)
+        if used_ppm
+    ]
+
+
 def class_loads(
     run: Run, scenario: Scenario, point: int = 0, replicate: int = 0
 ) -> list[ClassLoad]:
@@ -199,6 +244,10 @@ def machine_loads(
         kinds[use.station, use.lane].append(use)
     loads = {kind: _load(account, uses) for kind, uses in kinds.items()}
     loads |= {("flow", load.lane): load for load in _flow_loads(account, list(loads.values()))}
+    for lane in _BATCHED:
+        senders = kinds.get(("uplink", lane), [])
+        if window := _window_load(account, lane, senders, account.seconds(first, end)[0]):
+            loads[window.station, lane] = window
     found = []
     for (station, lane), load in loads.items():
         own = loads.get((station, "consensus"))
@@ -249,6 +298,40 @@ def _flow_loads(account: MachineAccount, loads: list[ClassLoad]) -> Iterator[Cla
                 mean, sustained, peak = (min(PPM, round(factor * share)) for share in shares)
                 flow = ClassLoad("flow", load.lane, mean, sustained, peak, -1, "")
                 yield _at(flow, account, load.node)
+
+
+def _window_load(
+    account: MachineAccount, lane: str, uplinks: list[ResourceUse], inside: pl.Expr
+) -> ClassLoad | None:
+    """Return the load of a lane's busiest TCP connection, if that is busier than every uplink.
+
+    A validator is taken to divide its traffic among the regions as its own region does.
+    """
+    network = account.scenario.network
+    tcp = network.connections
+    if tcp is None or not uplinks or not (tcp.backs_off or tcp.congestion_control):
+        return None
+    validators = Counter(account.regions)
+    tables = network_tables(network, tuple(validators))
+    sent = account.tables("traffic").filter(inside, _BATCHED[lane], outcome="offered")
+    sums = sent.group_by("source_region", "destination_region").agg(pl.sum("bytes"))
+    shares = sums.with_columns(pl.col("bytes") / pl.sum("bytes").over("source_region")).collect()
+    busiest = {account.regions[use.node]: use for use in sorted(uplinks, key=lambda use: use.busy)}
+    windows = tcp.windows_between(tables)
+    found = [(0.0, 0, "")]
+    for source, target, share in shares.iter_rows():
+        peers = validators[target] - (source == target)
+        if (use := busiest.get(source)) and peers > 0:
+            rate = use.used_ppm * account.servers.bits_per_s("uplink", lane, use.node)
+            ends = tables.index(source), tables.index(target)
+            is_buffer = windows[ends[0]][ends[1]] == tcp.send_buffer_bytes
+            used_ppm = rate * share / peers / tcp.bits_per_s(tables, *ends)
+            found.append((used_ppm, use.node, SEND_BUFFER if is_buffer else CONGESTION_WINDOW))
+    most_ppm, node, station = max(found)
+    if most_ppm <= max(use.used_ppm for use in uplinks):
+        return None
+    used_ppm = min(PPM, round(most_ppm))
+    return _at(ClassLoad(station, lane, used_ppm, used_ppm, used_ppm, -1, ""), account, node)
 
 
 def _tightest_flow(account: MachineAccount, node: int) -> int:

@@ -23,8 +23,6 @@ from sim.world.chance import Chance
 
 _SAMPLE = 10_000
 """The number of agents whose timers are drawn."""
-_REGISTRATIONS = 1_000
-"""An agent that needs more registrations than this counts as one that never fails over."""
 
 
 class AgentExposure:
@@ -52,17 +50,19 @@ class AgentExposure:
         """Each region with a pair of home and secondary gateway, and the agents that have it."""
         found = []
         for region, agents in enumerate(self._model.placement):
-            order = self._neighbours.order[region]
-            own = self._neighbours.own[region]
-            if own > 1:
-                pairs = list(zip(order[:own], self._neighbours.secondaries(region), strict=True))
-                sizes = np.diff(-(-np.arange(own + 1) * agents // own)).tolist()
-            else:
-                site = self._model.node_region[order[min(1, len(order) - 1)]]
-                pairs = [(order[0], g) for g in order if self._model.node_region[g] == site]
-                sizes = [len(range(i, agents, len(pairs))) for i in range(len(pairs))]
-            found += [(region, pair, n) for pair, n in zip(pairs, sizes, strict=True) if n]
+            for home, served in self._neighbours.homes(region, agents):
+                others = self._neighbours.secondaries(region, home)
+                for first in served[: len(others)]:
+                    count = len(range(first, served.stop, len(others)))
+                    found.append((region, (home, others[first % len(others)]), count))
         return found
+
+    def busiest_gateway(self) -> int:
+        """Return the gateway that is the home of the most agents."""
+        homes = Counter[int]()
+        for _, (home, _), agents in self._pairs:
+            homes[home] += agents
+        return homes.most_common(1)[0][0]
 
     def failover_ns(self, lost: frozenset[int]) -> int | None:
         """Return when 99 % of the agents that `lost` cuts off have moved; None if they never do."""
@@ -74,7 +74,7 @@ class AgentExposure:
         times = []
         for region, agents in cut_off.items():
             groups = self._neighbours.refuges[region]
-            running = [1 - len(lost.intersection(group)) / len(group) for group in groups]
+            running = [not lost.issuperset(group) for group in groups]
             sample = -(-_SAMPLE * agents // cut_off.total())
             times.append(_moved_ns(rules, running, sample, stream))
         found = np.quantile(np.concatenate(times), float(1 - LEFT_BEHIND), method="higher")
@@ -90,21 +90,18 @@ class AgentExposure:
 
 
 def _moved_ns(
-    rules: Failover, running: list[float], agents: int, stream: np.random.Generator
+    rules: Failover, running: list[bool], agents: int, stream: np.random.Generator
 ) -> np.ndarray[tuple[int], np.dtype[np.float64]]:
     """Draw when each of some agents has moved, or infinity.
 
-    `running` is the share of running gateways in each region that they try in turn. One time step
+    `running` says which of the regions that they try in turn have a running gateway. One time step
     passes before the loss is seen, and one before a registration takes effect.
     """
-    moved = np.full(agents, np.inf)
+    if not any(running):
+        return np.full(agents, np.inf)
     due = GRID_NS + rules.detection_ns + stream.random(agents) * rules.jitter_ns
     wait_ns = min(rules.timeout_ns, rules.max_ns)
-    for number in range(_REGISTRATIONS if any(running) else 0):
-        succeeds = stream.random(agents) < running[number % len(running)]
-        moved = np.where(succeeds, np.minimum(moved, due + GRID_NS), moved)
-        if np.isfinite(moved).all():
-            break
+    for _ in range(running.index(True)):
         due = due + wait_ns + stream.random(agents) * rules.jitter_ns
         wait_ns = min(wait_ns * rules.backoff_micro // PPM, rules.max_ns)
-    return moved
+    return due + GRID_NS

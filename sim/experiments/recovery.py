@@ -27,9 +27,10 @@ from sim.record.tables.recorder import NullRecorder
 from sim.scenario.loading.load import scenario_of
 from sim.scenario.model import Scenario
 from sim.scenario.sections.checks import Safety
+from sim.scenario.standby import slow_streams
 from sim.settings.distributions import BuiltInDistribution
 from sim.study.survival.chain import STANDBY_TIMEOUT_NS
-from sim.study.survival.losses import Loss, places
+from sim.study.survival.losses import MACHINE, Loss, places
 from sim.study.survival.outcomes import GOES_ON, HALTS, LossSurvival
 from sim.study.survival.trials import Trials
 from sim.world.chance import Chance
@@ -52,11 +53,26 @@ Survivals: TypeAlias = Mapping[Loss, LossSurvival]
 
 
 def lose_places(scenario: Scenario, scope: str) -> list[dict[str, Any]]:
-    """Lose each zone, region or provider, and return the fields of each `LossSurvival`."""
-    some = [place for place in places(scenario) if place.scope == scope]
+    """Lose each place of a scope, and return the fields of each `LossSurvival`."""
+    some = _places_of(scenario, scope)
     trials = Trials(scenario)
     needed = [] if scenario.agents is None else _telling(AgentExposure(scenario), trials, some)
     return [asdict(each) for each in trials.survives_each(some, needed=needed)]
+
+
+def _places_of(scenario: Scenario, scope: str) -> list[Loss]:
+    """Return all places of a scope. Of the machines, the heaviest and the busiest stand for all."""
+    if scope != MACHINE:
+        return [place for place in places(scenario) if place.scope == scope]
+    weights = Trials(scenario).weights
+    nodes = [weights.index(max(weights))]
+    if scenario.agents is not None:
+        nodes.append(AgentExposure(scenario).busiest_gateway())
+    regions = validator_regions(scenario)
+    return [
+        Loss(f"{regions[node]}/validator {node}", frozenset({node}), MACHINE)
+        for node in dict.fromkeys(nodes)
+    ]
 
 
 def _telling(agents: AgentExposure, trials: Trials, some: Sequence[Loss]) -> list[Loss]:
@@ -86,7 +102,7 @@ def survivals_of(
     """
     found = dict[Loss, LossSurvival]()
     for scope, result in results.items():
-        some = [place for place in places(scenario) if place.scope == scope]
+        some = _places_of(scenario, scope)
         if result is None:
             answers = list(map(Trials(scenario).prediction, some))
         else:
@@ -114,7 +130,7 @@ def recoveries(scenario: Scenario, draws: int, survivals: Survivals | None = Non
     trials = Trials(scenario)
     agents = None if scenario.agents is None else AgentExposure(scenario)
     rows = list[dict[str, object]]()
-    for scope in SCOPES:
+    for scope in (MACHINE, *SCOPES):
         some = {place: found for place, found in survivals.items() if place.scope == scope}
         if not some:
             continue
@@ -186,7 +202,7 @@ def _draw(
     restarts = Chance(scenario.seed, 0).stream(f"recovery/{place.scope}/{place.name}/gateways")
     provider = provider_of(place.name.partition("/")[0])
     incidents = BuiltInDistribution(kind="known", figure=_INCIDENTS.get(provider, "incident_aws"))
-    uncopied = _without_replica(scenario, place)
+    uncopied = _without_replica(scenario, place) | (lost & _behind(scenario))
     needed = _weight_needed(trials, place, survival)
     for _ in range(count):
         length = incidents.draw_ns(stream)
@@ -292,6 +308,12 @@ def _without_replica(scenario: Scenario, place: Loss) -> frozenset[int]:
         return place.validators if alone else frozenset()
     kept = {region for region, site in sites.items() if provider_of(site) != place.name}
     return frozenset(node for node in place.validators if regions[node] not in kept)
+
+
+def _behind(scenario: Scenario) -> frozenset[int]:
+    """Return the validators whose standby falls behind without bound, and so has no usable copy."""
+    slow = {stream.region for stream in slow_streams(scenario)}
+    return frozenset(node for node, at in enumerate(validator_regions(scenario)) if at in slow)
 
 
 def rpo_ns(rows: pl.DataFrame) -> int | None:

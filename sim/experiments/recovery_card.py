@@ -29,6 +29,7 @@ from sim.plots.simple import bars
 from sim.protocol.units import SECOND_NS
 from sim.scenario.model import Scenario
 from sim.scenario.names import place_text, place_texts
+from sim.scenario.standby import slow_streams
 from sim.study.survival.outcomes import (
     FALLS_BEHIND,
     GOES_ON,
@@ -128,6 +129,9 @@ def _tables(scenario: Scenario, survivals: Survivals, data: pl.DataFrame) -> Ite
         parts.append([scope, *chain, f"{max(lost['agents_cut_off']):,}", *agents])
     heads = ["lost", "by itself", "RTO p50", "p95", "in 30 min", "RPO p95", "in 15 min"]
     notes = [note for scope, *_ in rows for note in notes_on(survivals, scope)]
+    notes += [
+        f"a standby falls behind, and counts as none: {e}" for e in slow_streams(scenario)[:1]
+    ]
     if scenario.clients is not None:
         notes.append(
             "clients do not fail over, so those of a lost validator wait until it runs again; the "
@@ -281,8 +285,8 @@ def _of_the_agents(
     assert agents is not None
     in_scope = _in_scope(survivals, scope).values()
     keeps_a_gateway = any(each.is_served_late and not each.agents_cut_off for each in in_scope)
-    if keeps_a_gateway and not agents.directory.re_home:
-        yield f"requests are late after the loss of a {scope}; see `agents.directory.re_home`"
+    if keeps_a_gateway and agents.failover is None:
+        yield f"requests are late after the loss of a {scope}; see `agents.failover`"
     slowest = _slowest_agents(_in_scope(survivals, scope))
     if slowest is None:
         if data.filter(scope=scope)["agents_cut_off"].sum():

@@ -10,7 +10,7 @@ import sys
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import Any, Literal
+from typing import Any
 from uuid import uuid4
 
 import polars as pl
@@ -22,7 +22,7 @@ from sim.answers.work import stored_study
 from sim.experiments.recovery import lose_places, simulate_losses, survivals_of
 from sim.experiments.scorecard.answer import Scorecard, targets_answer
 from sim.experiments.scorecard.catalogue import TargetLimits, limits_of
-from sim.experiments.scorecard.of_losses import SCOPE, loss_figures
+from sim.experiments.scorecard.of_losses import SCOPES, loss_figures
 from sim.experiments.scorecard.of_runs import run_figures, scenario_of_run, without_a_run
 from sim.experiments.scorecard.timed import timed_figures
 from sim.experiments.scorecard.verdicts import Figure, best_first, checks_frame, judge_all
@@ -52,7 +52,7 @@ def check_targets(
     """Measure and judge all targets, and store the answer with its page.
 
     The first of the `sources` gives the scorecard at its busiest times, and the bill at its mean
-    load. A further one only adds readings. The regions of `topology` are lost. The timings come
+    load. A further one only adds readings. The places of `topology` are lost. The timings come
     first, while the machine is still quiet.
     """
     subject = _scenario(sources[0]) if sources else topology
@@ -62,9 +62,11 @@ def check_targets(
     peaks = _peaks(sources[0]) if sources else []
     made, losses = _simulate(work, [*sources, *peaks], topology if needs_losses else None)
     runs = made[: len(sources)]
-    figures += _figures_of(made[len(sources) :] or runs[:1], runs[1:], limits)
-    if losses is not None:
-        figures += loss_figures(topology, survivals_of(topology, {SCOPE: losses}))
+    figures += _figures_of(
+        made[len(sources) :] or runs[:1], runs[1:], limits, subject if peaks else None
+    )
+    if losses:
+        figures += loss_figures(topology, survivals_of(topology, losses))
     found = Scorecard(subject, limits, judge_all(figures, limits))
     if runs and runs[0].state == "complete" and subject.sweep is None:
         found = replace(found, bill=bill(runs[0]), workload=workload_lines(runs[0], subject))
@@ -86,16 +88,17 @@ def _peaks(source: Run | Scenario) -> list[Scenario]:
 
 def _simulate(
     work: ExperimentWork, sources: Sequence[Run | Scenario], topology: Scenario | None
-) -> tuple[list[Run], list[dict[str, Any]] | None]:
+) -> tuple[list[Run], dict[str, list[dict[str, Any]]]]:
     """Return a run of each source, and the results of `lose_places`. All are made side by side."""
     out = work.out.parent
     stored = [each if isinstance(each, Run) else _stored_run(each, out) for each in sources]
-    jobs: list[tuple[Any, ...]] = [] if topology is None else [("losses", topology)]
+    scopes = () if topology is None else SCOPES[::-1]
+    jobs: list[tuple[Any, ...]] = [(scope, topology) for scope in scopes]
     # The journal keeps a job's result, but the user may delete the run. So no such job repeats.
     missing = [each for each, run in zip(sources, stored, strict=True) if run is None]
     jobs += [("run", each, out.resolve(), uuid4().hex) for each in missing]
     results = work.starmap(_job, jobs) if jobs else []
-    losses = None if topology is None else results.pop(0)
+    losses = {scope: results.pop(0) for scope in scopes}
     runs = [run or open_run(Path(results.pop(0))) for run in stored]
     if any(run.state == "interrupted" for run, old in zip(runs, stored, strict=True) if not old):
         raise SearchInterrupted(str(work.path))
@@ -107,18 +110,24 @@ def _stored_run(scenario: Scenario, out: Path) -> Run | None:
     return found if found is not None and found.state == "complete" else None
 
 
-def _job(
-    kind: Literal["losses", "run"], scenario: Scenario, out: Path = Path(), _: str = ""
-) -> Any:
-    """Return the results of a scenario's lost regions, or the folder of its run below `out`."""
-    if kind == "losses":
-        return lose_places(scenario, SCOPE)
+def _job(kind: str, scenario: Scenario, out: Path = Path(), _: str = "") -> Any:
+    """Return the results of the losses of a scope, or the folder of a "run" below `out`."""
+    if kind in SCOPES:
+        return lose_places(scenario, kind)
     return str(run_study(scenario, out, workers=0).path)
 
 
-def _figures_of(judged: Sequence[Run], others: Sequence[Run], limits: TargetLimits) -> list[Figure]:
-    """Return the figures of some runs. The main reading of a target is the worst one `judged`."""
-    own = [each for run in judged for each in run_figures(run)]
+def _figures_of(
+    judged: Sequence[Run],
+    others: Sequence[Run],
+    limits: TargetLimits,
+    stated: Scenario | None = None,
+) -> list[Figure]:
+    """Return the figures of some runs. The main reading of a target is the worst one `judged`.
+
+    `stated` is the scenario whose load those runs hold at its busiest times, if they do.
+    """
+    own = [each for run in judged for each in run_figures(run, stated)]
     own = own or list(without_a_run("no run with agents was made"))
     worst = {row.figure.key: row.figure for row in best_first(own, limits) if row.figure.is_main}
     figures = [*own, *(each for run in others for each in run_figures(run))]
@@ -144,7 +153,7 @@ def measure_targets(*runs: Run, topology: Scenario | str | Path = TOPOLOGY) -> p
     Args:
         runs: Runs with agents, for the rows about capacity and latencies. Without any, these rows
             stay "open".
-        topology: The scenario whose regions are lost for the rows about recovery.
+        topology: The scenario whose places are lost for the rows about recovery.
 
     Returns:
         One row per reading of a target, with its `limit` and `value` in `unit`, and the `verdict`.
@@ -154,5 +163,5 @@ def measure_targets(*runs: Run, topology: Scenario | str | Path = TOPOLOGY) -> p
     limits = limits_of()
     figures = list(timed_figures(_scenario(runs[0]) if runs else lost, limits.by_key))
     figures += _figures_of(runs[:1], runs[1:], limits)
-    figures += loss_figures(lost, simulate_losses(lost, [SCOPE]))
+    figures += loss_figures(lost, simulate_losses(lost, SCOPES))
     return checks_frame(judge_all(figures, limits))

@@ -7,14 +7,15 @@ A verdict has one line per expectation, and the worst line determines its outcom
 - missed: a metric is outside its expected bounds, or a pause that ended was too long.
 - inconclusive: the run ended early, or there was nothing to measure.
 - not tested: the run finished, but the situation that the expectation is about never arose,
-  a fault or an attack had no effect, or a histogram is too coarse to tell.
+  a fault or an attack had no effect, the run was too short for a steady state, or a histogram is
+  too coarse to tell.
 - met: everything else. For several replicates, the verdict gives a confidence bound, not a proof.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import groupby
 from math import inf
@@ -78,6 +79,8 @@ class Coverage:
     """Whether the chain had waited unusually long for a commit when the run ended."""
     without_effect: Mapping[str, str] = field(default_factory=dict)
     """The faults and attacks that began but changed nothing, by name, each with the reason."""
+    why_unsettled: Callable[[MetricCheck], str] | None = None
+    """Returns why a longer run may miss an expectation that this one meets, if it may."""
 
 
 class Explanation(NamedTuple):
@@ -250,6 +253,9 @@ def _why_untested(
     check: Any, outcome: str, metrics: Mapping[str, int | None], coverage: Coverage
 ) -> str:
     """Return why the run did not test an expectation, or an empty string if it did."""
+    may_settle = coverage.why_unsettled if outcome == "met" else None
+    if may_settle and isinstance(check, MetricCheck) and (why := may_settle(check)):
+        return why
     if outcome == "violated" or _is_settled(check, outcome, metrics, coverage.shortened):
         return ""
     if coverage.absent:

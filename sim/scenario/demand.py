@@ -11,7 +11,7 @@ import cmath
 import math
 from collections import defaultdict
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, fields, is_dataclass, replace
 from typing import Any, TypeAlias
 
 from sim.protocol.units import PPM, SECOND_NS
@@ -24,6 +24,8 @@ from sim.settings.quantities import DURATION
 from sim.world.agents.settings import Agents, Bursts, ClosedLoop, Diurnal, Lookups, Poisson
 
 Varying: TypeAlias = Bursts | Diurnal | LoadTable
+WHOLE = 1_000
+"""The scenario's own load. Other loads are stated in thousandths of it."""
 NEAR_PEAK = 0.98
 """A region whose load is at least this share of its highest needs no busiest time of its own."""
 _DAY_NS = 86_400 * SECOND_NS
@@ -109,6 +111,34 @@ def mean_flows(scenario: Scenario) -> dict[str, tuple[float, float]]:
         for kind, flow in sent.items()
         if means[kind]
     }
+
+
+def at_load(scenario: Scenario, permille: float) -> Scenario:
+    """Return the scenario with the rates of all its agents or clients times permille / 1,000."""
+    if scenario.agents is None:
+        return replace(scenario, clients=scale_rates(scenario.clients, permille))
+    workload = scale_rates(scenario.agents.workload, permille)
+    return replace(scenario, agents=replace(scenario.agents, workload=workload))
+
+
+def scale_rates(value: Any, permille: float, *, only_tables: bool = False) -> Any:
+    """Return a part of the workload with all its rates times permille / 1,000, rounded."""
+    if isinstance(value, ClosedLoop) and not only_tables:
+        # An agent that waits for its last commit sends more if its think time is shorter.
+        return replace(value, think_ns=max(1, int(value.think_ns * WHOLE // permille)))
+    if isinstance(value, LoadTable) and permille != WHOLE:
+        scale_micro = int((value.scale_micro or 10**6) * permille // WHOLE)
+        return replace(value, scale_micro=max(1, scale_micro))
+    if not is_dataclass(value) or isinstance(value, type):
+        return value
+    changed = {}
+    for item in fields(value):
+        old = getattr(value, item.name)
+        if item.name.endswith("_nhz") and old is not None and not only_tables:
+            changed[item.name] = round(old * permille / WHOLE)
+        else:
+            changed[item.name] = scale_rates(old, permille, only_tables=only_tables)
+    return replace(value, **changed)
 
 
 def peak_factor(busy: Scenario, usual: Scenario) -> float:

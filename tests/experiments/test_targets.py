@@ -22,7 +22,11 @@ title: Ours <b>& theirs</b>
 duration: 10 s
 validators: {count: 4, placement: [aws:eu-north-1]}
 consensus: {min_block_interval: 500 ms}
-agents: {count: 200}
+agents:
+  count: 200
+  workload:
+    transactions: {arrivals: {kind: poisson, rate: 0.01 /s}}
+    lookups: {by_id: {arrivals: {kind: poisson, rate: 0.1 /s}}}
 """
 ONLY_RUNS = {
     key: "off" for key in TARGETS if key not in ("agents", "agent_query", "consensus_round")
@@ -100,7 +104,8 @@ def test_a_users_scenario_is_judged_by_their_limits(monkeypatch, capsys, tmp_pat
 def test_the_regions_that_are_lost_are_the_scenarios_own():
     found = sim.targets("mine.yaml", workers=0, progress=False)
     recovery = found.frame().filter(target="multi-region recovery")
-    assert recovery["verdict"].to_list() == ["missed", "missed"]
+    assert recovery.filter("is_main")["verdict"].to_list() == ["missed", "missed"]
+    assert recovery.filter(is_main=False).height == 3
     assert recovery["note"].str.ends_with("mine").all()
     assert found.exit_code == sim.open("results/targets").exit_code == 1
 
@@ -187,3 +192,19 @@ def test_the_title_shows_that_settings_were_changed(monkeypatch, capsys):
     said = capsys.readouterr().out
     assert "Changed from: Ours" in said
     assert "your own limits" not in said
+
+
+@pytest.mark.integration
+def test_a_load_on_local_time_gets_a_verdict_at_its_peaks():
+    day = {
+        "kind": "diurnal",
+        "rate": "0.5 /s",
+        "amplitude": "80 %",
+        "peak": "12 h",
+        "clock": "local",
+    }
+    places = {"validators.placement": ["aws:eu-north-1", "aws:us-east-1"]}
+    changes = places | {"agents.workload": {"messages": {"arrivals": day}}}
+    scenario = sim.load_scenario("mine.yaml", changes)
+    found = sim.targets(scenario, limits=ONLY_RUNS | {"agents": 200}, workers=0, progress=False)
+    assert found.frame("scorecard").filter(key="agents")["verdict"].item() == "met"

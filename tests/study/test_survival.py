@@ -134,19 +134,19 @@ def test_agents_do_not_recover_at_a_gateway_that_only_its_burst_keeps_from_refus
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("re_home", [False, True])
-def test_agents_that_keep_trying_a_lost_gateway_first_have_not_recovered(re_home):
+@pytest.mark.parametrize("moves", [False, True])
+def test_agents_that_keep_trying_a_lost_gateway_first_have_not_recovered(moves):
     """A message between two of them gets through at its fourth attempt, which is after 14 s."""
-    scenario = four_regions({"agents.count": 200, "agents.directory.re_home": re_home})
+    scenario = four_regions({"agents.count": 200, "agents.failover": {} if moves else None})
     place = next(each for each in places(scenario) if each.scope == "zone")
     found = Trials(scenario).survives(place)
-    assert (found.load, found.is_served_late) == ("carried", not re_home)
+    assert (found.load, found.is_served_late) == ("carried", not moves)
     other = [each for each in places(scenario) if each.scope == "zone"][-1]
     unrun = replace(found, load="", stays_unserved=False, served_again_ns=None)
     waits_ns = recoveries(scenario, 20, {place: found, other: unrun})["agents_rto_ns"]
-    assert waits_ns.max() < MINUTE_NS if re_home else waits_ns.min() > MINUTE_NS
+    assert waits_ns.max() < MINUTE_NS if moves else waits_ns.min() > MINUTE_NS
     notes = " ".join(notes_on({place: found}, "zone"))
-    assert ("keep missing `request_deadline`" in notes) == (not re_home)
+    assert ("keep missing `request_deadline`" in notes) == (not moves)
 
 
 @pytest.mark.integration

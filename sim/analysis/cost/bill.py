@@ -15,7 +15,7 @@ from sim.analysis.cost.disk import DiskUse, disk_use
 from sim.analysis.cost.lines import EGRESS, ITEMS, MONTH_S, TRAFFIC, BillLine
 from sim.analysis.cost.prices import COLUMNS, HOURS_PER_MONTH, Prices, price_table, unknown_names
 from sim.analysis.cost.prices import PriceSource as PriceSource
-from sim.analysis.cost.usage import Usage, complete_replicates, usage_of
+from sim.analysis.cost.usage import Usage, complete_replicates, usage_of, with_replication
 from sim.analysis.diagnosis.limits import RunLimits, with_effect
 from sim.analysis.formatting import capitalise, number_text, plural
 from sim.analysis.frames import check_place
@@ -28,6 +28,7 @@ from sim.scenario.model import Scenario
 from sim.scenario.names import Names, place_texts
 from sim.scenario.sizing import MachineGroup
 from sim.scenario.spikes import spike_texts, spikes_of
+from sim.scenario.standby import slow_streams
 from sim.world.cloud.limits import beyond_quota, tunnel_units
 
 GROUPINGS: dict[str, Callable[[BillLine], str]] = {
@@ -257,6 +258,7 @@ def price_usage(scenario: Scenario, usage: Usage, prices: PriceSource = None) ->
     """Return the bill of a scenario at some usage, which need not come from a run of it."""
     table = price_table(prices)
     groups = sizing.fleet(scenario)
+    usage = with_replication(scenario, usage)
     lines = [
         *items.machine_lines(scenario, groups, table),
         *items.transfer_lines(scenario, usage, table),
@@ -275,6 +277,7 @@ def price_usage(scenario: Scenario, usage: Usage, prices: PriceSource = None) ->
         *(f"{text}." for text in sizing.shortfalls(scenario)),
         *too_few_cores(scenario, groups, usage.busy_cores),
         *_beyond_limits(scenario, usage),
+        *(f"A standby falls behind: {stream}." for stream in slow_streams(scenario)[:1]),
         *disk.warnings(),
     ]
     if usage.is_too_quiet:

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from sim.analysis.cost.prices import HOURS_PER_MONTH, UNITS, Prices, Tiers, mean_usd
-from sim.analysis.cost.usage import TO_AGENTS, Usage
+from sim.analysis.cost.usage import REPLICATION, TO_AGENTS, Usage
 from sim.protocol.units import PPM, SECOND_NS
 from sim.scenario import demand, sizing
 from sim.scenario.model import Scenario
@@ -55,6 +55,7 @@ TRAFFIC = {
     "consensus": "consensus",
     "gateways": "messages and directory",
     "services": "services",
+    REPLICATION: "replication to standbys",
     TO_AGENTS: "messages and answers to agents",
 }
 """The lanes of the table `traffic` in words."""
@@ -263,7 +264,8 @@ def transfer_lines(scenario: Scenario, usage: Usage, prices: Prices) -> Iterator
     """Yield the bytes that leave a zone, by the region that sends them.
 
     Bytes to another provider or to agents cross the internet. Both count toward the same tiers.
-    On Azure, the receiver pays too for what comes through a peering.
+    On Azure, the receiver pays too for what comes through a peering. A standby without a
+    named site is taken to be in another region of the same provider.
     """
     validators = Counter(scenario.validators.regions())
     serving = demand.serving(scenario)
@@ -277,7 +279,7 @@ def transfer_lines(scenario: Scenario, usage: Usage, prices: Prices) -> Iterator
         elif source == target:
             share = _crossing(source, validators[source], once=is_zoned and lane == "batches")
             amounts[ZONES, source, detail, ""] += amount * share
-        elif _provider(source) == _provider(target):
+        elif not target or _provider(source) == _provider(target):
             amounts[REGIONS, source, detail, target] += amount
         else:
             amounts[CLOUDS, source, detail, ""] += amount

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
-from dataclasses import astuple, dataclass, field
+from dataclasses import astuple, dataclass, field, replace
 from typing import Any, TypeAlias, TypeVar
 
 import polars as pl
@@ -21,6 +21,7 @@ from sim.scenario.demand import peak_factor
 from sim.scenario.model import Scenario
 from sim.scenario.sizing import VOLUME_MARGIN, Growth
 from sim.scenario.spikes import spiked_kinds
+from sim.scenario.standby import standby_sites
 from sim.world.cloud.limits import RegionRates
 
 K = TypeVar("K")
@@ -28,6 +29,8 @@ Flows: TypeAlias = Mapping[tuple[str, str, str], float]
 """Bytes per second by lane, source region and destination region."""
 TO_AGENTS = "agents"
 """The lane of the messages and answers that agents get. Both regions are the receiver's."""
+REPLICATION = "replication"
+"""The lane of the streams to standbys. The receiver is "" if the scenario names no site."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,6 +66,17 @@ class Usage:
     def tunnel_rates(self) -> RegionRates:
         """Return the traffic for which tunnels are bought: the peak and a margin."""
         return {pair: VOLUME_MARGIN * rate for pair, rate in self.peak_rates().items()}
+
+
+def with_replication(scenario: Scenario, usage: Usage) -> Usage:
+    """Return a usage in which each region sends the whole chain and its records to its standby.
+
+    That replaces what a run has recorded, which lacks backups and what a slow stream left behind.
+    """
+    records = scenario.clouds.recovery.records if scenario.clouds else ()
+    rate = usage.growth.bytes_per_s + (records[-1].rate_bits_per_s / 8 if records else 0)
+    streams = {(REPLICATION, *pair): rate for pair in standby_sites(scenario).items()}
+    return replace(usage, bytes_per_s={**usage.bytes_per_s, **streams})
 
 
 def usage_of(run: Run, point: int = 0, replicate: int | None = None) -> Usage:
@@ -186,7 +200,8 @@ def _flows(
     to_agents = pl.col("lane") == TO_AGENTS
     outcome = pl.col("outcome")
     delivered = to_agents & (pl.col("kind") == "message") & (outcome == "delivered")
-    rows = traffic.filter(delivered | (~to_agents & (outcome == "offered")))
+    replicated = pl.col("kind") == REPLICATION
+    rows = traffic.filter(delivered | (~to_agents & (outcome == "offered") & ~replicated))
     if scenario.agents is not None:
         rows = pl.concat([rows, _answers(traffic, scenario.agents.directory.answer_bytes)])
     sums = _sums(rows, "bytes", seconds, "lane", "kind", "source_region", "destination_region")

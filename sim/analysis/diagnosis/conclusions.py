@@ -13,6 +13,7 @@ from sim.analysis.diagnosis.causes import (
     GRAPH,
     KEY_SERVICE,
     PATH_LIMITS,
+    SEND_BUFFER,
     SLOW_START,
     TUNNELS,
     VIEW_TIMER,
@@ -62,6 +63,7 @@ _CHANGES = {
     TUNNELS: "unlimited tunnels",
     SLOW_START: "connections that have their full rate at once",
     CONGESTION_CONTROL: "connections whose rate is not limited by loss",
+    SEND_BUFFER: "send buffers that never fill",
 }
 
 

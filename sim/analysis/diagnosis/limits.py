@@ -19,6 +19,7 @@ from sim.analysis.utilisation import (
     block_loads,
     cut_loads,
     limited_graph,
+    load_factors,
     machine_loads,
     mempool_loads,
     records_batches,
@@ -97,10 +98,10 @@ class RunLimits:
         return first if is_saturated or self._records_all_stations else None
 
     @property
-    def busiest_under_load(self) -> ClassLoad | None:
-        """The busiest resource whose work grows with the load, or None if all of those are idle."""
-        growing = (each for each in self.loads if each.follows_load and _shows_headroom(each))
-        return next((each for each in growing if each.sustained_ppm), None)
+    def first_to_fill(self) -> tuple[float, ClassLoad] | None:
+        """The factor on the load that leaves a first resource no room, with that resource."""
+        factors = load_factors(list(filter(_shows_headroom, self.loads)), self.account.scenario)
+        return min(factors, key=lambda pair: pair[0], default=None)
 
     @property
     def _ranking(self) -> list[ClassLoad]:
@@ -129,7 +130,7 @@ class RunLimits:
         periods = []
         step_s = self.account.step_s
         for load in self.loads:
-            if load.peak_ppm >= SATURATED_PPM and load.station not in ("block", "flow"):
+            if load.peak_ppm >= SATURATED_PPM and load.has_series:
                 used = np.array(self.account.series(load.station, load.lane))
                 is_full = used * PPM >= SATURATED_PPM
                 edges = np.flatnonzero(np.diff(is_full, prepend=False, append=False)) * step_s
@@ -212,7 +213,7 @@ class RunLimits:
         in it.
         """
         loads = machine_loads(self.account, 0) if self._is_readable else []
-        loads = [load for load in loads if load.station != "flow"]
+        loads = [load for load in loads if load.has_series]
         found = []
         for load in sorted(loads, key=lambda load: -load.peak_ppm - load.sustained_ppm)[:most]:
             shares = self.account.series(load.station, load.lane)

@@ -16,6 +16,7 @@ from sim.analysis.diagnosis.causes import (
     GRAPH,
     KEY_SERVICE,
     PATH_LIMITS,
+    SEND_BUFFER,
     SLOW_START,
     TUNNELS,
     UPLINK,
@@ -104,9 +105,11 @@ def _behind_windows(course: RunCourse, size_bytes: int) -> Iterator[tuple[int, C
     if stated.slow_start is not None:
         new = stated.new_connection()
         yield new.send(0, size_bytes, trip_ns, 0), SLOW_START, "on a connection that starts slowly"
-    if window_bytes := stated.max_window_bytes(int(course.tables.loss_ppb.max()), trip_ns):
+    if window_bytes := stated.congestion_window_bytes(int(course.tables.loss_ppb.max()), trip_ns):
         time_ns = size_bytes // window_bytes * trip_ns
         yield time_ns, CONGESTION_CONTROL, "on a connection whose rate is limited by loss"
+    if window_bytes := stated.send_buffer_bytes:
+        yield size_bytes // window_bytes * trip_ns, SEND_BUFFER, "through a send buffer"
 
 
 def _across_graph_ns(course: RunCourse, size_bytes: int) -> int:

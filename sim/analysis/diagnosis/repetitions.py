@@ -15,6 +15,7 @@ from sim.analysis.diagnosis.causes import (
     GRAPH,
     KEY_SERVICE,
     PATH_LIMITS,
+    SEND_BUFFER,
     SLOW_START,
     TUNNELS,
     VIEW_TIMER,
@@ -37,9 +38,11 @@ from sim.scenario.coalitions import differ_only_in_nodes, places_of_same_kind
 from sim.scenario.geography import mean_round_trip_ns
 from sim.scenario.model import Scenario
 from sim.scenario.rules.faults import homes
+from sim.scenario.sections.connections import Retransmission
 from sim.scenario.sections.dissemination import Coded, Star
 from sim.scenario.sections.protocols import Constant
 from sim.world.cloud.settings import ValidatorTraffic
+from sim.world.network.tcp import LARGEST_WINDOW_BYTES
 
 _STEP_NS = 100_000_000
 _MOST_STEPS = 2_000
@@ -191,6 +194,11 @@ def _without_limit(scenario: Scenario, setting: Cause) -> Scenario:
         return replace(scenario, network=replace(network, connections=connections))
     if setting == CONGESTION_CONTROL and network.connections is not None:
         connections = replace(network.connections, congestion_control=None)
+        return replace(scenario, network=replace(network, connections=connections))
+    if setting == SEND_BUFFER and network.connections is not None:
+        timer = network.connections.retransmission or Retransmission()
+        roomy = replace(timer, buffer_bytes=LARGEST_WINDOW_BYTES)
+        connections = replace(network.connections, retransmission=roomy)
         return replace(scenario, network=replace(network, connections=connections))
     if setting == TUNNELS and scenario.clouds is not None:
         return replace(scenario, clouds=replace(scenario.clouds, tunnels=None))

@@ -101,7 +101,7 @@ def after_loss(
     later = max(1, int(offered[first:].sum()))
     retried_share = float(retries[first:].sum() / later)
     failed_share = float(lost[first:].sum() / later)
-    moved = max(repaired, last_move_s(account, "re_homed"))
+    moved = max(repaired, *(last_move_s(account, move) for move in ("re_homed", "failed_over")))
     is_remembered = latest < moved + _memory_s(account.scenario)
     are_retries_fading = is_remembered and retried_share + failed_share > _NEGLIGIBLE
     are_pauses_fading = is_adapting and not any(each.spares_chain for each in judgement.findings)

@@ -11,6 +11,7 @@ from sim.settings.quantities import DURATION
 LoadState: TypeAlias = Literal["carried", "overloaded", "unclear"]
 LoadReason: TypeAlias = Literal[
     "machine",
+    "provider",
     "backlog",
     "refusals",
     "failures",
@@ -25,6 +26,7 @@ LoadReason: TypeAlias = Literal[
 GROWING = "a growing backlog"
 NOUNS: dict[LoadReason, str] = {
     "machine": "an overloaded machine",
+    "provider": "a limit on what can be bought",
     "backlog": GROWING,
     "queue": GROWING,
     "refusals": "refusals at a limit",

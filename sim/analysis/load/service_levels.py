@@ -10,6 +10,7 @@ import polars as pl
 from sim.analysis.load.judgement import LoadFinding, LoadReason
 from sim.engine.judging.asked_metrics import utilisation_ppm
 from sim.engine.judging.machine_use import MachineAccount
+from sim.engine.judging.steady_state import why_unsettled
 from sim.monitor.verdict import is_too_close, judge
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.metrics.asked import asked_metric, in_region
@@ -63,7 +64,8 @@ def missed_levels(
 ) -> Iterator[LoadFinding]:
     """Yield the service levels that a run misses from the second `first` on.
 
-    A level is `undecided` if its bound lies within the error of a histogram.
+    A level is `undecided` if its bound lies within the error of a histogram, or if it is met only
+    because the run has not reached its steady state.
     """
     for stated in checks:
         if not is_service_level(stated):
@@ -76,10 +78,14 @@ def missed_levels(
         value = measured_from(account, first, check)
         metrics = {summary_name(check): value}
         (line,) = judge([check], violations=(), metrics=metrics, levels=(), complete=True).lines
+        why = ""
+        if line.outcome == "met":
+            measure = partial(measured_from, account, first)
+            why = why_unsettled(account.scenario, account.ended_ns, check, measure)
         # A wait that is still open and within its bound does not count against the run.
-        if line.outcome == "missed" or is_too_close(check, value):
+        if line.outcome == "missed" or is_too_close(check, value) or why:
             subject = traits_of(check.metric).subject
-            text = f"{line.expectation}: {line.found}"
+            text = f"{line.expectation}: {line.found}{why and f', but {why}'}"
             setting = key_of(stated, account.scenario)
             reason: LoadReason = "expectation" if line.outcome == "missed" else "undecided"
             yield LoadFinding(reason, subject, detail=text, setting=setting)

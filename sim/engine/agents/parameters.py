@@ -114,6 +114,7 @@ def agent_parameters(
         deadline_ns=scenario.deadline_ns,
         duration_ns=scenario.duration_ns,
         flow_bits_per_s=network.flow_limit_bits_per_s,
+        window_bytes=network.connections.windows_between(tables) if network.connections else (),
         most_bits_per_s=_most_bits_per_s(network, hardware),
         metered=network.lanes == "shared",
         sample_ppm=_sample_ppm(scenario.record),

@@ -32,6 +32,7 @@ from sim.protocol.messages import BlocksResponse, wire_size_bytes
 from sim.protocol.types import Block
 from sim.protocol.units import SECOND_NS
 from sim.record.tables.recorder import Sink
+from sim.scenario.sections.connections import ConnectionSettings
 from sim.world.chance import begin, proceed
 from sim.world.cloud.recovery import Stages
 from sim.world.cloud.replication import ReplicatedRecord, Stream
@@ -115,6 +116,7 @@ class Replication:
         self._transport = transport
         self._tables = transport.tables
         self._paths = transport.paths
+        self._tcp = resolved.scenario.network.connections or ConnectionSettings()
         self._key = resolved.streams.key("clouds/replication")
         self._rates = stages.recovery.records
         self.bits_per_s = stages.recovery.stream_bits_per_s
@@ -223,9 +225,10 @@ class Replication:
         return next((node for node in members if node.up), None)
 
     def _bits_per_s(self, sender: Node, pair: Pair) -> int:
-        """Return the rate of a stream, which cannot exceed that of a tunnel on its way."""
+        """Return the rate of a stream, which its TCP connection and a tunnel on its way limit."""
         site = self._tables.index(pair.site)
-        return min(self.bits_per_s, self._paths.tunnel_bits_per_s(sender.region, site))
+        of_tcp = self._tcp.bits_per_s(self._tables, sender.region, site)
+        return min(self.bits_per_s, of_tcp, self._paths.tunnel_bits_per_s(sender.region, site))
 
     def _send_next_piece(self, pair: Pair) -> None:
         """Send the next part of a record to the standby site, unless one is being sent."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Container
+from collections.abc import Mapping
 
 from sim.engine.judging.machine_use import MachineAccount
 from sim.engine.judging.token_buckets import BUCKETS
@@ -16,18 +16,27 @@ _NO_SERVERS = (*BUCKETS, "shared core")
 """Classes of the account that `utilisation` leaves out: it covers a machine's own hardware."""
 
 
-def asked_metrics(account: MachineAccount, known: Container[str]) -> Metrics:
+def asked_metrics(account: MachineAccount, known: Metrics) -> Metrics:
     """Return the values that the expectations need and that are not among the `known` metrics."""
     found: Metrics = {}
-    scenario = account.scenario
-    for check in scenario.expect:
+    for check in account.scenario.expect:
         if isinstance(check, MetricCheck) and (name := summary_name(check)) not in known:
-            measure = asked_metric(check.metric, check.region, scenario.deadline_ns).measure
-            if measure is not None:
-                found[name] = measure(account.tables)
-            elif check.metric in UTILISATIONS:
-                found[name] = utilisation_ppm(account, check)
+            is_measured = asked_metric(check.metric, check.region).measure is not None
+            if is_measured or check.metric in UTILISATIONS:
+                found[name] = value_of(account, known, check)
     return found
+
+
+def value_of(
+    account: MachineAccount, known: Mapping[str, int | None], check: MetricCheck
+) -> int | None:
+    """Return the value of a check's metric over a whole run. It is measured unless `known`."""
+    if (name := summary_name(check)) in known:
+        return known[name]
+    if check.metric in UTILISATIONS:
+        return utilisation_ppm(account, check)
+    measure = asked_metric(check.metric, check.region, account.scenario.deadline_ns).measure
+    return measure(account.tables) if measure else None
 
 
 def utilisation_ppm(

@@ -356,14 +356,15 @@ class MachineAccount:
         most = max((size for source, to, size in sums.iter_rows() if source != to), default=0)
         return float(8 * most * SECOND_NS / span_ns)
 
-    def provider_uses(self, first: int | None = None) -> Iterator[ProviderUse]:
-        """Yield each limit of a provider in words, with a region and the share of it in use."""
+    def provider_uses(self, first: int | None = None, load: float = 1.0) -> Iterator[ProviderUse]:
+        """Yield the use of each limit of a provider, at `load` times the same users' requests."""
         machines = self.machines(first)
         (inside, span_ns) = self.seconds(first)
         by_connections = sorted(machines, key=lambda node: machines[node].connections)
         connections = {self.regions[node]: machines[node].connections for node in by_connections}
         sent = self.tables("traffic").filter(inside, pl.col("lane") != "agents", outcome="offered")
-        sums = sent.group_by("source_region", "destination_region").agg(pl.sum("bytes")).collect()
+        grown = pl.col("bytes") * pl.when(lane="consensus").then(1.0).otherwise(load)
+        sums = sent.group_by("source_region", "destination_region").agg(grown.sum()).collect()
         rates = {(at, to): 8e9 * size / max(1, span_ns) for at, to, size in sums.iter_rows()}
         return provider_uses(self.scenario, connections, rates)
 

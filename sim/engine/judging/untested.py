@@ -16,6 +16,7 @@ from sim.attacks.rule_settings import DrawnPeers, MessageRule
 from sim.attacks.triggers import ByEpochs, ByHeights, ByProbability, ByViews
 from sim.engine.faults.resolve import fault_injections
 from sim.engine.genesis import Census, census_of
+from sim.engine.judging.steady_state import unsettled_warnings
 from sim.faults.base import TimedFault, ValidatorFault
 from sim.scenario.model import Scenario
 from sim.scenario.sections.protocols import Creto
@@ -112,6 +113,7 @@ def _replicate_warnings(scenario: Scenario, replicate: int) -> Iterator[str]:
     late = scenario.fallen_away()
     if late:
         yield f"the shortened run ends too early for {', '.join(late)}"
+    yield from unsettled_warnings(scenario)
     if any(getattr(fault, "every", None) for fault in scenario.faults):
         idle = _idle_faults(scenario, census_of(scenario, Chance(scenario.seed, replicate)))
         yield from (f"{name} never occurs with this seed" for name in idle if name not in late)

@@ -36,8 +36,8 @@ class FailuresReference(NamedTuple):
 
     silent: set[int]
     useless: set[int]
-    falls_back: bool
-    """Whether an agent with a silent home is served by its secondary gateway."""
+    retried: set[int]
+    """The silent gateways whose agents rely on their secondaries."""
 
 
 class FailoverReference:
@@ -53,7 +53,7 @@ class FailoverReference:
         """The (region, online, cut off) of the last time step."""
         self.nodes = range(len(self.p.node_region))
         self.commit_waits_ns = [0 for _ in self.nodes]
-        self.unhealthy = FailuresReference(set(), set(), falls_back=True)
+        self.unhealthy = FailuresReference(set(), set(), set())
         """The gateways that agents want to leave."""
         self.failed_ns = [0 for _ in self.nodes]
         """The last step boundary at which each node was among those."""
@@ -94,19 +94,19 @@ class FailoverReference:
         for cause, nodes in (("slow", slow), ("stalled", stalled), ("lying", lying)):
             if nodes:
                 self.model.ledgers.note(f"{cause}_gateway")
-        falls_back = self.p.retries.limit > 0
+        retried = slow - unreachable.silent if retries.limit else set()
         return FailuresReference(
-            unreachable.silent | slow, unreachable.useless | stalled | lying, falls_back
+            unreachable.silent | slow, unreachable.useless | stalled | lying, retried
         )
 
     def _unreachable_gateways(self) -> FailuresReference:
         down = {node for node in self.nodes if self.model.down[node]}
-        return FailuresReference(down, set(filter(self._is_isolated, self.nodes)), falls_back=True)
+        return FailuresReference(down, set(filter(self._is_isolated, self.nodes)), down)
 
     def _is_failed(self, agent: int, failures: FailuresReference) -> bool:
         """Return whether an agent is online, and the gateway that it relies on fails it."""
         gateway = int(self.population.home[agent])
-        if gateway in failures.silent and failures.falls_back:
+        if gateway in failures.retried:
             gateway = int(self.population.secondary[agent])
         return gateway in failures.silent | failures.useless and self.model.online(agent)
 
@@ -150,7 +150,9 @@ class FailoverReference:
             region = self.p.node_region[gateway]
             left = int(population.home[agent])
             known_down = self.model.registry.known_down
-            population.secondary[agent] = self.neighbours.after(region, gateway, left, known_down)
+            population.secondary[agent] = self.neighbours.after(
+                region, gateway, left, known_down, int(population.ident[agent])
+            )
             self.model.ledgers.registry(now_ns, gateway, tables.FAILED_OVER)
         population.home[agent] = gateway
 
@@ -187,9 +189,11 @@ class FailoverReference:
         return bits % rules.jitter_ns if rules.jitter_ns else 0
 
     def _register(self, agent: int, search: GatewaySearch, step: int) -> None:
-        """Send a registration to a random gateway of the next region in the agent's order."""
+        """Send a registration to a healthy gateway of the next region in the agent's order."""
         groups = self.neighbours.refuges[int(self.population.region[agent])]
         group = groups[search.sent % len(groups)]
+        failing = self.unhealthy.silent | self.unhealthy.useless
+        group = [gateway for gateway in group if gateway not in failing] or group
         bits = kinds.ID_INDEX_BITS
         ident = kinds.FAILOVER_ID_BIT | agent << bits | step % (1 << bits)
         size = self.p.registration_bytes

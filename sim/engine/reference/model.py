@@ -104,7 +104,8 @@ class Reference:
         self.workload = WorkloadDraws(parameters, self.population, keys, streams)
         nodes = range(len(parameters.node_region))
         self.links = ReferenceLinks(parameters, network)
-        self.flows = FlowsReference(flow_limits(parameters, network).tolist())
+        limits = flow_limits(parameters, network).tolist()
+        self.flows = FlowsReference(limits, parameters.window_bytes, self.links)
         self.ledgers = Ledgers(parameters, self.keys["sample"])
         self.traffic: dict[int, Traffic] = {t.kind: t for t in parameters.traffic}
         self.down = [False for _ in nodes]
@@ -348,10 +349,16 @@ class Reference:
         step_began_ns = (self.env.now - 1) // GRID_NS * GRID_NS
         return is_denied or self.registry.wronged_ns.get(agent, kinds.NEVER) <= step_began_ns
 
+    def _choose(self, gateways: tuple[int, int], *, is_secondary: bool) -> int:
+        """Return a home or a secondary. Where agents can move, a dead secondary is passed over."""
+        home, secondary = gateways
+        is_dead = self.p.moves and self.registry.known_down[secondary]
+        return secondary if is_secondary and not is_dead else home
+
     def attempt(self, m: Message) -> Steps:
         """Take an attempt through all stages. Raises Lost."""
-        second = self.population.secondary if m.attempt % 2 else self.population.home
-        gateway = m.refuge if m.refuge >= 0 else int(second[m.source])
+        gateway = self._choose(self._gateways_of(m.source), is_secondary=m.attempt % 2 == 1)
+        gateway = m.refuge if m.refuge >= 0 else gateway
         yield from self._cross_last_mile(m, "access", m.source, gateway)
         yield self.stations.ingress[gateway].serve(job(m, self.p.ingress))
         if self.registry.has_desk:
@@ -359,8 +366,7 @@ class Reference:
         if m.kind == kinds.TRANSACTION:
             yield self.payload.batcher.submit(m, gateway)
         elif m.kind == MESSAGE:
-            receivers = self.population.secondary if _asks_secondary(m) else self.population.home
-            host = int(receivers[m.target])
+            host = self._choose(self._gateways_of(m.target), is_secondary=_asks_secondary(m))
             if host != gateway:
                 yield from self._locate(gateway, m)
                 host = m.host
@@ -508,7 +514,7 @@ class Reference:
             raise Lost(kinds.UNKNOWN_TARGET)
         if self._is_false(query, m):
             raise Lost(kinds.FALSE_ANSWER)
-        m.host = query.secondary if _asks_secondary(m) else query.home
+        m.host = self._choose((query.home, query.secondary), is_secondary=_asks_secondary(m))
 
     def _is_false(self, answer: Query, m: Message) -> bool:
         """Return whether the answer to a lookup denies a record, or names a wrong gateway."""

@@ -422,11 +422,25 @@ class ReferenceLinks:
 
     def delay_ns(self, a: int, b: int, bits: int) -> int:
         """Draw the delay of a transmission that begins now."""
-        change = self.changed.get((a, b))
         r = self.region[a]
         s = self.region[b]
-        extra = self.waits_ns[r][s] + (change.extra_delay_ns if change else 0)
-        return jittered_ns(self.median[r][s], self.spread[r][s], self.shape, bits) + extra
+        drawn_ns = jittered_ns(self.median[r][s], self.spread[r][s], self.shape, bits)
+        return drawn_ns + self._added_ns(a, b)
+
+    def round_trip_ns(self, a: int, b: int) -> int:
+        """Return the median round trip, with what faults and tunnels add to it now."""
+        r = self.region[a]
+        s = self.region[b]
+        return (
+            max(1, self.median[r][s] + self.median[s][r])
+            + self._added_ns(a, b)
+            + self._added_ns(b, a)
+        )
+
+    def _added_ns(self, a: int, b: int) -> int:
+        change = self.changed.get((a, b))
+        wait_ns = self.waits_ns[self.region[a]][self.region[b]]
+        return wait_ns + (change.extra_delay_ns if change else 0)
 
 
 def second_of(time_ns: int) -> int:

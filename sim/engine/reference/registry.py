@@ -355,7 +355,7 @@ class RegistryReference:
             region = int(population.region[agent])
             population.home[agent] = query.gateway
             population.secondary[agent] = self.neighbours.after(
-                region, query.gateway, old[1], self.known_down
+                region, query.gateway, old[1], self.known_down, int(population.ident[agent])
             )
             self.moving.pop(agent, None)
             self.model.ledgers.registry(self.env.now, query.gateway, tables.RE_HOMED)

@@ -150,6 +150,10 @@ class NetworkPaths:
             delay_ns += self.tunnels.cross(here, there, size_bytes, left_ns)
         return delay_ns
 
+    def loses_last_packet(self, here: int, there: int, bits: int) -> bool:
+        """Return whether `wire_ns` loses the last packet of a message between two regions."""
+        return (bits & LOSS_MASK) * PPB < self._loss_ppb[here][there] << LOSS_BITS
+
     @property
     def is_plain(self) -> bool:
         """Whether `transit` changes nothing for a copy that loses no packet."""

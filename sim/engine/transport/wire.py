@@ -17,8 +17,19 @@ from sim.engine.transport.node import Node
 from sim.engine.transport.order import MessageOrder
 from sim.engine.transport.paths import NetworkPaths
 from sim.engine.transport.transmission import Transmission
-from sim.world.network.links import added_ns
+from sim.world.network.links import LinkVerdict, added_ns
 from sim.world.network.mesh import UNREACHED
+from sim.world.network.tcp import SEGMENT_BYTES, first_timeout_ns
+
+
+class _LostTail:
+    """A copy whose last packet is lost. It arrives `delay_ns` after a later packet has left."""
+
+    def __init__(self, copy: QueuedCopy, sender: int, delay_ns: int, ruled_ns: int) -> None:
+        self.copy = copy
+        self.ends = (sender, copy.receiver.id)
+        self.delay_ns = delay_ns
+        self.ruled_ns = ruled_ns
 
 
 class Wire:
@@ -48,6 +59,10 @@ class Wire:
         """Whether the fate of a copy depends on any random draw."""
         self._in_flight: CopiesInFlight | None = None
         """Takes the copies that are leaving now."""
+        self.min_timeout_ns = 0
+        """The margin of the retransmission timer, or 0 if connections have no timer."""
+        self._tails: dict[tuple[int, int], _LostTail] = {}
+        """By connection, the copy that waits for a later packet or for the timer."""
 
     def _sample_delay(self, departure: Departure, place: int) -> tuple[int, int]:
         """Return the random bits and the delay of one of the copies of a departure."""
@@ -87,6 +102,8 @@ class Wire:
             reception.abandon("link_rule")
             return
         sender = source.id + departure.sent.connection
+        if self._tails:
+            self._reveal_loss(sender, target.id)
         arrives_ns = self._order.first_bit_ns(sender, target.id, now + delay)
         arrives_ns += added_ns(verdict)
         reception.follow(departure, source.uplink)
@@ -150,9 +167,18 @@ class Wire:
             target = self._nodes[to]
             bits, delay = self._sample_delay(departure, place)
             sent.flow.offer(first_pair + target.region, sent.size_bytes)
+            if self._tails:
+                self._reveal_loss(sender, to)
             verdict = None
-            if not is_plain or (sent.risk and bits & LOSS_MASK < sent.risk):
+            may_lose = sent.risk != 0 and bits & LOSS_MASK < sent.risk
+            if may_lose or not is_plain:
                 delay, verdict = self._paths.transit(departure, to, delay, bits, now, is_direct)
+            if (
+                may_lose
+                and is_direct
+                and self._awaits_timer(departure, target, bits, delay, verdict)
+            ):
+                continue
             if verdict is not None and verdict.dropped:
                 self._accounts.count_loss(self.new_copy(departure, sent, target), "link_rule")
                 self.cut(departure, "link_rule")
@@ -171,6 +197,52 @@ class Wire:
                     copy.reception = departure.reception
                     copy.reception.delay_ns = max(copy.reception.delay_ns, arrives_ns - now)
                 self._queue.schedule(arrives_ns, copy)
+
+    def _awaits_timer(
+        self,
+        departure: Departure,
+        target: Node,
+        bits: int,
+        delay_ns: int,
+        verdict: LinkVerdict | None,
+    ) -> bool:
+        """Hold a copy if it loses its last packet, which only a later packet or the timer reveals.
+
+        `delay_ns` includes the round trip of a fast retransmission. The timer starts anew when the
+        earlier packets of the message are acknowledged.
+        """
+        source = departure.source
+        sent = departure.sent
+        is_ruled = verdict is not None and bool(
+            verdict.dropped or verdict.corrupted or verdict.copies_ns
+        )
+        is_lost = self._paths.loses_last_packet(source.region, target.region, bits)
+        if not self.min_timeout_ns or not is_lost or is_ruled:
+            return False
+        now = self._queue.now_ns
+        copy = self.new_copy(departure, sent, target)
+        copy.reception = departure.reception
+        tail = _LostTail(copy, source.id + sent.connection, delay_ns, added_ns(verdict))
+        self._tails[tail.ends] = tail
+        trip_ns = self._paths.round_trip_ns(source.id, target.id, now)
+        wait_ns = first_timeout_ns(trip_ns, self.min_timeout_ns) - trip_ns
+        wait_ns += trip_ns if sent.size_bytes > SEGMENT_BYTES else 0
+        if copy.reception is not None:
+            copy.reception.delay_ns = max(copy.reception.delay_ns, delay_ns + tail.ruled_ns)
+        self._queue.at(now + wait_ns, self._on_timer, tail)
+        return True
+
+    def _on_timer(self, tail: _LostTail) -> None:
+        if self._tails.get(tail.ends) is tail:
+            self._reveal_loss(tail.ends[0], tail.ends[1])
+
+    def _reveal_loss(self, sender: int, to: int) -> None:
+        """Repeat the lost last packet of a connection, if it has one, ahead of what leaves now."""
+        tail = self._tails.pop((sender, to), None)
+        if tail is not None:
+            due_ns = self._queue.now_ns + tail.delay_ns
+            arrives_ns = self._order.last_bit_ns(sender, to, due_ns, tail.ruled_ns)
+            self._queue.schedule(arrives_ns, tail.copy)
 
     def _duplicate(self, copy: QueuedCopy, arrives_ns: int) -> None:
         """Count and schedule an extra copy that a link rule has created."""

@@ -103,7 +103,11 @@ class Scorecard:
         """Return the cells of a row under the heads of the scorecard."""
         target = row.target
         found = target.text(row.figure.value)
-        if target.unit == "agents" and row.verdict == "missed":
+        if (
+            target.unit == "agents"
+            and row.verdict == "missed"
+            and row.figure.value == row.figure.agents
+        ):
             found = "fewer"
         title = f"{target.title} {_MARK}" if row.figure.is_of_this_machine else target.title
         verdict = verdict_text(row.verdict, is_impossible=row.is_impossible)

@@ -61,8 +61,9 @@ _TARGETS = (
         limit=AGENTS,
         unit="agents",
         reading="A run with that many agents must carry its peak load, and meet its scenario's "
-        "expectations. At least half of each kind of request must be served in time. The document "
-        "states no workload and no service level, so both are the scenario's.",
+        "expectations within the providers' limits. The agents count as served in the share in "
+        "which their worst-served kind of request is. That must be 99 %, unless the scenario "
+        "expects less. The document states no workload, so it is the scenario's.",
     ),
     DesignTarget(
         key="agent_query",
@@ -70,9 +71,9 @@ _TARGETS = (
         group="agent query",
         limit=10 * _MS_NS,
         unit="ns",
-        reading="We take the 99th percentile of all lookups, from a gateway's query to the answer. "
-        "A distributed registry is only as fast as its network. The agent's own link is left out, "
-        "because the design has no influence on it.",
+        reading="We take the 99th percentile of the agents' own queries that reach the registry, "
+        "from the gateway to the answer. The lookups that route messages are a separate reading. "
+        "The agent's own link is left out, because the design has no influence on it.",
     ),
     DesignTarget(
         key="recovery_time",
@@ -80,10 +81,10 @@ _TARGETS = (
         group="multi-region recovery",
         limit=RTO_NS,
         unit="ns",
-        reading="We take the 95th percentile over losses of the worst region, because nobody "
-        "chooses which one fails. The time lasts until the chain commits and 99 % of each region's "
-        "requests are served. The scenario's service levels must hold again afterwards. Runs show "
-        "what a loss does, and the times of a manual failover are drawn.",
+        reading="We take the 95th percentile over losses of the worst machine, zone or region, "
+        "because nobody chooses which one fails. The time lasts until the chain commits and 99 % "
+        "of each region's requests are served. The scenario's service levels must hold again "
+        "afterwards. Runs show what a loss does, and the times of a manual failover are sampled.",
     ),
     DesignTarget(
         key="recovery_point",
@@ -91,9 +92,9 @@ _TARGETS = (
         group="multi-region recovery",
         limit=RPO_NS,
         unit="ns",
-        reading="We take the 95th percentile of the age of the newest copy, over the same losses. "
-        "Committed blocks survive at the other validators, so the region's own records decide. "
-        "Their lag is drawn from the scenario's assumption, and no run measures it.",
+        reading="We take the 95th percentile of the age of the newest copy, over losses of the "
+        "worst region. The stream to its standby must carry the chain and the region's records at "
+        "their peak. The lag is then sampled from the scenario's assumption, and not simulated.",
     ),
     DesignTarget(
         key="vote_weights",

@@ -1,4 +1,4 @@
-"""The figures of a lost region: the time to recover, and the age of the data that is lost."""
+"""The time to recover from a lost machine, zone or region, and the data that a region loses."""
 
 from __future__ import annotations
 
@@ -14,7 +14,10 @@ from sim.experiments.agent_recovery import AgentExposure
 from sim.experiments.recovery import Survivals
 from sim.experiments.recovery_card import notes_on
 from sim.experiments.scorecard.verdicts import Figure
+from sim.scenario.demand import closed_loop_kinds
 from sim.scenario.model import Scenario
+from sim.scenario.standby import standby_streams
+from sim.study.survival.losses import MACHINE
 from sim.study.survival.outcomes import (
     CARRIED,
     GOES_ON,
@@ -24,45 +27,75 @@ from sim.study.survival.outcomes import (
 )
 from sim.world.network.links import FOREVER_NS
 
-SCOPE = "region"
+SCOPES = (MACHINE, "zone", "region")
+"""The losses over which the RTO is taken. The RPO is that of a region."""
 LOSSES = 2_000
-"""The number of losses that are drawn for each region. A share of 95 % is then known within 1 %."""
+"""The number of losses that are drawn for each place. A share of 95 % is then known within 1 %."""
 _P95 = 0.95
 _ALIKE = 1.01
 """Regions whose agents differ by less than this factor, as by rounding, are equally crowded."""
 
 
 def loss_figures(scenario: Scenario, survivals: Survivals) -> Iterator[Figure]:
-    """Draw losses of the regions, whose effects `survivals` has, and yield the RTO and the RPO."""
+    """Draw losses of the places whose effects `survivals` has, and yield the RTO and the RPO.
+
+    If the places are of several scopes, the RTO of each scope follows as a further reading.
+    """
     if scenario.sweep is not None:
-        doubt = "regions are not lost at each point of a sweep, so judge one point at a time"
+        doubt = "places are not lost at each point of a sweep, so judge one point at a time"
         yield Figure(key="recovery_time", part="RTO", value=None, doubt=doubt)
         yield Figure(key="recovery_point", part="RPO", value=None, doubt=doubt)
         return
-    drawn = _drawn_by_region(scenario, survivals)
-    note = f"the worst region in {LOSSES:,} losses of each, {scenario.name}"
-    yield replace(_recovery_time(scenario, survivals, drawn), note=note)
-    yield replace(_recovery_point(scenario, drawn), note=note)
+    scopes = {s: {p: each for p, each in survivals.items() if p.scope == s} for s in SCOPES}
+    drawn = {scope: _drawn_by_place(scenario, some) for scope, some in scopes.items() if some}
+    times = [_recovery_time(scenario, scope, scopes[scope], drawn[scope]) for scope in drawn]
+    yield _slowest(times)
+    yield from times if times[1:] else ()
+    yield replace(_recovery_point(scenario, drawn["region"]), note=_note(scenario, "region"))
 
 
-def _drawn_by_region(scenario: Scenario, survivals: Survivals) -> list[pl.DataFrame]:
-    """Return the losses of each region. Pooled, many harmless regions would hide a fatal one."""
+def _note(scenario: Scenario, scope: str) -> str:
+    return f"the worst {scope} in {LOSSES:,} losses of each, {scenario.name}"
+
+
+def _slowest(times: list[Figure]) -> Figure:
+    """Return the RTO over all scopes. Any of them can miss the target, or leave it open."""
+    lower, upper = zip(*(each.bounds or (0, 0) for each in times), strict=True)
+    surely_slowest = times[lower.index(max(lower))]
+    slowest = max(times, key=lambda each: each.value or 0)
+    return replace(
+        slowest,
+        part="RTO",
+        is_main=True,
+        bounds=(max(lower), max(upper)),
+        doubt=next((each.doubt for each in reversed(times) if each.doubt), ""),
+        cause="; ".join(dict.fromkeys((surely_slowest.cause, slowest.cause))),
+        reservation=next((each.reservation for each in reversed(times) if each.reservation), ""),
+    )
+
+
+def _drawn_by_place(scenario: Scenario, survivals: Survivals) -> list[pl.DataFrame]:
+    """Return the losses of each place. Pooled, many harmless places would hide a fatal one."""
     drawn = recovery.recoveries(scenario, LOSSES * len(survivals), survivals)
     return drawn.partition_by("place")
 
 
-def _recovery_time(scenario: Scenario, survivals: Survivals, drawn: list[pl.DataFrame]) -> Figure:
-    """Return the RTO. Its value takes every open outcome for bad, and its range for either."""
+def _recovery_time(
+    scenario: Scenario, scope: str, survivals: Survivals, drawn: list[pl.DataFrame]
+) -> Figure:
+    """Return a scope's RTO. Its value takes every open outcome for bad, and its range either."""
     lucky = {place: _at_best(found) for place, found in survivals.items()}
     times_ns = _worst(map(_service_times_ns, drawn))
     lucky_ns = times_ns
     if lucky != survivals:
-        lucky_ns = _worst(map(_service_times_ns, _drawn_by_region(scenario, lucky)))
-    notes = "; ".join(map(str.strip, notes_on(survivals, SCOPE)))
+        lucky_ns = _worst(map(_service_times_ns, _drawn_by_place(scenario, lucky)))
+    notes = "; ".join(map(str.strip, notes_on(survivals, scope)))
     has_halts = any(found.chain != GOES_ON for found in survivals.values())
     return Figure(
         key="recovery_time",
-        part="RTO",
+        part=f"RTO, {scope} lost",
+        is_main=False,
+        note=_note(scenario, scope),
         value=recovery.quantile(times_ns, _P95),
         statistic="p95",
         bounds=(_interval(lucky_ns).lower, _interval(times_ns).upper),
@@ -102,13 +135,18 @@ def _recovery_point(scenario: Scenario, drawn: list[pl.DataFrame]) -> Figure:
     figure = Figure(key="recovery_point", part="RPO", value=None, statistic="p95")
     if scenario.protocol.kind != "creto":
         return replace(figure, doubt="only the main protocol can have standbys")
+    busiest = next(iter(standby_streams(scenario)), None)
+    if busiest is not None and busiest.used > 1:
+        if closed_loop_kinds(scenario):
+            return replace(figure, doubt=f"{busiest}, but a closed loop may write less")
+        return replace(figure, failure=f"the standby falls behind without bound: {busiest}")
     if age_ns == FOREVER_NS:
         remedy = "see `clouds.recovery.standby` and `clouds.recovery.sites`"
         return replace(figure, failure=f"a lost region's records have no copy; {remedy}")
     known = _interval(ages_ns)
     is_backup = scenario.clouds is not None and scenario.clouds.recovery.standby == "backup"
     setting = "clouds.backups.every" if is_backup else "clouds.recovery.lag"
-    cause = f"this follows from `{setting}`, and assumes a copy in another region"
+    cause = f"this is assumed, not simulated: it follows from `{setting}`; {busiest}"
     bounds = known.lower, known.upper
     return replace(figure, value=age_ns, bounds=bounds, cause=cause, reservation=cause)
 
@@ -118,9 +156,9 @@ def _service_times_ns(drawn: pl.DataFrame) -> list[int]:
     return [recovery.service_ns(row) for row in drawn.iter_rows(named=True)]
 
 
-def _worst(times_by_region: Iterable[list[int]]) -> list[int]:
-    """Return the times of the region with the highest 95th percentile."""
-    return max(times_by_region, key=lambda times_ns: recovery.quantile(times_ns, _P95))
+def _worst(times_by_place: Iterable[list[int]]) -> list[int]:
+    """Return the times of the place with the highest 95th percentile."""
+    return max(times_by_place, key=lambda times_ns: recovery.quantile(times_ns, _P95))
 
 
 def _interval(times_ns: list[int]) -> Interval:

@@ -8,21 +8,21 @@ from functools import partial
 
 import polars as pl
 
-from sim.analysis.diagnosis.limits import RunLimits
-from sim.analysis.formatting import in_words, percent, plural, time_text
-from sim.analysis.load.judge import judge_study
-from sim.analysis.lookup_times import LookupTimes, lookup_times
+from sim.analysis.formatting import percent, plural, time_text
+from sim.analysis.lookup_times import QUERIES, ROUTING, LookupTimes, lookup_times
 from sim.analysis.results import results_of
-from sim.analysis.story.poor_service import reservation_of
+from sim.experiments.scorecard.served import JudgedReplicate, agents_served, replicates_of
 from sim.experiments.scorecard.verdicts import Figure
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.folder.runs import Run
-from sim.scenario.demand import varying
+from sim.scenario.demand import busiest_times, rates, varying
 from sim.scenario.geography import region_at
 from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
-from sim.settings.quantities import SHARE, highest, range_of
+from sim.scenario.sections.checks import DurationCheck
+from sim.settings.quantities import highest, range_of
 from sim.world.agents.directory_settings import OneHop
+from sim.world.network.links import FOREVER_NS
 from sim.world.network.regions import distance_km
 
 PARTS = {
@@ -55,18 +55,22 @@ def without_a_run(why: str) -> Iterator[Figure]:
         yield Figure(key=key, part=part, value=None, doubt=why)
 
 
-def run_figures(run: Run) -> Iterator[Figure]:
-    """Yield a run's figures. With several replicates or points, the worst one counts."""
+def run_figures(run: Run, stated: Scenario | None = None) -> Iterator[Figure]:
+    """Yield a run's figures. With several replicates or points, the worst one counts.
+
+    `stated` is the scenario whose load the run holds at a busiest time, if it does.
+    """
     if run.state != "complete":
         yield from without_a_run(f"the run is {run.state}")
         return
     scenario = scenario_of_run(run)
-    off_peak = "the load changes with time, and this run does not hold it at its peak"
-    doubt = off_peak if varying(scenario) else ""
-    yield from (replace(each, doubt=each.doubt or doubt) for each in _figures(run, scenario))
+    is_held = any(varying(each.scenario) == varying(scenario) for each in busiest_times(scenario))
+    doubt = "" if is_held else "the load changes with time, and this run is not at its peak"
+    figures = _figures(run, scenario, stated)
+    yield from (replace(each, doubt=each.doubt or doubt) for each in figures)
 
 
-def _figures(run: Run, scenario: Scenario) -> Iterator[Figure]:
+def _figures(run: Run, scenario: Scenario, stated: Scenario | None) -> Iterator[Figure]:
     sizes = [point.scenario for point in scenario.points()]
     rounds = _percentile(run, "consensus_round", scenario)
     yield replace(rounds, validators=min(each.validators.count for each in sizes))
@@ -85,49 +89,53 @@ def _figures(run: Run, scenario: Scenario) -> Iterator[Figure]:
         agents=agents,
         validators=validators,
     )
-    yield _with_judgement(served, run, scenario)
-    yield from (replace(each, agents=agents) for each in _queries(run, scenario, routing))
-    messages = _percentile(run, "message_routing", scenario)
-    yield replace(messages, agents=agents, light_ns=_light_ns(run, scenario))
+    replicates = replicates_of(run, scenario)
+    yield agents_served(served, run, scenario, replicates, stated)
+    query, *others = (replace(each, agents=agents) for each in _queries(run, scenario, routing))
+    yield replace(query, failure=query.failure or _refusals(replicates, "lookups"))
+    yield from others
+    messages = _with_held(_percentile(run, "message_routing", scenario), replicates)
+    failure = _refusals(replicates, "messages")
+    yield replace(messages, agents=agents, light_ns=_light_ns(run, scenario), failure=failure)
 
 
-def _with_judgement(served: Figure, run: Run, scenario: Scenario) -> Figure:
-    """Add whether the run has carried its load and met its expectations, and with what room."""
-    load = judge_study(run, scenario)
-    if load.state == "overloaded":
-        return replace(served, failure=f"the load is not carried because of {in_words(str(load))}")
-    if run.verdict != "met":
-        lines = (line for each in results_of(run).by_place.values() for line in each.lines)
-        unmet = (f": “{what}” ({found})" for what, outcome, found in lines if outcome != "met")
-        reason = f"the run's verdict is `{run.verdict}`{in_words(next(unmet, ''))}"
-        has_failed = run.verdict in ("missed", "violated")
-        return replace(served, failure=reason) if has_failed else replace(served, doubt=reason)
-    if poor := reservation_of(run):
-        return replace(served, failure=f"the run meets its expectations, {poor}")
-    if load.state == "unclear":
-        return replace(served, doubt=in_words(str(load)))
-    points = scenario.points()
-    results = (stored.result for stored in results_of(run).by_place.values())
-    loads = (RunLimits.of(run, points[e.point].scenario, e).busiest_under_load for e in results)
-    first = max(filter(None, loads), key=lambda each: each.sustained_ppm, default=None)
-    if first is None:
-        return served
-    used = SHARE.approximate(first.sustained_ppm, 2)
-    reservation = (
-        f"the busiest resource that grows with the load is the {first.resource}, with {used} in "
-        "use. The margin is extrapolated from that, and `creto-sim capacity` tests it"
-    )
-    return replace(served, headroom=PPM / first.sustained_ppm, reservation=reservation)
+def _refusals(replicates: list[JudgedReplicate], group: str) -> str:
+    """Return a failure if limits refuse over 1 % of a group, which its percentile leaves out."""
+    counts = (each.requests(group) for each in replicates)
+    share = max(each.over_a_limit.sum() / max(1, each.count("offered")) for each in counts)
+    return f"{percent(share)} of the {group} are refused" if share > 1 - _P99 else ""
+
+
+def _with_held(figure: Figure, replicates: list[JudgedReplicate]) -> Figure:
+    """Widen the range of the messages' latency if a longer run would have more that were held."""
+    if figure.value is None or figure.bounds is None:
+        return figure
+    least_ns, most_ns = figure.bounds
+    cause = ""
+    while most_ns < FOREVER_NS:
+        check = DurationCheck(metric="delivery_latency_p99", at_most_ns=int(most_ns))
+        if not (why := next(filter(None, (each.why_unsettled(check) for each in replicates)), "")):
+            break
+        most_ns, cause = 2 * most_ns, why
+    return replace(figure, bounds=(least_ns, most_ns), cause=cause)
 
 
 def _queries(run: Run, scenario: Scenario, routing: str) -> Iterator[Figure]:
-    """Yield the time of all lookups, and of those that are answered within their region."""
-    everywhere = lookup_times(run, own_region=False)
-    near = lookup_times(run, own_region=True)
+    """Yield the time of the agents' queries, of those within a region, and of routing lookups."""
+    everywhere = lookup_times(run, own_region=False, kinds=QUERIES)
+    near = lookup_times(run, own_region=True, kinds=QUERIES)
     blank = Figure(key="agent_query", part="", value=None, note=scenario.name, statistic="p99")
     main = _with_times(replace(blank, part=f"{routing}, all regions"), everywhere)
-    yield main if everywhere is None else _with_reason(main, everywhere, near)
-    yield _with_times(replace(blank, part=f"{routing}, own region", is_main=False), near)
+    if everywhere is not None:
+        yield _with_reason(main, everywhere, near)
+    elif rates(scenario).keys().isdisjoint(QUERIES):
+        yield replace(main, doubt="the agents send no queries; add `agents.workload.lookups`")
+    else:
+        yield main
+    other = replace(blank, is_main=False)
+    yield _with_times(replace(other, part=f"{routing}, own region"), near)
+    for_messages = lookup_times(run, own_region=False, kinds=ROUTING)
+    yield _with_times(replace(other, part=f"{routing}, routing of messages"), for_messages)
 
 
 def _with_times(figure: Figure, found: LookupTimes | None) -> Figure:

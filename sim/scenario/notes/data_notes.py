@@ -195,7 +195,6 @@ def _fitted_links(scenario: Scenario) -> Iterator[str]:
 
 def _latency_table(scenario: Scenario, source: LatencyTable) -> Iterator[str]:
     table = read_latencies(source)
-    agents = scenario.agents
     pairs = len(table.names) * (len(table.names) - 1)
     has = int((~np.isnan(table.p50_ns)).sum() - (~np.isnan(table.p50_ns.diagonal())).sum())
     what = "round trips" if table.measures == "round_trip" else "one-way delays"
@@ -215,8 +214,6 @@ def _latency_table(scenario: Scenario, source: LatencyTable) -> Iterator[str]:
     how = scenario.consensus.dissemination
     if table.bits_per_s is not None and isinstance(how, Mesh) and how.graph is None:
         yield "the table's bandwidths do not limit broadcasts over a mesh"
-    if table.bits_per_s is not None and agents is not None:
-        yield "the table's bandwidths do not limit agents' traffic, just as `flow_limit` does not"
 
 
 def _percent(share: float) -> str:

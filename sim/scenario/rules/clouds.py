@@ -295,7 +295,6 @@ _RECOVERY = ("clouds", "recovery")
 _WHOLE = 1_000_000
 _ONLY_WITH_SITES = (
     ("survives", "survives"),
-    ("stream_bits_per_s", "stream"),
     ("records", "records"),
     ("fail_back", "fail_back"),
 )
@@ -315,6 +314,8 @@ def _nothing_to_copy_to(clouds: Any) -> Iterator[Finding]:
             (*_RECOVERY, "sites"),
             "the sites have no standby: add `standby: warm` or `standby: backup`",
         )
+    elif recovery.standby == "none" and recovery.stream_bits_per_s != Recovery().stream_bits_per_s:
+        yield (*_RECOVERY, "stream"), "there is no standby: add `standby`, or leave it out"
     for name, key in _ONLY_WITH_SITES:
         if not recovery.sites and getattr(recovery, name) != getattr(Recovery(), name):
             yield (

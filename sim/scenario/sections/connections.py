@@ -6,7 +6,15 @@ from typing import Annotated, Literal
 
 from sim.protocol.units import SECOND_NS
 from sim.settings.fields import Count, Flag, duration, settings, size
-from sim.world.network.tcp import TIMEOUT_MARGIN_NS, Connection, lossy_window_bytes
+from sim.world.network.tables import NetworkTables
+from sim.world.network.tcp import (
+    LARGEST_WINDOW_BYTES,
+    SEGMENT_BYTES,
+    TIMEOUT_MARGIN_NS,
+    Connection,
+    lossy_window_bytes,
+    window_bits_per_s,
+)
 
 _WIDE_OPEN = 1 << 40
 """An initial window, in segments, that no message fills."""
@@ -15,7 +23,8 @@ _WIDE_OPEN = 1 << 40
 @settings
 class Retransmission:
     """A connection keeps its messages while its link is blocked in either direction. It tries again
-    on a timer that doubles, so it resumes some time after the link has healed."""
+    on a timer that doubles, so it resumes some time after the link has healed. A lost packet that
+    no other follows waits for that timer too."""
 
     min_timeout_ns: Annotated[int, duration("1 ms", "1 min")] = TIMEOUT_MARGIN_NS
     """The first timeout is the round-trip time plus this. The default is that of Linux's TCP. For
@@ -23,8 +32,9 @@ class Retransmission:
     max_timeout_ns: Annotated[int, duration("1 ms", "1 h")] = 120 * SECOND_NS
     """The longest timeout. The default is that of Linux's `tcp_rto_max_ms`."""
     buffer_bytes: Annotated[int, size("1 B", "1 GiB")] = 4 << 20
-    """A connection that keeps this much loses further messages. The default is the largest send
-    buffer of Linux's `tcp_wmem`."""
+    """The send buffer. A connection carries at most this much per round trip, and a blocked one
+    that keeps this much loses further messages. The default is the maximum of Linux's
+    `tcp_wmem`."""
 
 
 @settings
@@ -75,6 +85,12 @@ class ConnectionSettings:
         return self.retransmission is not None or self.reconnect is not None
 
     @property
+    def send_buffer_bytes(self) -> int | None:
+        """The most unacknowledged data that a connection holds, or None if that is unlimited."""
+        buffer_bytes = (self.retransmission or Retransmission()).buffer_bytes
+        return max(SEGMENT_BYTES, buffer_bytes) if self.backs_off else None
+
+    @property
     def are_plain(self) -> bool:
         """Whether connections have no state, such as a timer or a window."""
         return not (self.backs_off or self.has_windows)
@@ -91,8 +107,27 @@ class ConnectionSettings:
         after_idle = start is not None and start.after_idle
         return Connection(initial, nagle=False, max_bytes=max_bytes, after_idle=after_idle)
 
-    def max_window_bytes(self, loss_ppb: int, trip_ns: int) -> int | None:
+    def congestion_window_bytes(self, loss_ppb: int, trip_ns: int) -> int | None:
         """Return the window that congestion control sustains under loss; None if unlimited."""
         if self.congestion_control is None:
             return None
         return lossy_window_bytes(loss_ppb, trip_ns, is_cubic=self.congestion_control == "cubic")
+
+    def max_window_bytes(self, loss_ppb: int, trip_ns: int) -> int:
+        """Return the most that a connection sends per round trip, under all of its limits."""
+        limits = self.congestion_window_bytes(loss_ppb, trip_ns), self.send_buffer_bytes
+        return min(filter(None, (*limits, LARGEST_WINDOW_BYTES)))
+
+    def windows_between(self, tables: NetworkTables) -> tuple[tuple[int, ...], ...]:
+        """Return `max_window_bytes` by pair of regions, or nothing if no setting limits it."""
+        if self.congestion_control is None and not self.backs_off:
+            return ()
+        trips_ns = (tables.median_ns + tables.median_ns.T).tolist()
+        rows = zip(tables.loss_ppb.tolist(), trips_ns, strict=True)
+        return tuple(tuple(map(self.max_window_bytes, *row)) for row in rows)
+
+    def bits_per_s(self, tables: NetworkTables, here: int, there: int) -> int:
+        """Return the highest sustained rate of one connection between two regions."""
+        trip_ns = int(tables.median_ns[here, there] + tables.median_ns[there, here])
+        window_bytes = self.max_window_bytes(int(tables.loss_ppb[here, there]), trip_ns)
+        return window_bits_per_s(window_bytes, trip_ns)

@@ -84,11 +84,12 @@ class Capacity(SearchResult, Answer):
         ends = {"held": self.bracket.held, "failed": self.bracket.failed}
         if self.recovery is not None:
             ends["recovers"] = self.recovery.bracket.held
+        resources = " and ".join(load.resource for load in self.bottlenecks)
         return {
             "of": self.plan.of,
             **{k: e / WHOLE if e and self.plan.of == "load" else e for k, e in ends.items()},
             "headroom": self.headroom,
-            "bottleneck": " and ".join(load.resource for load in self.bottlenecks) or None,
+            "bottleneck": self.provider_limit or resources or None,
         }
 
     @property
@@ -115,7 +116,9 @@ class Capacity(SearchResult, Answer):
                 why = f" because of {NOUNS[failed.reason]}"
             outcome = "the network fails" if self.has_failed else "the runs cannot tell"
             failure = f"At {amount_text(of, failed.amount)}, {outcome}{why}"
-        if self.bottleneck is not None and self.confirmed:
+        if self.provider_limit:
+            cause = f"At that amount, {self.provider_limit}"
+        elif self.bottleneck is not None and self.confirmed:
             effect = self._describe_upgrade(self.reliefs[-1])
             cause = f"The bottleneck is the {self.bottleneck.located}. "
             if self.bottlenecks[1:]:
@@ -175,12 +178,9 @@ class Capacity(SearchResult, Answer):
         return f"{load.description} on average, and {load.peak_ppm / 1e4:.1f} % at its peak"
 
     def _beyond_limits(self) -> str:
-        """Return the limits of providers and disks that the capacity exceeds, in words."""
-        if (trial := self.trial(self.bracket.held)) is None:
-            return ""
-        made = with_amount(self.scenario, self.plan.of, trial.amount)
-        found = max((run.beyond_limits for run in trial.runs), key=len, default=())
-        return "; ".join((*found, *sizing.volume_shortages(made), *sizing.full_disk(made)))
+        """Return the limits that the capacity exceeds. Earlier releases let such a trial hold."""
+        trial = self.trial(self.bracket.held)
+        return trial.beyond_limits if trial else ""
 
     def _in_requests(self, held: int) -> str:
         """Return a sentence that states the capacity in mean requests per second."""
@@ -370,9 +370,13 @@ class Capacity(SearchResult, Answer):
 
     def _bottleneck_facts(self) -> Iterator[tuple[str, str]]:
         """Yield the bottleneck, and each resource that was ruled out."""
+        if self.provider_limit:
+            yield "bottleneck", self.provider_limit
         if self.bottleneck is None:
             return
-        if self.confirmed:
+        if self.provider_limit:
+            yield "busiest", self._describe_load(self.bottleneck)
+        elif self.confirmed:
             yield "bottleneck", "; together with ".join(map(self._describe_load, self.bottlenecks))
             yield "confirmed", self._describe_upgrade(self.reliefs[-1])
         elif not self.has_failed:

@@ -11,34 +11,31 @@ would make that expectation easier to meet, and the search would find no limit.
 
 from __future__ import annotations
 
-import dataclasses
-from dataclasses import dataclass, is_dataclass, replace
+from dataclasses import dataclass, replace
 from functools import reduce
 from operator import attrgetter, getitem
 from typing import Any, Literal, TypeAlias, get_args
 
-from sim.analysis.utilisation import CUT, MEMPOOL
+from sim.analysis.utilisation import CUT, MEMPOOL, SEND_BUFFER
 from sim.answers.errors import Unworkable
 from sim.engine.judging import token_buckets
 from sim.engine.validators.servers import LEADER, Servers
 from sim.engine.validators.servers import WHOLE as ALL_LANES
 from sim.protocol.units import PPM
-from sim.readers.load.tables import LoadTable
 from sim.scenario import demand
 from sim.scenario.hardware import lane_bits_per_s
 from sim.scenario.model import Scenario, validate
-from sim.scenario.sections.checks import UTILISATIONS, Check, CountCheck, Level, ShareCheck
+from sim.scenario.sections.checks import Check, CountCheck, Level
+from sim.scenario.sections.connections import Retransmission
 from sim.scenario.sections.validators import HardwareFactors
 from sim.search.capacity.resize import why_fixed, with_validator_count
 from sim.settings.fields import to_plain, yaml_key
 from sim.settings.quantities import BANDWIDTH, DURATION, RATE, SHARE, SIZE
-from sim.world.agents.settings import ClosedLoop
 from sim.world.cloud import tunnels
 
 Resource: TypeAlias = Literal["load", "agents", "validators", "bandwidth"]
 RESOURCES: tuple[Resource, ...] = get_args(Resource)
-WHOLE = 1_000
-"""The scenario's own load. Amounts of `load` are thousandths of it."""
+WHOLE = demand.WHOLE
 
 TRAFFIC = (
     "messages_offered",
@@ -199,35 +196,12 @@ def with_amount(scenario: Scenario, of: Resource, amount: int) -> Scenario:
         return replace(scenario, network=replace(scenario.network, bandwidth_bits_per_s=amount))
     if of == "validators":
         return with_validator_count(scenario, amount)
-    if scenario.agents is None:
-        return replace(scenario, clients=scale_rates(scenario.clients, amount))
-    if of == "agents":
+    if of == "agents" and scenario.agents is not None:
         # A table states the load of all agents together, and not a rate per agent.
         ratio = amount * WHOLE / scenario.agents.count
-        workload = scale_rates(scenario.agents.workload, ratio, only_tables=True)
+        workload = demand.scale_rates(scenario.agents.workload, ratio, only_tables=True)
         return replace(scenario, agents=replace(scenario.agents, count=amount, workload=workload))
-    workload = scale_rates(scenario.agents.workload, amount)
-    return replace(scenario, agents=replace(scenario.agents, workload=workload))
-
-
-def scale_rates(value: Any, permille: float, *, only_tables: bool = False) -> Any:
-    """Return a part of the workload with all its rates times permille / 1,000, rounded."""
-    if isinstance(value, ClosedLoop) and not only_tables:
-        # An agent that waits for its last commit sends more if its think time is shorter.
-        return replace(value, think_ns=max(1, int(value.think_ns * WHOLE // permille)))
-    if isinstance(value, LoadTable) and permille != WHOLE:
-        scale_micro = int((value.scale_micro or 10**6) * permille // WHOLE)
-        return replace(value, scale_micro=max(1, scale_micro))
-    if not is_dataclass(value) or isinstance(value, type):
-        return value
-    changed = {}
-    for item in dataclasses.fields(value):
-        old = getattr(value, item.name)
-        if item.name.endswith("_nhz") and old is not None and not only_tables:
-            changed[item.name] = round(old * permille / WHOLE)
-        else:
-            changed[item.name] = scale_rates(old, permille, only_tables=only_tables)
-    return replace(value, **changed)
+    return demand.at_load(scenario, amount)
 
 
 def expectations(scenario: Scenario, ratio: float, duration_ns: int) -> Expectations:
@@ -257,19 +231,6 @@ def expectations(scenario: Scenario, ratio: float, duration_ns: int) -> Expectat
             f"no expectation can be judged in a trial of {DURATION.format(duration_ns)}"
         )
     return Expectations(tuple(kept), tuple(aside))
-
-
-def ceiling_ppm(scenario: Scenario, station: str, region: str) -> int:
-    """Return the highest utilisation that the expectations allow a kind of station in a region."""
-    bounds = (
-        check.at_most_ppm
-        for check in scenario.expect
-        if isinstance(check, ShareCheck) and check.metric in UTILISATIONS and not check.label
-        if check.at_most_ppm is not None and check.region in (None, region)
-        if station not in ("block", *token_buckets.BUCKETS)
-        if station in (UTILISATIONS[check.metric][1] or (station,))
-    )
-    return min(bounds, default=PPM)
 
 
 @dataclass(frozen=True, slots=True)
@@ -311,6 +272,8 @@ def upgrade_of(scenario: Scenario, station: str, lane: str, node: int = 0) -> Up
         return _more_cores(scenario, lane, max(0, node))
     if station in ("uplink", "downlink", "relay_uplink", "relay_downlink"):
         return _wider_lane(scenario, lane, max(0, node))
+    if station == SEND_BUFFER:
+        return _larger_buffer(scenario)
     if station == token_buckets.BUDGET:
         return _larger_budget(scenario, max(0, node))
     stage = {"shard": "directory", "relay": "next_hop"}.get(station, station)
@@ -374,6 +337,18 @@ def _larger_budget(scenario: Scenario, node: int) -> Upgrade:
     doubled = _double_field(scenario, field.split("."))
     setting = field.removesuffix("_ppm")
     return Upgrade(setting, SHARE.format(share_ppm), SHARE.format(2 * share_ppm), doubled)
+
+
+def _larger_buffer(scenario: Scenario) -> Upgrade:
+    """Double the send buffer of every connection. `reconnect` alone implies the default one."""
+    stated = scenario.network.connections
+    assert stated is not None
+    old = stated.retransmission or Retransmission()
+    new = replace(old, buffer_bytes=2 * old.buffer_bytes)
+    network = replace(scenario.network, connections=replace(stated, retransmission=new))
+    before, after = (SIZE.format(each.buffer_bytes) for each in (old, new))
+    setting = "network.connections.retransmission.buffer"
+    return Upgrade(setting, before, after, replace(scenario, network=network))
 
 
 def _wider_lane(scenario: Scenario, lane: str, node: int) -> Upgrade:

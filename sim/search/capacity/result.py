@@ -127,6 +127,12 @@ class SearchResult:
         return beyond is not None and not beyond.is_undecided
 
     @property
+    def provider_limit(self) -> str:
+        """The limits of providers or disks, if only they fail the trial beyond the capacity."""
+        beyond = self.trial(self.bracket.failed)
+        return beyond.beyond_limits if beyond and beyond.reason == "provider" else ""
+
+    @property
     def beyond_mark(self) -> str:
         """The words with which tables and figures mark the trial beyond the limit."""
         return "fails" if self.has_failed else "is undecided"

@@ -1,11 +1,11 @@
 """Search for the most load or agents, or the fewest validators or least bandwidth, that holds.
 
 Each trial runs the scenario with one amount, and is stored like any other run. It holds if the
-expectations are met and no backlog grows. The first trial is the pilot: its utilisations predict
-the most load or agents, and two trials around the prediction confirm it. After it has bracketed the
-limit, the search doubles the busiest resources in turn to confirm the bottleneck. It assumes that a
-scenario that holds at some amount also holds at every easier one. A load that changes with time is
-held at each of its busiest times in turn.
+expectations are met, no backlog grows and no provider's limit is exceeded. The first trial is the
+pilot: its utilisations predict the most load or agents, and two trials around the prediction
+confirm it. After it has bracketed the limit, the search doubles the busiest resources in turn to
+confirm the bottleneck. It assumes that a scenario that holds at some amount also holds at every
+easier one. A load that changes with time is held at each of its busiest times in turn.
 """
 
 from __future__ import annotations
@@ -34,6 +34,7 @@ from sim.engine.judging.untested import untested_warnings
 from sim.engine.run import is_large
 from sim.monitor.verdict import NOT_TESTED
 from sim.protocol.units import SECOND_NS
+from sim.record.folder.runs import Run
 from sim.record.machine import source_digest
 from sim.scenario.demand import closed_loop_kinds, peak_texts
 from sim.scenario.loading.load import scenario_of
@@ -373,6 +374,12 @@ class _CapacitySearch:
             return trial
         return self._extend_trial(trial, judgement, asked, label)
 
+    def _trial_of(
+        self, run: Run, asked: Scenario, amount: int, setting: str
+    ) -> tuple[Trial, LoadJudgement]:
+        stated = resources.with_amount(self.scenario, self.plan.of, amount)
+        return trial_of(run, asked, amount, setting, self.work.path, stated)
+
     @property
     def _longest_ns(self) -> int:
         return max(_LONG_NS, 4 * self.plan.duration_ns)
@@ -386,7 +393,7 @@ class _CapacitySearch:
         """
         while True:
             run = self.work.study(asked, _TRIALS)
-            trial, judgement = trial_of(run, asked, amount, setting, self.work.path)
+            trial, judgement = self._trial_of(run, asked, amount, setting)
             may_change = closed_loop_kinds(asked) and trial.verdict in ("met", NOT_TESTED)
             if not may_change or has_settled(run, asked, trial):
                 return trial, judgement, asked
@@ -464,8 +471,8 @@ class _CapacitySearch:
         if (run := self.work.study(short, _TRIALS)).state != "complete":
             return None
         demand = self._demand(amount, setting)
-        trial, judgement = trial_of(run, short, amount, setting, self.work.path)
-        if trial.is_overloaded:
+        trial, judgement = self._trial_of(run, short, amount, setting)
+        if trial.is_overloaded or trial.reason == "provider":
             return trial
         if judgement.state == "overloaded" and judgement.reason != "full":
             return with_judgement(replace(trial, missed=()), judgement)
@@ -495,14 +502,14 @@ class _CapacitySearch:
                 break
             judgement = judge_study(run, asked, cached_levels(asked.expect))
             if any(map(is_busy_directory, trial.loads)):
-                longer, _ = trial_of(run, asked, trial.amount, trial.setting, self.work.path)
+                longer, _ = self._trial_of(run, asked, trial.amount, trial.setting)
                 trial = replace(trial, loads=longer.loads)
         return with_judgement(trial, judgement)
 
     def try_upgrades(self, bracket: Bracket) -> Iterator[Relieved]:
         """Double the busiest resources, alone and then together, until the capacity limit moves."""
         found = self.result(bracket)
-        if bracket.failed is None or not found.has_failed:
+        if bracket.failed is None or not found.has_failed or found.provider_limit:
             return
         failing = resources.with_amount(self.scenario, self.plan.of, bracket.failed)
         attempt = partial(self._retry_with, bracket)

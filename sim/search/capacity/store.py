@@ -156,9 +156,10 @@ def write_capacity(capacity: Capacity) -> None:
     path = capacity.path
     plan = capacity.plan
     optional = dict.fromkeys(("block_latency_ns", "block_latency_doubt_ns", *LATENCIES), pl.Int64)
+    others: dict[str, Any] = {"beyond_limits": pl.List(pl.String), "provider_factor": pl.Float64}
     write_frame(
         path / "trials.parquet",
-        pl.DataFrame(list(_trial_rows(capacity)), schema_overrides=optional),
+        pl.DataFrame(list(_trial_rows(capacity)), schema_overrides=optional | others),
     )
     write_frame(path / "stations.parquet", pl.DataFrame(list(_station_rows(capacity))))
     rows = [_forecast_row(each) for each in capacity.forecasts]

@@ -1,7 +1,8 @@
 """Read the result of one trial of a capacity search from its stored study.
 
 A trial runs the scenario with one amount of the varied resource. A study is the folder of its
-replicates. It holds if it meets the expectations, and `sim.analysis.load` finds its load carried.
+replicates. It holds if it meets the expectations, keeps to the providers' limits, and
+`sim.analysis.load` finds its load carried.
 
 The agents of a closed loop wait for their commits, so only expectations and lost requests limit
 them. Their trial runs until `has_settled`.
@@ -16,26 +17,28 @@ from pathlib import Path
 
 import polars as pl
 
+from sim.analysis.cost.headroom import beyond_limits, first_limit
 from sim.analysis.diagnosis.limits import RunLimits
 from sim.analysis.load.caches import levels_for_the_judge
 from sim.analysis.load.judge import judge_load
-from sim.analysis.load.judgement import LoadJudgement, LoadReason, worst_of
+from sim.analysis.load.judgement import LoadFinding, LoadJudgement, LoadReason, worst_of
 from sim.analysis.load.trend import LIGHT_LOAD
 from sim.analysis.results import results_of
 from sim.analysis.stats.steady import NoSteadyState, steady_mean
-from sim.analysis.utilisation import ClassLoad
+from sim.analysis.utilisation import ClassLoad, load_factors
 from sim.monitor.verdict import NOT_TESTED
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.folder.runs import Run
 from sim.record.metrics.outcomes import Outcomes
 from sim.scenario.demand import closed_loop_kinds
 from sim.scenario.model import Scenario
-from sim.scenario.sizing import exceeded_limits
 from sim.search.capacity import resources
 from sim.search.capacity.resources import Resource
 
 MOST_MISSED = 2
 """A sentence names at most this many missed expectations of a trial. The tables have them all."""
+_NEAR = 8
+"""A search moves by at most this factor at once, so it looks no further for a limit."""
 _SETTLED = 1.05
 """A closed loop has settled if its backlog rises by less than this factor in a run's last third."""
 
@@ -67,9 +70,11 @@ class TrialRun:
     between_clouds_bits_per_s: int | None = None
     """The most traffic from one cloud provider to another, if nothing limits it."""
     beyond_limits: tuple[str, ...] = ()
-    """The limits of providers that the run exceeds, and does not apply."""
+    """The limits of providers and disks that the run exceeds. Runs do not apply them."""
     closed_loop_per_s: float | None = None
     """The requests of a closed loop that were served per second, in the run's second half."""
+    provider_factor: float | None = None
+    """The factor on the load at which the first such limit is reached, if that is near."""
 
 
 LATENCIES = tuple(
@@ -111,6 +116,12 @@ class Trial:
         """Whether the trial failed because a machine was asked for more than it has."""
         return self.reason == "machine"
 
+    @property
+    def beyond_limits(self) -> str:
+        """The limits of providers and disks that the trial exceeds, in words."""
+        most = max((run.beyond_limits for run in self.runs), key=len, default=())
+        return "; ".join(most)
+
     def is_short(self, planned_ns: int) -> bool:
         """Return True if a run that was shorter than planned has decided the trial."""
         return any((run.simulated_ns or planned_ns) < planned_ns for run in self.runs)
@@ -128,29 +139,20 @@ class Trial:
 
 
 def predicted_limit(trial: Trial, scenario: Scenario) -> float | None:
-    """Return the amount at which the first resource would be full, or at its expected bound.
-
-    Utilisation is taken to be proportional to the amount. Consensus is left out, because its work
-    does not grow with the load.
-    """
-    limits = (
-        trial.amount * resources.ceiling_ppm(scenario, load.station, region) / used_ppm
-        for load in trial.loads
-        if load.follows_load
-        for region, used_ppm in load.by_region or (("", load.sustained_ppm),)
-        if used_ppm
-    )
-    return min(limits, default=None)
+    """Return the amount at which the first resource would reach its capacity or another limit."""
+    factors = [factor for factor, _ in load_factors(trial.loads, scenario)]
+    factors += filter(None, (run.provider_factor for run in trial.runs))
+    return trial.amount * min(factors) if factors else None
 
 
 def trial_of(
-    run: Run, asked: Scenario, amount: int, setting: str, root: Path
+    run: Run, asked: Scenario, amount: int, setting: str, root: Path, stated: Scenario
 ) -> tuple[Trial, LoadJudgement]:
     """Summarise `run`, a stored study of the scenario `asked`, as a trial, and judge its load.
 
     The trial's `folder` is the study's path relative to `root`. An overloaded machine fails it at
     once, because the expectations of such a run say nothing. A latency that cold caches may have
-    spoiled is left to the judgement.
+    spoiled is left to the judgement. `stated` is `asked` with its load not held at a peak.
     """
     results = results_of(run)
     stored = [results.by_place[place] for place in sorted(results.by_place)]
@@ -176,7 +178,8 @@ def trial_of(
             **{name: r.metrics.get(name) for name in LATENCIES},
             simulated_ns=r.simulated_ns,
             between_clouds_bits_per_s=round(own.account.between_clouds_bits_per_s()),
-            beyond_limits=tuple(exceeded_limits(own.account.provider_uses())),
+            beyond_limits=tuple(beyond_limits(own.account, stated)),
+            provider_factor=(first_limit(own.account, stated, _NEAR) or (None,))[0],
             closed_loop_per_s=_closed_loop_per_s(run, asked, r.replicate),
         )
         for r, own in zip((each.result for each in stored), limits, strict=True)
@@ -197,7 +200,12 @@ def trial_of(
         trial = replace(trial, verdict="met", missed=(), runs=met)
     pairs = zip(limits, warming, strict=True)
     judgement = worst_of([judge_load(own, checks=checks) for own, checks in pairs])
-    return (with_judgement(trial, judgement) if judgement.reason == "machine" else trial), judgement
+    if judgement.reason == "machine":
+        return with_judgement(trial, judgement), judgement
+    if trial.beyond_limits and trial.verdict != "missed" and judgement.state != "overloaded":
+        judgement = LoadJudgement((LoadFinding("provider", detail=trial.beyond_limits),))
+        return with_judgement(trial, judgement), judgement
+    return trial, judgement
 
 
 def _closed_loop_per_s(run: Run, scenario: Scenario, replicate: int) -> float | None:

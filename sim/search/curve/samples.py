@@ -22,11 +22,10 @@ from sim.protocol.units import PPM, SECOND_NS
 from sim.record.metrics.histogram import SUB_BUCKETS
 from sim.record.metrics.latencies import latency_histogram
 from sim.record.metrics.outcomes import Tables
-from sim.scenario.demand import closed_loop_kinds
+from sim.scenario.demand import WHOLE, closed_loop_kinds, scale_rates
 from sim.scenario.model import Scenario
 from sim.scenario.notes.offered import offered_requests
 from sim.scenario.sections.recording import Record
-from sim.search.capacity.resources import WHOLE, scale_rates
 
 Statistic: TypeAlias = Literal["mean", "p50", "p99"]
 STATISTICS: dict[Statistic, str] = {"mean": "mean", "p50": "median", "p99": "99th percentile"}

@@ -77,12 +77,15 @@ class BindingTrial:
             short = self.bench.test_briefly(fuller, "rehearsal", title, steady)
             failed = short.evidence if short else self._rehearse(fuller, title)
             if not failed.missed:
-                return BindingTest(agents=more, why=f"a rehearsal with {more:,} agents still held")
+                why = f"a rehearsal with {more:,} agents still held"
+                return BindingTest(agents=more, why=why, has_held=True)
             upgrades = self._test_upgrades(fuller, failed)
         except Unworkable as error:
             return BindingTest(why=f"{more:,} agents could not be tried: {error}")
         why = f"a rehearsal with {more:,} agents failed for another reason: {failed.reason}"
-        return BindingTest(agents=more, reliefs=upgrades, why="" if upgrades else why)
+        return BindingTest(
+            agents=more, reliefs=upgrades, why="" if upgrades else why, has_held=False
+        )
 
     def studies(self) -> Iterator[Scenario]:
         """Yield the studies that `run` needs if the busiest resource does bind first."""

@@ -28,10 +28,9 @@ _FEATURES = {
     "agents.transaction_relays": "transactions are sent once per region and relayed inside it",
     "agents.transaction_relays.per": "transactions enter each zone only once",
     "agents.edge_gateways": "machines that are not validators hold the agents' connections",
-    "agents.failover": "agents move to another region when their gateways are down",
+    "agents.failover": "agents move to another gateway when theirs is down",
     "agents.failover.regions": "all agents fail over only to government regions",
     "agents.directory.replicas": "the directory has replicas in other regions",
-    "agents.directory.re_home": "agents leave a lost gateway even if their second one works",
     "agents.admission.rate": "gateways admit more requests per second",
     **{f"agents.{name}.servers": "gateways use more cores" for name in STAGES.values()},
     "consensus.dissemination.kind": "blocks travel as erasure-coded chunks",
@@ -135,13 +134,6 @@ def _of_agents(made: Scenario, losses: list[TestedLoad]) -> Iterator[str]:
         yield (
             f"After a loss, up to {failed_ppm / 1e4:.1f} % of the requests kept failing. The plan "
             "allows for that where their receivers were offline in the lost place."
-        )
-    stayed = (test for test in losses if not test.metrics.get("agents_failed_over"))
-    retried_ppm = max((test.metrics.get("retried_afterwards_ppm", 0) for test in stayed), default=0)
-    if retried_ppm >= _NOTABLE_PPM and not agents_of(made).directory.re_home:
-        yield (
-            f"After a loss in which no agent moved, {retried_ppm / 1e4:.0f} in 100 requests kept "
-            "needing a retry; see `agents.directory.re_home`."
         )
     if _may_leave_government(made):
         yield (

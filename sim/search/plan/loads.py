@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 import polars as pl
 
 from sim.analysis.load.bursts import lasting_uses
-from sim.analysis.utilisation import resource_name
+from sim.analysis.utilisation import ceiling_ppm, resource_name
 from sim.engine.judging.machine_use import MachineAccount
 from sim.engine.judging.token_buckets import ADMISSION, BUDGET
 from sim.engine.validators.servers import LEADER, WHOLE
@@ -20,7 +20,6 @@ from sim.protocol.units import PPM
 from sim.record.metrics.outcomes import Tables
 from sim.scenario.model import Scenario
 from sim.scenario.sizing import BASE_MEMORY_BYTES, memory_bytes, volumes
-from sim.search.capacity.resources import ceiling_ppm
 from sim.search.plan.records import FULL, Limit, LimitKind
 from sim.search.plan.variants import STAGES, agents_of
 from sim.world.cloud.limits import most_volumes

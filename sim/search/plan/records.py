@@ -97,6 +97,8 @@ class BindingTest:
     agents: int = 0
     reliefs: tuple[UpgradeTest, ...] = ()
     why: str = ""
+    has_held: bool | None = None
+    """Whether the rehearsal with `agents` held. Earlier releases did not store that."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

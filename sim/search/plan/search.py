@@ -51,7 +51,6 @@ from sim.search.plan.variants import (
     changes,
     deployed,
     prepare_scenario,
-    re_homing,
     skipping_lost_leaders,
     with_disk_size_of,
     with_disk_speed_of,
@@ -69,7 +68,6 @@ def scenarios_for(scenario: Scenario, request: PlanRequest, name: str) -> tuple[
     """Return the scenario at a demand, and at its peak plus the headroom, with equal settings."""
     agents = request.demands[name]
     scenario = within_government(scenario) if request.keep_government else scenario
-    scenario = re_homing(scenario, request.survive, request.validators[0])
     fuller = at_demand(scenario, with_headroom(request, agents))
     busiest = at_peaks(with_load_of(fuller, spikes.at_peak(fuller)))[0]
     design = prepare_scenario(with_disk_size_of(busiest, fuller), request.survive)

@@ -2,27 +2,26 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
-from math import ceil, floor, inf, log10
+from math import ceil, floor, log10
 from typing import Any
 
 from sim.analysis.load.disturbance import retry_horizon_ns
-from sim.analysis.load.service_levels import bounds_damage, is_service_level, needs_whole_run
+from sim.analysis.load.service_levels import bounds_damage, needs_whole_run
 from sim.answers.errors import Unworkable
 from sim.attacks.base import ValidatorAttack
 from sim.faults.base import TimedFault
 from sim.protocol.leader_reputation import TURNS_PER_BLOCK
 from sim.protocol.units import SECOND_NS
-from sim.record.metrics.outcomes import GROUPS
+from sim.scenario import demand
 from sim.scenario.demand import at_mean
 from sim.scenario.geography import peer_source
 from sim.scenario.model import Scenario
 from sim.scenario.notes.offered import offered_requests
 from sim.scenario.rules.clouds import placed_regions
 from sim.scenario.sections.chain import LeaderReputation
-from sim.scenario.sections.checks import DurationCheck, Safety, ShareCheck, traits_of
+from sim.scenario.sections.checks import Safety, traits_of
 from sim.scenario.sections.dissemination import Coded
 from sim.scenario.sections.sweep import Zip
 from sim.scenario.sections.validators import Workers
@@ -144,32 +143,6 @@ def prepare_scenario(scenario: Scenario, survive: Survive) -> Scenario:
     return replace(scenario, consensus=consensus, agents=agents)
 
 
-def re_homing(scenario: Scenario, survive: Survive, fewest: int) -> Scenario:
-    """Return the scenario with `re_home`, if agents could otherwise not keep to its latencies.
-
-    An agent whose second gateway outlives a loss has no reason to fail over, so each request waits
-    for one timeout. That happens in a zone's loss, and where a region has a single validator.
-    """
-    agents = agents_of(scenario)
-    per_region = Counter(with_validator_count(scenario, fewest).validators.regions())
-    may_stay = survive == "zone" or (survive != "none" and 1 in per_region.values())
-    levels = list(filter(is_service_level, scenario.expect))
-    waits_ns = [
-        check.at_most_ns
-        for check in levels
-        if isinstance(check, DurationCheck) and check.at_most_ns
-        if traits_of(check.metric).subject in GROUPS
-    ]
-    if any(isinstance(each, ShareCheck) and traits_of(each.metric).is_achieved for each in levels):
-        waits_ns.append(scenario.deadline_ns)
-    # A message between two such agents may need its last attempt, and then its usual time.
-    slowest_ns = retry_horizon_ns(agents) + agents.retries.timeout_ns
-    if not may_stay or min(waits_ns, default=inf) > slowest_ns:
-        return scenario
-    directory = replace(agents.directory, re_home=True)
-    return replace(scenario, agents=replace(agents, directory=directory))
-
-
 def with_shape(scenario: Scenario, validators: int, *, relays: bool) -> Scenario:
     """Return the scenario with a number of validators, and with or without relays for batches.
 
@@ -277,7 +250,7 @@ def thin_scenario(scenario: Scenario) -> Scenario:
     ):
         return scenario
     few = agents_of(resources.with_amount(scenario, "agents", THIN_AGENTS))
-    flow = resources.scale_rates(few.workload.transactions, factor * resources.WHOLE)
+    flow = demand.scale_rates(few.workload.transactions, factor * resources.WHOLE)
     fewer = resources.expectations(scenario, 1 / factor, scenario.duration_ns).checks
     expect = (
         whole if traits_of(getattr(whole, "metric", "")).subject == "transactions" else thin
@@ -286,7 +259,7 @@ def thin_scenario(scenario: Scenario) -> Scenario:
     directory = replace(
         few.directory,
         cache_slots=round(few.directory.cache_slots / factor),
-        registration_limits=resources.scale_rates(
+        registration_limits=demand.scale_rates(
             few.directory.registration_limits, resources.WHOLE / factor
         ),
     )
@@ -402,7 +375,6 @@ _CHOSEN = (
     *("agents.admission.rate", "agents.edge_gateways"),
     *(f"agents.{name}.servers" for name in STAGES.values()),
     *("agents.failover", "agents.failover.regions", "agents.directory.replicas"),
-    "agents.directory.re_home",
 )
 _SWITCHED_ON = ("agents.transaction_relays", "agents.failover", "consensus.leader_reputation")
 """The sections that a plan adds. Their keys that it chooses have rows of their own."""

@@ -23,6 +23,7 @@ from sim.search.plan.nearest import deciding
 from sim.search.plan.ranges import range_label
 from sim.search.plan.records import (
     AS_EDGES,
+    BindingTest,
     DemandPlan,
     Option,
     PlanRequest,
@@ -79,6 +80,15 @@ def _damage(losses: Sequence[TestedLoad]) -> str:
         by=", ",
     )
     return figures and f"{figures}; each is the largest among the tested losses"
+
+
+def _extrapolation(full_at: float, test: BindingTest | None) -> str:
+    """Say at how many agents a resource would be full, unless a rehearsal has refuted that."""
+    if test is not None and test.has_held and full_at <= test.agents:
+        return f"; the limit is above {test.agents:,} agents, with which a rehearsal held"
+    if test is not None and (test.has_held is False or test.reliefs) and full_at >= test.agents:
+        return f"; the limit is below {test.agents:,} agents, with which a rehearsal failed"
+    return f", so it would be full at about {full_at:,.0f} agents"
 
 
 @dataclass(frozen=True, slots=True)
@@ -257,7 +267,7 @@ class Wording:
         if limit.used < WORTH_EXTRAPOLATING:
             return f"nothing is near its limit; the busiest is the {text}"
         full_at = float(f"{self.design_agents / limit.used:.2g}")
-        return f"{text}, so it would be full at about {full_at:,.0f} agents"
+        return text + _extrapolation(full_at, self.plan.best.binding_test)
 
     def _binding_test(self, best: Option) -> tuple[str, str]:
         """Describe whether doubling the bottleneck resource raised the capacity."""

@@ -15,6 +15,8 @@ from sim.world.network.regions import provider_of, spread_over_zones
 
 OUTAGES: dict[str, Any] = {"zone": ZoneOutage, "region": RegionOutage, "provider": ProviderOutage}
 """The fault that loses a place of each scope."""
+MACHINE = "machine"
+"""The scope of the loss of a single validator."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,7 +29,7 @@ class Loss:
 
     def faults(self, at_ns: int, *, cut_off: bool = False) -> tuple[Any, ...]:
         """Return the faults that take the validators down, or that cut them off from all others."""
-        if self.scope:
+        if self.scope in OUTAGES:
             place = {f"{self.scope}s": (self.name,)}
             outage = OUTAGES[self.scope]
             return (outage(kind=f"{self.scope}_outage", at_ns=at_ns, cut_off=cut_off, **place),)

@@ -160,7 +160,7 @@ class Directory:
     """Rate limits on registrations; none if omitted."""
     re_home: Annotated[bool, Flag()] = False
     """Whether an agent whose home gateway is known to be down moves permanently to its secondary
-    gateway."""
+    gateway when one of its retries arrives there, which can be sooner than a `failover`."""
     cache_slots: Annotated[int, Count(0, 10_000_000)] = 8_192
     """Number of entries in each gateway's cache of directory answers. 0 disables the cache."""
     cache_ttl_ns: Annotated[int, duration("0 s", "1 d")] = 30_000_000_000

@@ -65,7 +65,7 @@ class FailoverTimers:
         places = np.flatnonzero(self._searches[_DUE_NS] <= boundary_ns + GRID_NS)
         agents = self._agents[places]
         (due_ns, wait_ns, number, requests) = np.ascontiguousarray(self._searches[:, places])
-        gateways = self._draw_gateways(agents, number, step)
+        gateways = self._draw_gateways(agents, number, step, state.registry.failing != 0)
         if self._rules.failback_ns is not None:
             homes = state.registry.first_gateways[agents, 0]
             is_away = state.contacts["home"][agents] != homes
@@ -134,8 +134,11 @@ class FailoverTimers:
         rounds, place = np.divmod(number, groups[region])
         return np.asarray((rounds + np.maximum(place - 1, 0)) % HOST_TURNS)
 
-    def _draw_gateways(self, agents: I64, number: I64, step: int) -> I64:
-        """Draw the gateway of each agent's registration. `number` counts its earlier ones."""
+    def _draw_gateways(self, agents: I64, number: I64, step: int, failing: Mask) -> I64:
+        """Draw the gateway of each agent's registration. `number` counts its earlier ones.
+
+        Like a load balancer, this passes over the `failing` gateways of a group that has others.
+        """
         bits = mix_array(self._keys["failover_gateway"], agents, step)
         region = self._starts.searchsorted(agents, side="right") - 1
         gateways = np.zeros(len(agents), dtype=np.int64)
@@ -143,5 +146,6 @@ class FailoverTimers:
             groups = self._refuges[here]
             for turn, group in enumerate(groups):
                 these = (region == here) & (number % len(groups) == turn)
-                gateways[these] = np.array(group)[bits[these] % np.uint64(len(group))]
+                healthy = [gateway for gateway in group if not failing[gateway]] or group
+                gateways[these] = np.array(healthy)[bits[these] % np.uint64(len(healthy))]
         return gateways

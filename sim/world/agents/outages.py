@@ -36,6 +36,8 @@ class Failures(NamedTuple):
 
     silent: Mask
     useless: Mask
+    retried: Mask
+    """The silent gateways whose agents rely on their secondaries."""
 
 
 class _CutOffRows:
@@ -79,7 +81,7 @@ class Outages:
         self._weights = np.array(parameters.weights, dtype=np.float64)
         self._cut_off = _CutOffRows(parameters)
         self._isolated: Mask = np.zeros(nodes, dtype=np.bool_)
-        self._failures = Failures(self._isolated, self._isolated)
+        self._failures = Failures(self._isolated, self._isolated, self._isolated)
         """The gateways that agents want to leave."""
         self.commit_waits_ns = np.zeros(nodes, dtype=np.int64)
         """How long each gateway's oldest batch had waited for its commit when this step began."""
@@ -99,27 +101,26 @@ class Outages:
         down = state.down != 0
         waits_ns = _longest_waits_ns(state, held, boundary_ns)
         lying = state.registry.lies != 0
-        cut_off = self._failed_by(state, Failures(down, self._isolated), falls_back=True)
+        cut_off = self._failed_by(state, Failures(down, self._isolated, down))
         self._cut_off.count(state, cut_off, boundary_ns)
 
         silent = down | (waits_ns > retries.timeout_ns)
         stalled = self.commit_waits_ns >= (retries.commit_timeout_ns or NEVER)
-        self._failures = Failures(silent, self._isolated | lying | stalled)
+        # Agents bear with a slow home while their retries are served, but they leave a dead one.
+        retried = silent & ~down & (retries.limit > 0)
+        self._failures = Failures(silent, self._isolated | lying | stalled, retried)
         state.registry.failing[:] = silent | self._failures.useless
 
     def leaving_agents(self, state: AgentModelState) -> I64:
         """Return the online agents that want to leave their gateways, as last judged."""
-        return self._failed_by(state, self._failures, falls_back=self._p.retries.limit > 0)
+        return self._failed_by(state, self._failures)
 
-    def _failed_by(self, state: AgentModelState, failures: Failures, *, falls_back: bool) -> I64:
-        """Return the online agents whom their gateways fail, in ascending order.
-
-        If an agent `falls_back`, it is served by its secondary gateway while its home is silent.
-        """
+    def _failed_by(self, state: AgentModelState, failures: Failures) -> I64:
+        """Return the online agents whom their gateways fail, in ascending order."""
         failing = failures.silent | failures.useless
         if not failing.any():
             return NOBODY
-        retried = failures.silent & falls_back
+        retried = failures.retried
         key = (failing.tobytes(), retried.tobytes(), int(state.registry.moved_ns[0]))
         if key not in self._found:
             agents = np.empty(len(state.population), dtype=np.int64)

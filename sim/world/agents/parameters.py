@@ -280,6 +280,8 @@ class AgentParameters:
     """The planned end of the run. Messages for agents that return only later are not judged."""
     flow_bits_per_s: int = 10**12
     """The limit of one flow between two nodes, unless the network has one for their regions."""
+    window_bytes: tuple[tuple[int, ...], ...] = ()
+    """The most unacknowledged data of one flow, by pair of regions; empty if TCP sets no limit."""
     most_bits_per_s: int = 0
     """The highest rate that any lane of the agents can reach."""
     metered: bool = False

@@ -6,8 +6,7 @@ There is one row per agent. Rows are ordered by region, and within a region by h
 from __future__ import annotations
 
 import math
-from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from functools import lru_cache
 from typing import Any, NamedTuple
 
@@ -16,6 +15,7 @@ from numpy.typing import NDArray
 
 from sim.protocol.units import PPM
 from sim.world.agents.draws import (
+    scaled,
     scaled_array,
     weibull_mean_ns,
     weibull_residual_table,
@@ -33,6 +33,8 @@ ALWAYS_NS = 1 << 61
 """The time of the next session change of an agent that is always online."""
 FIRST_TOGGLE = 2
 """The first session draw. Draws 0 and 1 give the initial state and its remaining time."""
+LOTS = 1 << 30
+"""Each possible secondary of an agent that moves draws a lot below this, and the lowest wins."""
 _DRAWN_AT_ONCE = 1 << 14
 """The number of agents drawn at a time. Temporaries of this size fit the CPU cache, which is
 several times faster than allocating them for all agents."""
@@ -210,12 +212,13 @@ def _draw_attributes(
 class Neighbours:
     """The order in which an agent falls back on other gateways.
 
-    The other gateways of its region come first, in rotation, then those of other regions by
-    distance. `median_ns` holds the median delay of each pair of regions.
+    The other gateways of its region come first, then those of other regions by distance.
+    `median_ns` holds the median delay of each pair of regions.
     """
 
     def __init__(self, parameters: AgentParameters, median_ns: Sequence[Sequence[int]]) -> None:
         self._zones = parameters.zones
+        self._regions = parameters.node_region
         by_region: dict[int, list[int]] = {}
         for gateway in parameters.gateways:
             by_region.setdefault(parameters.node_region[gateway], []).append(gateway)
@@ -248,36 +251,31 @@ class Neighbours:
         """What a gateway in another region adds to the delay of an access link, by [agent's region,
         gateway]. The link itself covers the way to any zone of the agent's own region."""
 
-    def after(self, region: int, gateway: int, left: int, known_down: Sequence[bool]) -> int:
-        """Return the new secondary of an agent that moved from `left` to `gateway`.
+    def after(
+        self, region: int, gateway: int, left: int, known_down: Sequence[bool], ident: int
+    ) -> int:
+        """Return the new secondary of the agent `ident`, which moved from `left` to `gateway`.
 
-        It is the next gateway of the region, from another zone if there is one, and else the
-        nearest elsewhere. If no other gateway is available, this is `left`.
+        It is drawn from the nearest gateways that are not known to be down, or else it is `left`.
         """
-        order = self.order[region]
+        others = (each for each in self.order[region] if each not in (gateway, left))
+        nearest = self._nearest(gateway, [each for each in others if not known_down[each]])
+        return min(nearest, key=lambda each: scaled(mix(ident, gateway, each), LOTS), default=left)
+
+    def secondaries(self, region: int, home: int) -> list[int]:
+        """Return the gateways over which the agents of one home spread their first secondaries."""
+        return self._nearest(home, [each for each in self.order[region] if each != home]) or [home]
+
+    def homes(self, region: int, agents: int) -> Iterator[tuple[int, range]]:
+        """Yield each gateway that serves a region, with its share of that region's agents."""
         own = self.own[region]
-        place = order.index(gateway)
-        turn = order[place + 1 : own] + order[: min(place, own)]
-        turn.sort(key=lambda other: self._zones[other] == self._zones[gateway])
-        for other in turn + order[own:]:
-            if other not in (gateway, left) and not known_down[other]:
-                return other
-        return left
+        for place, home in enumerate(self.order[region][:own]):
+            yield home, range(-(-place * agents // own), -(-(place + 1) * agents // own))
 
-    def secondaries(self, region: int) -> list[int]:
-        """Return the first secondary for each of the several gateways that serve a region.
-
-        Each gateway is the secondary of one other, unless one zone has most of them. A gateway that
-        stood in for two would get twice the retries.
-        """
-        none_down = [False] * len(self._zones)
-        homes = self.order[region][: self.own[region]]
-        nexts = [self.after(region, home, home, none_down) for home in homes]
-        largest = max(Counter(self._zones[home] for home in homes).values())
-        if len(set(nexts)) == len(homes) or 2 * largest > len(homes):
-            return nexts
-        by_zone = sorted(homes, key=self._zones.__getitem__)
-        return [by_zone[(by_zone.index(home) + largest) % len(homes)] for home in homes]
+    def _nearest(self, gateway: int, others: list[int]) -> list[int]:
+        """Return the `others` in the region of the first, outside `gateway`'s zone if any are."""
+        nearest = [each for each in others if self._regions[each] == self._regions[others[0]]]
+        return [each for each in nearest if self._zones[each] != self._zones[gateway]] or nearest
 
 
 def registration_order(parameters: AgentParameters, keys: dict[str, int]) -> Affine:
@@ -294,25 +292,19 @@ def _assign_gateways(
 ) -> None:
     """Spread each region's agents evenly over its gateways, in order.
 
-    The secondary is in another zone of the region, else in the same zone, else in the nearest other
-    region.
+    The agents of a gateway take its possible secondaries in turn, so that these share its load.
     """
     near = Neighbours(parameters, network.median_ns.tolist())
     first = 0
     for region, agents in enumerate(parameters.placement):
         here = contacts[first : first + agents]
         first = first + agents
-        order = np.array(near.order[region], dtype=np.uint16)
-        own = near.own[region]
-        served = np.diff(-(-np.arange(own + 1) * agents // own))
         here["region"] = region
-        here["home"] = order[:own].repeat(served)
-        if own > 1:
-            here["secondary"] = np.repeat(near.secondaries(region), served)
-        else:
-            site = np.array(parameters.node_region)[order]
-            other = order[site == site[min(1, len(order) - 1)]]
-            here["secondary"] = other[np.arange(agents) % len(other)]
+        for home, served in near.homes(region, agents):
+            own = here[served.start : served.stop]
+            others = np.array(near.secondaries(region, home), dtype=np.uint16)
+            own["home"] = home
+            own["secondary"] = others[np.arange(served.start, served.stop) % len(others)]
 
 
 def _draw_initial_sessions(sessions: WeibullSessions | None, key: int, index: I64) -> I64:

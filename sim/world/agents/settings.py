@@ -488,9 +488,9 @@ class Retries:
 
 @settings
 class Failover:
-    """How an agent finds a new gateway when its own are down, slow, cut off or lying.
+    """How an agent leaves a home gateway that is down, cut off or lying, or two slow gateways.
 
-    The agent registers at another gateway, and repeats that with exponential backoff until a
+    The agent registers at a healthy gateway, and repeats that with exponential backoff until a
     registration succeeds or its own gateways serve it again. All defaults are assumptions.
     """
 

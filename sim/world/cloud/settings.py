@@ -244,7 +244,7 @@ class Recovery:
     """The largest failure that the standby regions must survive."""
     stream_bits_per_s: Annotated[int, bandwidth("1 kbit/s", "1 Tbit/s")] = TUNNEL_BITS_PER_S
     """Bandwidth of one region's stream to its standby region (AWS Site-to-Site VPN: 1.25
-    Gbit/s)."""
+    Gbit/s). A standby whose stream carries less than the region writes counts as no copy."""
     records: tuple[RecordRate, ...] = ()
     """Rates at which each region with a standby writes off-chain data; none if omitted."""
     fail_back: Distribution | None = None

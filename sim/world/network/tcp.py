@@ -16,6 +16,8 @@ from math import sqrt
 from typing import Final
 
 SEGMENT_BYTES: Final = 1460
+LARGEST_WINDOW_BYTES: Final = 1 << 30
+"""The most that window scaling allows (RFC 7323, section 2.3)."""
 TIMEOUT_MARGIN_NS: Final = 200_000_000
 """The retransmission timeout is the round-trip time plus this margin."""
 _TICK_NS: Final = 4_000_000
@@ -55,6 +57,11 @@ def lossy_window_bytes(loss_ppb: int, round_trip_ns: int, *, is_cubic: bool) -> 
         root = sqrt(round_trip_ns / loss_ppb)
         segments = max(segments, _CUBIC_FACTOR * root * sqrt(root))
     return int(segments * SEGMENT_BYTES)
+
+
+def window_bits_per_s(window_bytes: int, round_trip_ns: int) -> int:
+    """Return the rate of a connection that sends one window in each round trip."""
+    return max(1, window_bytes * 8 * 10**9 // max(1, round_trip_ns))
 
 
 class Connection:

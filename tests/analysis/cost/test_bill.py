@@ -189,6 +189,7 @@ def test_keys_backups_and_standbys_follow_the_section_clouds() -> None:
             "machines": 8 * 730 * 1.936,
             "disks": 8 * 250 * 0.096,
             "backups": 4 * (20 + 6 * 10) * 0.0625,
+            "egress between regions": 10 * MONTH_S / 86_400 * 0.03,
             "key services": 4 * 1 + 40 * MONTH_S / 10_000 * 0.15,
             "clusters": 730 * (0.1 + 6 * 3 * 0.0125) + 1,
         },
@@ -442,3 +443,22 @@ def test_the_machines_of_a_region_are_listed_with_their_prices() -> None:
 def test_a_bill_needs_no_table_that_only_judges_the_load() -> None:
     without_setbacks = sim.open_run(sim.experiments.example("first_run"))
     assert without_setbacks.cost().total_usd > 0
+
+
+@pytest.mark.parametrize(
+    ("recovery", "item"),
+    [
+        ({"standby": "warm"}, "egress between regions"),
+        ({"standby": "backup", "sites": {GOV: AZURE, AZURE: GOV}}, "egress between clouds"),
+    ],
+)
+def test_each_region_pays_for_sending_the_chain_to_its_standby(recovery: Any, item: str) -> None:
+    paced = {"consensus.min_block_interval": "100 ms"}
+    scenario = sim.load_scenario(TINY | {"clouds": {"recovery": recovery}}, paced)
+    usage = Usage({}, 100.0, Growth(2, 1e5, 9e5))
+    # A plan prices the usage of a bill again.
+    found = price_usage(scenario, price_usage(scenario, usage).usage)
+    lines = [line for line in found.lines if line.detail == "replication to standbys"]
+    assert [(line.item, line.region) for line in lines] == [(item, GOV), (item, AZURE)]
+    assert [line.quantity for line in lines] == [pytest.approx(1e6 * PER_MONTH)] * 2
+    assert all(line.usd for line in lines)

@@ -12,6 +12,7 @@ from sim import load_scenario
 from sim.analysis.story.agent_outages import _agent_time
 from sim.analysis.story.answer import answer
 from sim.analysis.story.headlines import headlines
+from sim.engine.probe import Probe
 from sim.experiments.agent_recovery import AgentExposure
 from sim.experiments.recovery import meets, recoveries, summary
 from sim.record.folder.runs import NotRecorded
@@ -218,3 +219,51 @@ def test_impossible_failover_is_refused(tmp_path: Path) -> None:
         scenario(tmp_path, **lost_region(rules))
     assert "aws:eu-central-1 has no gateway to move to" in str(raised.value)
     assert "is below `timeout`, 5 s" in str(raised.value)
+
+
+def steady(**sections: Any) -> dict[str, Any]:
+    """Return a network with the defaults of `creto-sim/2`, whose chain passes over lost leaders."""
+    consensus = {"timer_base": "1 s", "min_block_interval": "500 ms", "leader_reputation": {}}
+    return {
+        "schema": "creto-sim/2",
+        "consensus": consensus,
+        "quorum": {"adaptive": False},
+    } | sections
+
+
+def messages(rate: str) -> dict[str, Any]:
+    return {"messages": {"arrivals": {"kind": "poisson", "rate": rate}}}
+
+
+@pytest.mark.integration
+def test_the_other_gateways_share_the_load_of_one_that_crashes() -> None:
+    """Twelve gateways are 60 % busy, and eleven then 65 %. One heir alone would be at 120 %."""
+    agents = {
+        "count": 600,
+        "workload": messages("1 /s"),
+        "ingress": {"servers": 1, "service": "12 ms"},
+    }
+    crash = {"kind": "crash", "nodes": {"ids": [0]}, "at": "1 s"}
+    validators = {"count": 12, "placement": ["aws:us-east-1"]}
+    settings = steady(duration="16 s", validators=validators, agents=agents, faults=[crash])
+    stations = Probe(load_scenario(settings)).run().tables("stations")
+    late = stations.filter(pl.col("class") == "ingress", pl.col("second") >= 6)
+    busy = late.group_by("station").agg(pl.sum("busy_ns") / (10 * SECOND)).collect()["busy_ns"]
+    assert busy.sum() / 11 == pytest.approx(0.65, abs=0.04)
+    assert busy.max() < 0.85
+
+
+@pytest.mark.slow
+def test_agents_recover_from_a_zone_as_soon_as_from_its_region() -> None:
+    def recovery_ns(outage: dict[str, Any]) -> int:
+        regions = ["aws:us-east-1", "aws:us-west-2", "az:eastus2", "az:centralus"]
+        settings = steady(
+            duration="30 s",
+            validators={"count": 8, "placement": regions},
+            agents={"count": 5_000, "workload": messages("0.02 /s")},
+            faults=[outage | {"at": "2 s"}],
+        )
+        return overall(Probe(load_scenario(settings)).run().tables).recovery_ns
+
+    zone_ns = recovery_ns({"kind": "zone_outage", "zones": ["aws:us-east-1/1"]})
+    assert 0 < zone_ns <= 2 * recovery_ns({"kind": "region_outage", "regions": ["aws:us-east-1"]})

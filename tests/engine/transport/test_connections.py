@@ -162,3 +162,40 @@ def test_the_timeout_includes_the_delay_that_rules_add(tmp_path):
     faults = [delayed(), cut([1], 50, 300)]
     arrived, _ = arrivals_ms(tmp_path, [(0, 1, 100, 100)], 2_000, NETWORK | BACKOFF, faults)
     assert arrived == near(100 + (100 + 204) + 50)
+
+
+FAR = {"delays": {"kind": "constant", "delay": "100 ms"}}
+
+
+@pytest.mark.parametrize(("size", "count"), [(100_000, 30), (10_000, 300)])
+def test_a_connection_carries_one_send_buffer_per_round_trip(tmp_path, size, count):
+    """Three buffers of 1 MB need two round trips. A quarter of a buffer may pass uncounted."""
+    network = FAR | {"connections": {"retransmission": {"buffer": "1 MB"}}}
+    arrived, _ = arrivals_ms(tmp_path, [(0, 1, size, 100)] * count, 1_000, network)
+    assert arrived == sorted(arrived)
+    assert [arrived[0], arrived[-1]] == [pytest.approx(200, abs=1), pytest.approx(600, abs=5)]
+
+
+def test_a_message_that_fits_the_send_buffer_does_not_wait(tmp_path):
+    messages = [(0, 1, 4 * MB, 100)]
+    plain, _ = arrivals_ms(tmp_path / "a", messages, 1_000, FAR)
+    assert arrivals_ms(tmp_path / "b", messages, 1_000, FAR | BACKOFF)[0] == plain
+
+
+@pytest.mark.parametrize(
+    ("size", "every_ms", "times_ms"),
+    [(100, 400, {10, 234}), (2_000, 400, {30, 254}), (100, 50, {10, 80})],
+    ids=["one packet", "two packets", "revealed by the next message"],
+)
+def test_a_lost_last_packet_waits_for_the_timer_or_a_later_packet(
+    tmp_path, size, every_ms, times_ms
+):
+    """The timer is 224 ms, a fast retransmission 20 ms, and half of all packets are lost."""
+    network = {"delays": NETWORK["delays"], "loss": "50 %"} | BACKOFF
+    starts_ms = range(every_ms, 31 * every_ms, every_ms)
+    messages = [(0, 1, size, ms) for ms in starts_ms]
+    arrived, _ = arrivals_ms(tmp_path, messages, starts_ms[-1] + 400, network)
+    taken_ms = [round(end - start) for end, start in zip(arrived, starts_ms, strict=True)]
+    assert arrived == sorted(arrived)
+    # A message also waits for the retransmission that it has caused.
+    assert set(taken_ms[:-1]) - {30} == times_ms - {30}

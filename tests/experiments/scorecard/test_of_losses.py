@@ -5,9 +5,9 @@ from dataclasses import replace
 import pytest
 
 import sim
-from sim.experiments.recovery import RPO_NS, simulate_losses, survivals_of
+from sim.experiments.recovery import RPO_NS, recoveries, rpo_ns, simulate_losses, survivals_of
 from sim.experiments.scorecard.catalogue import limits_of
-from sim.experiments.scorecard.of_losses import loss_figures
+from sim.experiments.scorecard.of_losses import SCOPES, loss_figures
 from sim.experiments.scorecard.verdicts import judge_all
 from tests.analysis.load.networks import REGIONS, four_regions
 
@@ -121,3 +121,56 @@ def test_the_base_of_a_sweep_does_not_stand_for_its_points():
     scenario = topology(sweep={"grid": {"quorum.adaptive": [True, False]}})
     rows = judged(scenario, survivals_of(scenario, {"region": None}))
     assert [(row.verdict, "sweep" in row.reason) for row in rows] == [("open", True)] * 2
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize(
+    ("changes", "limit"),
+    [
+        ({}, ""),
+        ({"clouds.recovery.stream": "1 Mbit/s"}, "clouds.recovery.stream"),
+        ({"clouds.recovery.stream": "1 Mbit/s", "clouds.recovery.sites": {}}, "recovery.stream"),
+        ({"clouds.recovery.records": [{"at": "0 s", "rate": "2 Gbit/s"}]}, "network.connections"),
+        ({"clouds.tunnels": {"bandwidth": "5 Mbit/s"}}, "clouds.tunnels"),
+    ],
+)
+def test_a_standby_behind_a_slow_link_misses_the_rpo(changes, limit):
+    """The chain grows by 8 Mbit/s. A send buffer allows about 500 Mbit/s between the coasts."""
+    sites = {"aws:us-east-1": "az:westus2", "az:westus2": "aws:us-east-1"}
+    settings = {
+        "schema": "creto-sim/2",
+        "consensus": {"min_block_interval": "500 ms"},
+        "validators": {"count": 4, "placement": list(sites)},
+        "clients": {"rate": "100 /s", "size": "10 kB"},
+        "clouds": {"recovery": {"standby": "warm", "sites": sites}},
+    }
+    scenario = sim.load_scenario(settings, changes)
+    survivals = survivals_of(scenario, {"region": None})
+    _, rpo = judged(scenario, survivals)
+    assert rpo.verdict == ("missed" if limit else "met")
+    assert limit in rpo.reason
+    assert (rpo_ns(recoveries(scenario, 20, survivals)) is None) == bool(limit)
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("scope", SCOPES)
+def test_the_slowest_of_a_machine_a_zone_and_a_region_decides_the_rto(scope):
+    scenario = four_regions()
+    fine = {"basis": "run", "load": "carried", "agents_cut_off": 200, "agents_back_ns": 5 * 10**9}
+    expected = survivals_of(scenario, dict.fromkeys(SCOPES))
+    survivals = {place: replace(each, **fine) for place, each in expected.items()}
+    assert judged(scenario, survivals)[0].verdict == "met"
+    place = next(each for each in survivals if each.scope == scope)
+    survivals[place] = replace(survivals[place], load="falls behind", stays_unserved=True)
+    rto, *readings, _ = judged(scenario, survivals)
+    assert rto.verdict == "missed"
+    assert place.name in rto.reason
+    assert [row.verdict == "missed" for row in readings] == [each == scope for each in SCOPES]
+
+
+@pytest.mark.slow
+def test_agents_that_cannot_leave_a_dead_machine_miss_the_rto():
+    scenario = four_regions({"agents.count": 200, "agents.failover": None})
+    survivals = survivals_of(scenario, {"region": None}) | simulate_losses(scenario, ["machine"])
+    readings = {row.figure.part: row.verdict for row in judged(scenario, survivals)}
+    assert readings["RTO, machine lost"] == "missed"

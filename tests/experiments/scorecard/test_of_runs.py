@@ -14,10 +14,16 @@ pytestmark = pytest.mark.integration
 
 AT_ITS_SIZE = {"agents": 400, "validators": 4}
 MS = 1_000_000
+FAR_APART = {"network.delays": {"kind": "constant", "delay": "250 ms"}}
+
+
+def poisson(rate, **more):
+    return {"arrivals": {"kind": "poisson", "rate": f"{rate} /s"}, **more}
 
 
 def short_run(folder, changes=None):
-    settings = {"duration": "4 s", "expect": [{"safety": "held"}], **(changes or {})}
+    settings = {"duration": "4 s", "expect": [{"safety": "held"}]}
+    settings |= {"agents.workload.lookups": {"by_id": poisson(0.3)}} | (changes or {})
     return sim.open_run(sim.run(sim.load_scenario("smoke", settings), folder, progress=False).path)
 
 
@@ -48,9 +54,9 @@ def test_a_small_run_can_miss_a_target_but_not_meet_it(smoke):
     assert rows["message_routing"].figure.value == metrics["delivery_latency_p99_ns"]
 
 
-def test_the_query_is_the_percentile_of_all_lookups(smoke):
-    everywhere, near = (each for each in run_figures(smoke) if each.key == "agent_query")
-    is_read = ~pl.col("kind").is_in(["registration", "renewal"])
+def test_the_query_is_the_percentile_of_the_agents_own_lookups(smoke):
+    everywhere, near, routing = (each for each in run_figures(smoke) if each.key == "agent_query")
+    is_read = pl.col("kind").is_in(["lookup_id", "lookup_capability"])
     singly = smoke.table("fine_latency").filter(is_read, histogram="lookup_latency").collect()
     times_ns = np.repeat(singly["most_ns"].to_numpy(), singly["count"].to_numpy())
     assert everywhere.is_main
@@ -61,6 +67,7 @@ def test_the_query_is_the_percentile_of_all_lookups(smoke):
     share = own["count"].sum() / reads["count"].sum()
     assert 0.1 < share < 0.9
     assert not near.is_main
+    assert not routing.is_main
     assert near.share_ppm == pytest.approx(1e6 * share, rel=0.01)
     assert near.value < 10 * MS < everywhere.value
 
@@ -137,8 +144,64 @@ def test_agents_whose_transactions_are_all_late_are_not_served(tmp_path):
 
 
 def test_a_few_lookups_give_no_percentile(tmp_path):
-    rare = {"messages": {"arrivals": {"kind": "poisson", "rate": "0.01 /s"}}}
-    run = short_run(tmp_path, {"agents.workload": rare})
+    run = short_run(tmp_path, {"agents.workload.lookups": {"by_id": poisson(0.02)}})
     row = main_rows(run, AT_ITS_SIZE | {"agent_query": "10 s"})["agent_query"]
     assert row.verdict == "open"
     assert row.reason.endswith("lookups; raise `duration`")
+
+
+def test_lookups_that_route_messages_neither_hide_queries_nor_stand_for_them(tmp_path):
+    local = poisson(3, destinations={"kind": "uniform", "locality": "100 %"})
+    settings = {"agents.workload.messages": local, "agents.directory.cache_slots": 0}
+    settings["agents.directory.routing"] = {"kind": "hierarchical"}
+    run = short_run(tmp_path, settings | {"agents.workload.lookups": {"by_id": poisson(0.02)}})
+    query, _, routing = (each for each in run_figures(run) if each.key == "agent_query")
+    assert routing.value < 10 * MS < query.value
+    assert main_rows(run, AT_ITS_SIZE)["agent_query"].verdict == "missed"
+    row = main_rows(short_run(tmp_path, {"agents.workload.lookups": {}}))["agent_query"]
+    assert (row.verdict, row.figure.value) == ("open", None)
+    assert "agents.workload.lookups" in row.reason
+
+
+def test_agents_that_are_not_registered_are_not_served(tmp_path):
+    workload = {"transactions": poisson(0.5), "registrations": poisson(0.0005)}
+    settings = {"agents.workload": workload, "agents.directory.registered": "10 %"}
+    run = short_run(tmp_path, settings | {"agents.workload.lookups": {}})
+    row = main_rows(run, AT_ITS_SIZE)["agents"]
+    assert (row.verdict, row.margin) == ("missed", None)
+    assert row.figure.value == pytest.approx(40, abs=18)
+
+
+def test_the_row_of_the_agents_says_how_many_were_online(tmp_path):
+    half = {"kind": "weibull", "on_shape": 1, "off_shape": 1, "on_scale": "1 h", "off_scale": "1 h"}
+    settings = {"duration": "10 s", "agents.sessions": half, "agents.store.messages_per_agent": 999}
+    rows = main_rows(short_run(tmp_path, settings), AT_ITS_SIZE | {"message_routing": "1 s"})
+    assert rows["agents"].verdict == "met"
+    assert int(rows["agents"].reason.partition(" agents were online")[0]) == pytest.approx(
+        200, abs=40
+    )
+    # One delivered message in 13 will have been held, but hardly any in the first seconds.
+    assert rows["message_routing"].verdict == "open"
+    assert "steady state" in rows["message_routing"].reason
+
+
+@pytest.mark.parametrize(
+    ("key", "limit", "trouble"),
+    [
+        ("agent_query", "300 ms", FAR_APART),
+        ("message_routing", "300 ms", FAR_APART),
+        ("message_routing", "300 ms", {"agents.admission": {"rate": "50 /s", "burst": 5}}),
+        ("consensus_round", "600 ms", FAR_APART),
+    ],
+)
+def test_a_row_of_latency_is_missed_if_requests_are_slow_or_refused(
+    smoke, tmp_path, key, limit, trouble
+):
+    limits = AT_ITS_SIZE | {key: limit}
+    assert main_rows(smoke, limits)[key].verdict != "missed"
+    assert main_rows(short_run(tmp_path, trouble), limits)[key].verdict == "missed"
+
+
+def test_the_margin_keeps_to_the_utilisation_that_the_scenario_allows(tmp_path):
+    row = gateways_at(1, tmp_path, expect=[{"metric": "gateway_utilisation", "at_most": "75 %"}])
+    assert row.margin == pytest.approx(1.5, rel=0.08)

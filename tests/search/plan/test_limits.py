@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
 from typing import Any
 
@@ -171,15 +172,23 @@ def test_a_range_includes_the_price_and_the_headroom_needs_larger_disks(tmp_path
 
 
 @pytest.mark.slow
-def test_a_capacity_beyond_the_limits_of_providers_and_disks_says_so(tmp_path, monkeypatch) -> None:
-    monkeypatch.setattr(sizing, "most_connections", lambda region, machine: 20)
-    disk = {"retention": "30 d", "size": "300 GiB", "write_per_second": "1 MB"}
-    scenario = network(["az:eastus"], 100, "1 /s").set({"validators.disk": disk})
-    found = sim.capacity(scenario, "agents", precision=100, out=tmp_path, workers=0, progress=False)
-    beyond = dict(found.facts())["cannot be bought"]
-    assert "% of the limit of 20 connections per machine" in beyond
-    assert beyond.endswith("but its disk has 300 GiB")
-    assert sim.open_capacity(found.path).answer()[1] == f"That cannot be bought: {beyond}."
+def test_a_plan_quotes_no_limit_above_a_rehearsal_that_failed(tmp_path) -> None:
+    """The uplink fills first, but doubling the link also confirms the less busy downlink."""
+    asia = ["northeast-1", "northeast-2", "southeast-1", "southeast-2", "south-1"]
+    scenario = network([f"aws:ap-{name}" for name in asia], 40_000, "0.01 /s").set(
+        {
+            "duration": "10 s",
+            "validators.count": 10,
+            "validators.machine": "aws:m6i.2xlarge",
+            "consensus.min_block_interval": "500 ms",
+            "agents.workload.transactions.size": "30 kB",
+        }
+    )
+    plan = planned(scenario, tmp_path, agents=80_000)
+    test = plan.best.binding_test
+    quoted = re.search(r"(?:about|below) ([\d,]+) agents", plan.wording().binds())[1]
+    assert test.has_held is False
+    assert int(quoted.replace(",", "")) <= test.agents
 
 
 def test_slower_blocks_also_write_fewer_certificates() -> None:

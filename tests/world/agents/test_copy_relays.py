@@ -159,17 +159,27 @@ def test_a_flow_limit_paces_the_copies_for_each_validator():
     assert {held[0][node] - closed_ns - CHECK_NS for node in FAR} == {20 * MS + 10 * WIRE_NS}
 
 
+@pytest.mark.parametrize(("windows", "late_trips"), [(1, 0), (4, 3)])
+def test_a_copy_waits_a_round_trip_for_each_window_after_the_first(windows, late_trips):
+    window_bytes = SIZE // windows
+    free, _ = settled(world(None))
+    held, _ = settled(world(None, window_bytes=((window_bytes,) * 3,) * 3))
+    late_ns = max(0, late_trips * 40 * MS - 8 * WIRE_NS)
+    assert [held[0][node] - free[0][node] for node in FAR] == [late_ns] * len(FAR)
+
+
 @pytest.mark.integration
-def test_kernels_and_reference_agree_on_flows_that_are_behind():
+@pytest.mark.parametrize(
+    "limits",
+    [{"flow_bits_per_s": 10**6, "most_bits_per_s": 10**9}, {"window_bytes": ((3_000,) * 3,) * 3}],
+)
+def test_kernels_and_reference_agree_on_flows_that_are_behind(limits):
     messages = replace(basic().traffic[0], arrivals=s.Poisson(kind="poisson", rate_nhz=10**10))
     parameters = world(s.TransactionRelays(), 10**10, gateways=(0, 2, 6), shards=(0, 2))
-    parameters = replace(
-        parameters,
-        traffic=(*parameters.traffic, messages),
-        flow_bits_per_s=10**6,
-        most_bits_per_s=10**9,
-    )
-    script = script_of([(700, changes.NodeDown(2)), (900, changes.NodeUp(2))], len(REGIONS))
+    parameters = replace(parameters, traffic=(*parameters.traffic, messages), **limits)
+    slower = changes.LinkChange(sources=(6,), targets=(0, 2), extra_delay_ns=30 * MS)
+    faults = [(300, slower), (700, changes.NodeDown(2)), (900, changes.NodeUp(2))]
+    script = script_of(faults, len(REGIONS))
     compare(Case(parameters, network(3), 1, script, 1_500 * MS), Counter())
 
 

@@ -10,9 +10,10 @@ import pytest
 from hypothesis import HealthCheck, Phase, given, settings
 from hypothesis import strategies as st
 
-from sim.world.agents import changes, kinds, tables
+from sim.world.agents import changes, draws, kinds, tables
 from sim.world.agents import settings as s
 from sim.world.agents.model import AgentModel
+from sim.world.agents.population import Neighbours, draw_population
 from sim.world.chance import Chance
 from tests.world.agents.attacks import pick
 from tests.world.agents.cases import MS, SECOND, Case, basic, cases, failing_over, network
@@ -135,6 +136,48 @@ def test_the_time_of_a_failover_is_the_sum_of_its_parts() -> None:
     assert took_ns.min() == 200 * MS + 2 * (5 + 20) * MS + MS + MS // 4 + MS // 2
 
 
+def one_region(*script: Any, **changed: Any) -> Case:
+    """Return 600 idle agents on six gateways in three zones, with some faults."""
+    values = {
+        "placement": (600,),
+        "node_region": (0,) * 6,
+        "node_zone": (0, 1, 2) * 2,
+        "gateways": tuple(range(6)),
+        "shards": (5,),
+        "traffic": (),
+        "failover": PROMPT,
+    }
+    return Case(basic(**values | changed), network(1), 1, script, SECOND)
+
+
+def test_the_secondaries_of_a_gateway_are_spread_evenly_over_the_other_zones() -> None:
+    case = one_region()
+    agents = draw_population(case.parameters, case.network, draws.keys_of(Chance(1, 0)))
+    assert Counter(agents.secondary[agents.home == 0].tolist()) == dict.fromkeys((1, 2, 4, 5), 25)
+
+
+def test_agents_leave_one_dead_gateway_at_their_first_registration_for_all_others() -> None:
+    case = one_region((200 * MS, changes.NodeDown(0)))
+    agents = AgentModel(case.parameters, case.network, Chance(case.seed, 0))
+    run_script(agents, case)
+    drained = agents.drain(final=True)
+    moved = Counter[int]()
+    for _, node, event, count, _ in rows(drained)["registry"]:
+        moved[node] += count * (event == tables.FAILED_OVER)
+    assert moved.total() == counted(drained, tables.OFFERED) == 100
+    assert not counted(drained, tables.RETRIED)
+    # Each count is binomial, with a mean of 20 and a standard deviation of 4.
+    assert [moved[node] for node in range(1, 6)] == [pytest.approx(20, abs=16)] * 5
+
+
+def test_agents_that_move_to_one_gateway_get_different_secondaries() -> None:
+    case = one_region()
+    near = Neighbours(case.parameters, case.network.median_ns.tolist())
+    down = [node == 2 for node in range(6)]
+    drawn = Counter(near.after(0, 1, 0, down, ident) for ident in range(400))
+    assert drawn == dict.fromkeys((3, 5), pytest.approx(200, abs=40))
+
+
 def test_the_wait_doubles_up_to_its_limit_while_no_gateway_answers() -> None:
     others = [(200 * MS, changes.NodeDown(node)) for node in range(2, 6)]
     drained = lose_region(replace(PROMPT, max_ns=700 * MS), *others)
@@ -151,8 +194,8 @@ def test_agents_move_only_to_the_regions_that_are_allowed() -> None:
     assert set(arrivals(lose_region(replace(PROMPT, order="random")))) == {1, 2}
 
 
-def test_agents_stay_if_a_gateway_returns_before_they_notice() -> None:
-    drained = lose_region(PROMPT, (450 * MS, changes.NodeUp(0)))
+def test_agents_stay_if_their_gateways_return_before_they_notice() -> None:
+    drained = lose_region(PROMPT, *((450 * MS, changes.NodeUp(node)) for node in (0, 1)))
     assert cut_off(drained) == [(200, 12), (400, 0)]
     assert not len(drained.samples["message"])
 

@@ -3,7 +3,7 @@
 A connection is closed while its receiver is down or its link is blocked. It then takes no share of
 the uplink: what is handed to it is lost at once, and so is what it had not yet sent. With
 retransmission, `outages` keeps the messages of a blocked link instead. `windows` delays what the
-congestion window does not let out yet.
+congestion window or the send buffer does not let out yet.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from sim.engine.transport.node import Node
 from sim.engine.transport.paths import NetworkPaths
 from sim.engine.transport.transmission import Transmission
 from sim.engine.transport.wire import Wire
-from sim.scenario.sections.connections import ConnectionSettings
+from sim.scenario.sections.connections import ConnectionSettings, Retransmission
 from sim.world.network.tcp import TIMEOUT_MARGIN_NS
 
 RECEIVER_DOWN: Final = "receiver_down"
@@ -46,11 +46,12 @@ class Connections(DepartureHandler):
         self._accounts = accounts
         self._wire = wire
         self._nodes = paths.nodes
-        windows = Windows(queue, paths, accounts, wire, settings) if settings.has_windows else None
+        windows = None if settings.are_plain else Windows(queue, paths, accounts, wire, settings)
         self.windows = windows
         self.outages: ConnectionOutages | None = None
         if settings.backs_off:
             self.outages = ConnectionOutages(queue, paths, windows, self._retransmit, settings)
+            wire.min_timeout_ns = (settings.retransmission or Retransmission()).min_timeout_ns
         self.repeats = Repeats(queue, self._nodes, self.outages)
         self.are_plain = settings.are_plain
         self._conditions: object = None

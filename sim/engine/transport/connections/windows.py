@@ -1,4 +1,4 @@
-"""Hold a copy at its sender until the congestion window of its connection has let it out.
+"""Hold a copy at its sender until its connection's congestion window and send buffer let it out.
 
 The uplink serves the copy as if there were no window. Its last bit then leaves at the later of the
 two times. `sim.world.network.tcp` has the rules of the window.
@@ -7,15 +7,21 @@ two times. `sim.world.network.tcp` has the rules of the window.
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import Final
 
 from sim.engine.events.event_queue import EventQueue
 from sim.engine.transport.accounts import MessageAccounts
 from sim.engine.transport.copies import Departure
 from sim.engine.transport.paths import NetworkPaths
 from sim.engine.transport.wire import Wire
+from sim.protocol.units import SECOND_NS
 from sim.scenario.sections.connections import ConnectionSettings
 from sim.scenario.sections.protocols import Tcp
-from sim.world.network.tcp import Connection
+from sim.world.network.tcp import LARGEST_WINDOW_BYTES, Connection
+
+_LIGHT_SHARE: Final = 4
+"""A connection that carries less than a quarter of its send buffer in a second cannot fill it, as
+long as a round trip takes less than a second. Broadcasts and single copies each get a quarter."""
 
 
 class Windows:
@@ -37,19 +43,27 @@ class Windows:
         self._open: dict[tuple[int, int], dict[int, Connection]] = {}
         """By sender and receiver, and then by `Transmission.connection`."""
         self._waiting: dict[tuple[int, int], dict[Departure, None]] = {}
+        self._light_bytes = 0
+        """What may pass in a second without a look at the windows."""
+        if not settings.has_windows:
+            self._light_bytes = (settings.send_buffer_bytes or 0) // _LIGHT_SHARE
+        self._second = 0
+        self._sent_bytes: dict[int, int] = {}
+        self._earlier_bytes: dict[int, int] = {}
+        """What has left in this second and the one before, by sender and single receiver."""
 
     def new_connection(self, source: int, to: int, own: Tcp | None = None) -> Connection:
         """Return a new connection. Batches' `own` TCP settings override the network's."""
         most_bytes = self._most_bytes(source, to)
         if own is not None:
-            most_bytes = min(filter(None, (most_bytes, own.max_window_bytes)), default=None)
+            most_bytes = min(most_bytes, own.max_window_bytes or most_bytes)
             return Connection(own.initial_window, nagle=own.nagle, max_bytes=most_bytes)
         return self._settings.new_connection(most_bytes)
 
-    def _most_bytes(self, source: int, to: int) -> int | None:
-        """Return the window that loss allows a connection now, or None if it sets no limit."""
+    def _most_bytes(self, source: int, to: int) -> int:
+        """Return the window that loss and the send buffer allow a connection now."""
         if self._settings.congestion_control is None:
-            return None
+            return self._settings.send_buffer_bytes or LARGEST_WINDOW_BYTES
         nodes = self._paths.nodes
         loss_ppb = int(self._paths.tables.loss_ppb[nodes[source].region, nodes[to].region])
         trip_ns = self._paths.round_trip_ns(source, to, self._queue.now_ns)
@@ -57,11 +71,31 @@ class Windows:
 
     def launch(self, departure: Departure) -> None:
         """Launch the copies that have passed the uplink, each as soon as its window allows."""
+        if self._light_bytes and self._is_light(departure) and not self._waiting:
+            self._wire.launch(departure)
+            return
         self._wire.begin_flight(departure)
         for place in range(len(departure.targets)):
             if not self._hold_back(departure, place):
                 self._wire.launch_copies(departure, place, place + 1)
         self._wire.end_flight()
+
+    def _is_light(self, departure: Departure) -> bool:
+        """Count a departure, and return whether its connections are far from their send buffers.
+
+        Nearly all are, and following each of their copies would slow a large run down.
+        """
+        second = self._queue.now_ns // SECOND_NS
+        if second != self._second:
+            self._earlier_bytes = self._sent_bytes if second == self._second + 1 else {}
+            self._sent_bytes = {}
+            self._second = second
+        source = departure.source.id
+        to = departure.targets[0] if len(departure.targets) == 1 else source
+        key = source * len(self._paths.nodes) + to
+        sent_bytes = self._sent_bytes.get(key, 0) + departure.sent.size_bytes
+        self._sent_bytes[key] = sent_bytes
+        return max(sent_bytes, self._earlier_bytes.get(key, 0)) <= self._light_bytes
 
     def _hold_back(self, departure: Departure, place: int) -> bool:
         """Hold one copy until its window opens, or return False if it may leave at once."""

@@ -26,6 +26,7 @@ from sim.world.agents.kernels.requests import (
     has_detours,
     hold,
     is_answered,
+    is_passed_over,
     leased_at,
     lose,
     lose_refused,
@@ -156,7 +157,9 @@ def send(model: Any, slot: int, t: int) -> None:
     block.slot[0] = slot
     block.time_ns[0] = message.sent_ns = t
     enter(block, 0, message)
-    enter_sender(block, 0, model.contacts[message.source], message.attempt)
+    sender = model.contacts[message.source]
+    turn = 0 if is_passed_over(model, sender.secondary) else message.attempt
+    enter_sender(block, 0, sender, turn)
     if fails_over(message.ident, message.kind):
         block.to[0] = message.home
     send_all(model, 1)
@@ -444,7 +447,10 @@ def route(model: Any, node: int, keys: Any, place: int, t0: int) -> int:
                 receiver = model.contacts[message.target]
                 message.home = receiver.home
                 message.secondary = receiver.secondary
-            if gateway_of(message) == node:
+            host = gateway_of(message)
+            if message.attempt > 0 and is_passed_over(model, host):
+                host = message.home
+            if host == node:
                 known = message.receiver != UNKNOWN and message.created_ns > dated
                 if known or leased_at(model, message.target, t):
                     schedule(model.pending, codes.EGRESS, t, slot, node, 0)

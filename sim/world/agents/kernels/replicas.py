@@ -14,7 +14,7 @@ from sim.world.agents.kernels.requests import clear_lease_flags, fails_over, lea
 from sim.world.agents.kernels.ways import count_unqueued, link_delay
 from sim.world.agents.kinds import GRID_NS, LOOKUP_CAPABILITY, NEVER, PPB, RE_HOME
 from sim.world.agents.parameters import DENY, STALE_LIE
-from sim.world.agents.population import WRITTEN
+from sim.world.agents.population import LOTS, WRITTEN
 from sim.world.agents.state import codes
 from sim.world.agents.tables import FAILED_BACK, FAILED_OVER, LOST_WRITE, RE_HOMED, STALE
 from sim.world.kernels.events import SLOT, TIME_SHIFT, copy_entry, take_by_station
@@ -221,29 +221,24 @@ def count_records(model: Any, key: int, gateway: int, node: int) -> None:
 
 
 @inner
-def successor(model: Any, region: int, gateway: int, left: int) -> int:
+def successor(model: Any, agent: int, region: int, gateway: int, left: int) -> int:
     """Return the new secondary of an agent that moves, as `population.Neighbours.after` does."""
     registry = model.registry
-    order = registry.near[region]
-    own = registry.own[region]
-    place = -1
-    for i in range(own):
-        if order[i] == gateway:
-            place = i
-    in_same_zone = -1
-    for i in range(len(order)):
-        other = order[i]
-        if i < own and place >= 0:
-            other = order[(place + 1 + i) % own]
+    ident = model.population[agent].ident
+    chosen = np.int64(left)
+    lowest = NEVER
+    for other in registry.near[region]:
         if other == gateway or other == left or registry.known_down[other]:
             continue
-        if i >= own:
-            return int(other if in_same_zone < 0 else in_same_zone)
-        if registry.zone[other] != registry.zone[gateway]:
-            return int(other)
-        if in_same_zone < 0:
-            in_same_zone = other
-    return int(left if in_same_zone < 0 else in_same_zone)
+        if lowest < NEVER and model.links.region[other] != model.links.region[chosen]:
+            break
+        lot = scaled64(mix64(ident, gateway, other), LOTS)
+        if registry.zone[other] == registry.zone[gateway]:
+            lot += LOTS
+        if lot < lowest:
+            chosen = np.int64(other)
+            lowest = lot
+    return int(chosen)
 
 
 @inner
@@ -259,7 +254,8 @@ def move(model: Any, agent: int, gateway: int, boundary_ns: int) -> None:
         contact.secondary = first[agent, 1]
         model.counts.registry[gateway, FAILED_BACK, 0] += 1
     else:
-        contact.secondary = successor(model, model.links.region[gateway], gateway, contact.home)
+        region = model.links.region[gateway]
+        contact.secondary = successor(model, agent, region, gateway, contact.home)
         model.counts.registry[gateway, FAILED_OVER, 0] += 1
     contact.home = gateway
 
@@ -293,7 +289,7 @@ def publish_pass(model: Any, boundary_ns: int) -> None:
             model.registry.moved_ns[0] = boundary_ns
             left = contact.home
             contact.home = query_row.gateway
-            contact.secondary = successor(model, contact.region, query_row.gateway, left)
+            contact.secondary = successor(model, query_row.key, contact.region, contact.home, left)
             model.registry.records[query_row.key].moving_until_ns = 0
             model.counts.registry[query_row.gateway, RE_HOMED, 0] += 1
         else:

@@ -59,6 +59,12 @@ def gateway_of(message: Any) -> int:
 
 
 @inlined
+def is_passed_over(model: Any, secondary: int) -> bool:
+    """Return whether a retry takes an agent's home, because its secondary is known to be down."""
+    return bool(model.constants[0].moves != 0 and model.registry.known_down[secondary] != 0)
+
+
+@inlined
 def fails_over(ident: int, kind: int) -> bool:
     """Return whether a message or a query is the registration of an agent at a new gateway."""
     return bool(kind == kinds.REGISTRATION and ident & kinds.FAILOVER_ID_BIT != 0)

@@ -17,7 +17,13 @@ from sim.world.agents import kinds
 from sim.world.agents.kernels.blame import is_answered_falsely
 from sim.world.agents.kernels.downlinks import NS_BITS, receive, wire_ns
 from sim.world.agents.kernels.lanes import book_through
-from sim.world.agents.kernels.requests import completions, gateway_of, lose, lose_refused
+from sim.world.agents.kernels.requests import (
+    completions,
+    gateway_of,
+    is_passed_over,
+    lose,
+    lose_refused,
+)
 from sim.world.agents.kernels.stations import serve, set_service_times
 from sim.world.agents.kernels.ways import enter, over_links, paced_ns, schedule_all
 from sim.world.agents.kinds import MESSAGE
@@ -103,6 +109,13 @@ def locate_pass(model: Any, t0: int, t1: int) -> None:
         flush_batches(model, 0, node, old, locate(model, node, old, t0), t0, t1)
 
 
+@cold
+def pass_over_secondary(model: Any, message: Any) -> None:
+    """Address a retry to its receiver's home for the rest of its way, if the secondary is dead."""
+    if is_passed_over(model, message.secondary):
+        message.secondary = message.home
+
+
 @noinline
 def locate(model: Any, node: int, n: int, t0: int) -> int:
     """Put one gateway's resolved messages into batches; see `put_in_batches` for `n`."""
@@ -117,6 +130,8 @@ def locate(model: Any, node: int, n: int, t0: int) -> int:
             prefetch_next(row, keys, i)
             key = keys[i]
             message = row[key & SLOT]
+            if message.kind == MESSAGE and message.attempt > 0:
+                pass_over_secondary(model, message)
             host = gateway_of(message)
             if message.kind == MESSAGE and key & (NOTES << NOTE_SHIFT) and host != node:
                 block.key[count] = key

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from sim.world.agents.kernels.downlinks import wire_ns
+from sim.world.agents.kernels.downlinks import NS_BITS, wire_ns
 from sim.world.agents.kinds import PPB
 from sim.world.agents.state.codes import BLOCKED, LOST_ON_LINK
 from sim.world.agents.tables import RECEIVED_BYTES, SENT_BYTES
@@ -77,12 +77,23 @@ def paced_ns(links: Any, lane: int, ends: tuple[int, int], size: int, span: tupl
     """Return when a batch has passed its flow, if it is on the uplink during the times `span`.
 
     Each lane has one flow for each pair of nodes. A flow is a FIFO queue beside the uplink, so a
-    slow one delays only its own batches.
+    slow one delays only its own batches. It carries one TCP window per round trip, and an idle flow
+    lets a whole window out at once.
     """
     source, target = ends
     start_ns = max(links.flow_free_ns[lane, source, target], span[0])
     end_ns = start_ns + wire_ns(links.flow_bps[source, target], size)
     links.flow_free_ns[lane, source, target] = end_ns
+    if len(links.window_bytes) > 0:
+        here = links.region[source]
+        there = links.region[target]
+        trip_ns = max(1, links.median_ns[here, there] + links.median_ns[there, here])
+        if links.altered[source] or links.altered[target]:
+            trip_ns += links.extra_ns[source, target] + links.extra_ns[target, source]
+        bps = max(1, links.window_bytes[here, there] * NS_BITS // trip_ns)
+        acked_ns = max(links.acked_ns[lane, source, target], span[0]) + wire_ns(bps, size)
+        links.acked_ns[lane, source, target] = acked_ns
+        end_ns = max(end_ns, acked_ns - trip_ns)
     return int(max(end_ns, span[1]))
 
 

@@ -59,6 +59,10 @@ class Links(NamedTuple):
     """The limit of one flow by [source, target], or empty if no limit binds."""
     flow_free_ns: I64
     """When each flow has passed all its batches, by [lane, source, target]."""
+    window_bytes: I64
+    """The TCP window of one flow by pair of regions, or empty if there is no limit."""
+    acked_ns: I64
+    """When all batches of each flow are acknowledged, indexed like `flow_free_ns`."""
     region: I32
     """The region of each node."""
     median_ns: I64
@@ -106,7 +110,7 @@ def flow_limits(p: AgentParameters, network: NetworkTables) -> I64:
     if network.flow_bits_per_s is not None:
         own = network.flow_bits_per_s[region[:, None], region[None, :]]
         return np.where(own > 0, own, p.flow_bits_per_s).astype(np.int64)
-    nodes = len(region) if p.flow_bits_per_s < p.most_bits_per_s else 0
+    nodes = len(region) if p.flow_bits_per_s < p.most_bits_per_s or p.window_bytes else 0
     return np.full((nodes, nodes), p.flow_bits_per_s, np.int64)
 
 
@@ -118,6 +122,8 @@ def build_links(p: AgentParameters, network: NetworkTables) -> Links:
     return Links(
         flow_bps=flow_bps,
         flow_free_ns=np.zeros((3, *flow_bps.shape), np.int64),
+        window_bytes=np.array(p.window_bytes, np.int64).reshape(-1, len(network.regions)),
+        acked_ns=np.zeros((3, *flow_bps.shape), np.int64),
         region=region,
         median_ns=network.median_ns.copy(),
         spread_ns=network.spread_ns.copy(),

@@ -109,6 +109,7 @@ def _environment() -> Environment:
         "timed_targets": targets.TIMED,
         "verdict_text": verdict_text,
         "margin_text": margin_text,
+        "provider_headroom": targets.provider_headroom,
         "own_rate": target_edges.OWN_RATE,
     }
     templates.tests["outdated"] = _is_outdated

@@ -25,6 +25,8 @@ from sim.plots.style import COLOURS, INK, new_figure, style
 SIZE = "agents.workload.transactions.size"
 OWN_RATE = 0.011
 OWN_KIB = 5
+_PRIVATE_LINK = {"clouds.tunnels.bandwidth": "1000 Gbit/s"}
+"""Without it, every walk would end at Azure's VPN gateways instead of the machines."""
 _STEP = 1.1
 _MOST_STEPS = 12
 _LINK_BOUND_KIB_PER_S = 0.27
@@ -70,9 +72,8 @@ WALKS = (
 
 
 def _trial(walk: Walk, text: str, seed: int) -> dict[str, Any]:
-    changes = [
-        f"{key}={value}" for key, value in {**SHORT, **walk.settings, walk.key: text}.items()
-    ]
+    settings = {**SHORT, **_PRIVATE_LINK, **walk.settings, walk.key: text}
+    changes = [f"{key}={value}" for key, value in settings.items()]
     with tempfile.TemporaryDirectory() as out:
         result = sim.run(
             sim.load_scenario(DOCUMENTED, [*changes, f"seed={seed}"]), out, progress=False

@@ -9,7 +9,8 @@ import tempfile
 import time
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ProcessPoolExecutor
-from functools import partial
+from functools import cache, partial
+from math import floor
 from multiprocessing import get_context
 from typing import Any, NamedTuple
 
@@ -20,9 +21,11 @@ from notebooks.evidence import fingerprints
 from notebooks.evidence.fingerprints import Fingerprint
 from notebooks.evidence.measurement import Measurement
 from sim.experiments import recovery
-from sim.experiments.scorecard.catalogue import OFF, TARGETS
+from sim.experiments.scorecard.catalogue import OFF, TARGETS, limits_of
 from sim.experiments.scorecard.of_losses import LOSSES
+from sim.experiments.scorecard.of_runs import run_figures
 from sim.experiments.scorecard.timed import TIMINGS
+from sim.experiments.scorecard.verdicts import judge_all
 from sim.search.capacity.recovery import Disturbance, recovery_trial
 from sim.settings.fields import to_plain
 
@@ -50,6 +53,16 @@ def fingerprint() -> Fingerprint:
     designs = (DOCUMENTED, ON_TARGET)
     settings = [fingerprints.of_settings(sim.load_scenario(each)) for each in designs]
     return fingerprints.of(settings, runs=fingerprints.of_designs(*designs))
+
+
+@cache
+def provider_headroom() -> float:
+    """Return the margin of the agents in the stored run of Phase 7, rounded down to a tenth."""
+    served = judge_all(run_figures(sim.open_run(sim.experiments.example(DOCUMENTED))), limits_of())[
+        0
+    ]
+    assert "VPN gateway" in served.reason, "the pages name the limit that binds"
+    return floor(10 * served.margin) / 10
 
 
 def price_change_text(usd: int) -> str:

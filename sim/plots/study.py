@@ -148,7 +148,7 @@ def _caveat_notes(study: Study, points: Iterable[int]) -> list[str]:
     """Say what went wrong at the points that a figure marks with a cross, or lacks a value for."""
     marked = [point for point in points if study.caveats[point]]
     names = study.point_names()[1] if marked else []
-    notes = [f"{_CROSS_SIGN} {names[point]}: {study.caveats[point]}" for point in marked]
+    notes = [f"{_CROSS_SIGN} at {names[point]}: {study.caveats[point]}" for point in marked]
     if len(notes) <= _MOST_CAVEATS:
         return notes
     kinds = [kind for kind in GRAVE if any(kind in study.caveats[point] for point in marked)]

@@ -63,6 +63,8 @@ def test_the_whole_protocol_is_compiled() -> None:
         for path in (cache.PACKAGE / "protocol").glob("*.py")
         # Users subclass these, and so do the labels of their programs.
         if path.stem not in ("__init__", "rules", "dag_rules", "words", "invariant", "packets")
+        # These run once per epoch, and their rules subclass the interfaces that users do.
+        if path.stem not in ("policies", "weighted_voting", "adaptive_quorum")
     }
     assert protocol <= set(cache.MODULES)
 

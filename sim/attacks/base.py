@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal, NamedTuple, TypeAlias
 from sim.attacks.same_kind import EntryPeriod, SameKind
 from sim.attacks.sybils import Attackers
 from sim.attacks.triggers import When
-from sim.protocol.effects import Broadcast, Committed, Effect, Send
+from sim.protocol.effects import Broadcast, Committed, Effect, PersistentState, Send
 from sim.protocol.events import Event
 from sim.protocol.messages import Message, Proposal, TimeoutMessage, VoteMessage
 from sim.protocol.types import Block, Operation, PayloadRef, Vote
@@ -90,9 +90,10 @@ class Coalition:
     `transactions(batch)` returns the agent and the sending time of each transaction in a batch that
     is not yet committed, as any validator that holds the batch can read them.
 
-    `copy(me)` creates a second core for a member, at genesis. `sign(me, message)` and
-    `sign_operation` sign a member's own statement at no simulated cost. All three raise
-    PermissionError for a validator outside the coalition.
+    `copy(me)` creates a second core for a member, at genesis. `clone(me)` creates one in the
+    member's current state, and returns it with the state to pass in its first event, `Restarted`.
+    `sign(me, message)` and `sign_operation` sign a member's own statement at no simulated cost. All
+    four raise PermissionError for a validator outside the coalition.
     """
 
     def __init__(
@@ -113,7 +114,9 @@ class Coalition:
         timer_ns: int = 0,
         is_relayed: Callable[[Message], bool] | None = None,
         is_coded: Callable[[Message], bool] | None = None,
+        clone: Callable[[int], tuple[Validator, PersistentState | None]] | None = None,
     ) -> None:
+        self._clone = clone
         self._is_relayed = is_relayed
         self._is_coded = is_coded
         self.weights = weights
@@ -144,6 +147,9 @@ class Coalition:
 
     def copy(self, me: int) -> Validator:
         return self._copy(self._member(me))
+
+    def clone(self, me: int) -> tuple[Validator, PersistentState | None]:
+        return (self.copy(me), None) if self._clone is None else self._clone(self._member(me))
 
     def sign(self, me: int, message: Message) -> Message:
         return self._sign(self._member(me), message)

@@ -82,10 +82,11 @@ class DoubledValidators(ValidatorAttack):
     decides = EVERYTHING
     # What is recorded of second copies. Their certificates and commits are as real as any other.
     observed: ClassVar[tuple[type[Any], ...]] = (Certified, Certificate, Committed)
+    starts_at_genesis: ClassVar[bool] = False
 
     def prepare(self) -> None:
         self._second: dict[int, Validator] = {}
-        self._disk: dict[int, PersistentState] = {}
+        self._disk: dict[int, PersistentState | None] = {}
         self._timers: dict[int, dict[str, Armed]] = {}
         self._same_kind = self.coalition.same_kind
         self._sent: dict[tuple[int, int], deque[object]]
@@ -98,8 +99,10 @@ class DoubledValidators(ValidatorAttack):
     def begin(self, me: int, now_ns: int) -> list[Edited]:
         self._timers[me] = {}
         if me not in self._second:
-            self._second[me] = self.coalition.copy(me)
-            return self._run_second_copy(me, events.Started(), now_ns)
+            if self.starts_at_genesis or not now_ns:
+                self._second[me] = self.coalition.copy(me)
+                return self._run_second_copy(me, events.Started(), now_ns)
+            self._second[me], self._disk[me] = self.coalition.clone(me)
         return self._run_second_copy(me, events.Restarted(self._disk.get(me)), now_ns)
 
     def receive(self, me: int, event: Event, now_ns: int) -> list[Edited] | None:
@@ -213,6 +216,9 @@ class Twins(DoubledValidators):
     sides meet. With less weight, at most one side makes progress and the other catches up later.
     The attackers propose the transactions of both sides, so the split does not censor anybody.
 
+    The second copy starts from the validator's current state, as if from a copy of its disk, so it
+    contradicts nothing that the validator signed before the attack.
+
     Several entries of one coalition split the network together. An entry that states nothing about
     the sides takes those of an entry that acts at the same time.
     """
@@ -319,6 +325,7 @@ class LongRange(DoubledValidators):
     kind: Literal["long_range"]
     # Monitors do not see the second copies' certificates: no honest validator is in their epochs.
     observed = ()
+    starts_at_genesis = True
     victims: End
     """The validators to which the alternative history is presented."""
 

@@ -21,7 +21,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-from sim.engine.lifecycle.pickling import DamagedImage, read_image, write_image
+from sim.engine.pickling import DamagedImage, read_image, write_image
 from sim.live.codec import STATE, Codec, decode, encode, many, one_of, optional, record
 from sim.live.plan import LiveError
 from sim.protocol.events import (

@@ -5,8 +5,10 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
+import polars as pl
 import pytest
 
+import sim
 from sim.attacks.twins import Twins, halves
 from sim.engine.build import Replicate
 from tests.attacks.effects import CASES, VIOLATED, one_of_each, owned
@@ -197,3 +199,38 @@ def test_a_transaction_ends_once_though_two_branches_commit_it(tmp_path: Path) -
     assert done.metric("lost_messages") == 0
     ended = sum(row["count"] for row in done.rows("latency", kind="transaction"))
     assert 0 < ended <= done.metric("transactions_committed")
+
+
+@pytest.mark.fixed_leaders
+@pytest.mark.integration
+def test_a_late_twin_is_not_convicted_for_the_time_before_its_attack(tmp_path: Path) -> None:
+    done = ran(
+        tmp_path,
+        duration="3 s",
+        validators={"count": 7},
+        clients={"rate": "20 /s"},
+        quorum={"adaptive": False},
+        consensus={"timer_base": "300 ms", "min_block_interval": "200 ms", "leader": "round_robin"},
+        adversaries=[owned("twins", 0, 1, 2, 3, 4, start="1 s")],
+        expect=VIOLATED,
+    )
+    assert done.verdict == "met"
+    assert done.rows("evidence") == []
+    assert all(row["view"] > 1 for row in done.rows("blocks") if row["proposed_ns"] >= SECOND)
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("kind", slow_after(2, ["hotstuff", "tendermint", "pbft", "bullshark"]))
+def test_a_late_twin_of_a_baseline_forks_from_its_current_height(kind: str, tmp_path: Path) -> None:
+    settings = {
+        "duration": "4 s",
+        "protocol": {"kind": kind},
+        "validators": {"count": 4, "placement": [WEST]},
+        "clients": {"rate": "50 /s"},
+        "consensus": {"timer_base": "200 ms", "min_block_interval": "50 ms"},
+        "adversaries": [owned("twins", 0, 1, start="1 s")],
+        "expect": VIOLATED,
+    }
+    run = sim.run(settings, tmp_path)
+    assert run.verdict == "met"
+    assert run.frame("blocks").filter(pl.col("proposed_s") >= 1)["height"].min() > 1

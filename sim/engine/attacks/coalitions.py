@@ -12,13 +12,37 @@ from sim.attacks.same_kind import SameKind
 from sim.engine.attacks.attach import TimedAttack
 from sim.engine.faults.resolve import attack_key, ends, members_of, same_kind_as
 from sim.engine.genesis import Census
+from sim.engine.pickling import duplicate
+from sim.engine.programs.core import ProgramValidator
+from sim.engine.transport.node import state_machine_of
 from sim.engine.validators.driver import Driver
+from sim.protocol.effects import PersistentState
+from sim.protocol.gate import Gate
+from sim.protocol.hosting.electorate import Electorate
+from sim.protocol.ledger import Ledger
+from sim.protocol.pacemaker import ConsensusParameters
+from sim.protocol.types import QC, TC, Block, EpochParameters
 from sim.protocol.validator import Validator
+from sim.protocol.words import Word
 from sim.scenario.coalitions import are_allied, places_of_same_kind
 from sim.scenario.model import Scenario
 
 if TYPE_CHECKING:
     from sim.world.agents.model import AgentModel
+
+_SHARED = (
+    Ledger,
+    Electorate,
+    Gate,
+    ConsensusParameters,
+    EpochParameters,
+    Block,
+    QC,
+    TC,
+    Word,
+    type,
+)
+"""What all validators of a run share or never change, so that a clone needs no copy of it."""
 
 
 def stream_name(scenario: Scenario, census: Census, place: int) -> str:
@@ -76,6 +100,7 @@ def join_coalitions(
             key=census.key(stream_name(scenario, census, timed.place)),
             select=partial(ends, census=census),
             copy=partial(_create_twin, driver, validators),
+            clone=partial(_clone, driver),
             sign=driver.signatures.sign,
             sign_operation=driver.signatures.sign_operation,
             actors=sorted(node for each in joint for node in nodes_of[each]),
@@ -108,3 +133,16 @@ def _create_twin(driver: Driver, validators: dict[int, Any], me: int) -> Validat
     twin = Validator(me, original.parameters, original.ledger)
     driver.nodes[me].copies.append(twin)
     return twin
+
+
+def _clone(driver: Driver, me: int) -> tuple[Any, PersistentState | None]:
+    """Return a copy of a validator's state machine as it is now, and its voting state."""
+    node = driver.nodes[me]
+    original = state_machine_of(node)
+    if isinstance(original, ProgramValidator):
+        return original.clone(), None
+    clone = duplicate(original, _SHARED)
+    if not isinstance(clone, Validator):
+        return clone, None
+    node.copies.append(clone)
+    return clone, clone.safety.state(clone.chain.high_qc, clone.timeouts.last_tc)

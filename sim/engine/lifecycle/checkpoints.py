@@ -24,7 +24,7 @@ from typing import Any, NamedTuple
 from sim.compiled.finder import core
 from sim.engine.build import Replicate
 from sim.engine.lifecycle.own_code import own_modules
-from sim.engine.lifecycle.pickling import DamagedImage, read_image, write_image
+from sim.engine.pickling import DamagedImage, read_image, write_image
 from sim.record.folder.runs import RunError
 from sim.record.folder.signatures import sign_checkpoint
 from sim.record.folder.store import write_json

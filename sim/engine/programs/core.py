@@ -125,6 +125,13 @@ class ProgramValidator:
         """Return a second state machine with this validator's identity, with an empty disk."""
         return ProgramValidator(self.host, self.me, 1)
 
+    def clone(self) -> ProgramValidator:
+        """Return a second state machine with this validator's identity and a copy of its disk."""
+        clone = self.twin()
+        clone._disk = self._disk | self._unwritten
+        clone._chain = self._chain.copy()
+        return clone
+
     def erase(self) -> None:
         """Empty the disk while the validator is down."""
         self._disk = {}

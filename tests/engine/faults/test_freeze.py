@@ -8,7 +8,7 @@ import pytest
 
 import sim
 from sim.engine.build import build
-from sim.engine.lifecycle.pickling import read_image, write_image
+from sim.engine.pickling import read_image, write_image
 from sim.engine.transport.node import state_machine_of
 from sim.live.plan import obstacles
 from sim.record.tables.recorder import NullRecorder

@@ -13,7 +13,7 @@ import pytest
 import sim
 from sim.analysis.story.headlines import headlines
 from sim.engine.lifecycle import checkpoints
-from sim.engine.lifecycle.pickling import read_image, write_image
+from sim.engine.pickling import read_image, write_image
 from sim.engine.run import ReplicateIndex, StopRequest, replicate, run
 from sim.study.runner import WorkerPool, resume_study
 from sim.world.pages import fresh_bytes

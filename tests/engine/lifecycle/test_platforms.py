@@ -7,7 +7,7 @@ import mmap
 
 import pytest
 
-from sim.engine.lifecycle import pickling
+from sim.engine import pickling
 from sim.world.pages import PAGE, fresh_bytes
 
 

@@ -13,7 +13,7 @@ import pytest
 
 from sim.engine.build import build
 from sim.engine.events.loop import Loop
-from sim.engine.lifecycle.pickling import read_image, write_image
+from sim.engine.pickling import read_image, write_image
 from sim.engine.probe import Probe
 from sim.engine.transport.accounts import MessageTrace
 from sim.engine.transport.draws import FEW

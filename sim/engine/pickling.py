@@ -1,7 +1,7 @@
 """Write a running simulation to one file and read it back: a pickle, plus its large arrays.
 
 Arrays that shared memory share it again after reading, and memory that was never written takes no
-space in the file and stays untouched.
+space in the file and stays untouched. `duplicate` copies a part of a simulation in the same way.
 """
 
 from __future__ import annotations
@@ -152,10 +152,39 @@ def read_image(path: Path, outside: object) -> Any:
             arrays.append(fresh_bytes(size))
             for at in filled:
                 file.readinto(arrays[-1][at : at + _CHUNK].data)
-        reader = Reader(file, buffers=arrays)
-        value = reader.load()
-        while nodes := reader.load():
-            for node, *held in nodes:
-                for name, each in zip(NODE_FIELDS, held, strict=True):
-                    setattr(node, name, each)
-        return value
+        return _load_all(Reader(file, buffers=arrays))
+
+
+def _load_all(reader: pickle.Unpickler) -> Any:
+    """Read what `_Writer.dump_all` has written."""
+    value = reader.load()
+    while nodes := reader.load():
+        for node, *held in nodes:
+            for name, each in zip(NODE_FIELDS, held, strict=True):
+                setattr(node, name, each)
+    return value
+
+
+def duplicate(value: Any, shared: tuple[type, ...]) -> Any:
+    """Return a deep copy that refers to the same instances of the `shared` classes.
+
+    Unlike `copy.deepcopy`, this copies compiled classes, and block trees of any depth.
+    """
+    kept: list[object] = []
+
+    class Writer(_Writer):
+        def persistent_id(self, each: object) -> int | None:
+            if not isinstance(each, shared):
+                return None
+            kept.append(each)
+            return len(kept) - 1
+
+    class Reader(pickle.Unpickler):
+        def persistent_load(self, place: int) -> object:
+            return kept[place]
+
+    file = io.BytesIO()
+    writer = Writer(file, outside=object())
+    writer.dump_all(value)
+    file.seek(0)
+    return _load_all(Reader(file, buffers=[bytearray(each.raw()) for each in writer.buffers]))

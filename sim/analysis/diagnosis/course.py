@@ -198,6 +198,17 @@ class RunCourse:
             is_open &= effect.passes > 0
         return is_open
 
+    def twin_splits(self, time_ns: int) -> list[tuple[Mask, Mask, Mask]]:
+        """Return the two sides and the twins of each partition by twins at a time."""
+        twins = np.zeros(self.size, np.bool_)
+        for period in self.periods_between(time_ns, time_ns):
+            if period.is_attack and period.kind == "twins":
+                twins[list(period.nodes)] = True
+        cuts = (rule for cause, rule in self.rules_at(time_ns) if cause.section == "adversaries")
+        distinct = dict.fromkeys((rule.sources, rule.destinations) for rule in cuts)
+        sides = [(self._mask(first), self._mask(second)) for first, second in distinct]
+        return [(first, second, twins & ~first & ~second) for first, second in sides]
+
     @cached_property
     def tables(self) -> NetworkTables:
         """The delays and limits of the network itself, between the validators' regions."""

@@ -85,6 +85,7 @@ class Situation:
         self._timer_ns = course.recorded.timer_ns
         self._periods = _merge_periods(course.periods_between(at_ns, at_ns))
         self.links = course.links(at_ns)
+        self._twin_splits = course.twin_splits(at_ns)
 
     def who(self, nodes: Sequence[int]) -> str:
         """Name some validators with their share of the weight."""
@@ -127,6 +128,9 @@ class Situation:
                 # A vote may have a single receiver. If an attacker's messages reach only some
                 # peers, a few views may pass without one although it votes in each.
                 sends_none &= ~self.activity.sends_a_part(self._others(period.nodes))
+                # A twin's copy sends no vote to a collector on the other side, although it votes.
+                for _, _, twins in self._twin_splits:
+                    sends_none &= ~twins
             silent |= self._mask(period.nodes) & sends_none
         mask: Mask = silent & ~self.down & (self.weights > 0)
         return mask
@@ -154,14 +158,27 @@ class Situation:
 
     @cached_property
     def _peers(self) -> Mask:
-        """Which running validators can exchange messages, directly or along a graph of peers."""
+        """Which running validators can exchange messages, directly or along a graph of peers.
+
+        A twin has links to both sides of its partition, but no vote passes between its copies. Each
+        validator therefore gets its best choice of peers without one side, or without the twins.
+        """
+        choices = [~self.down]
+        for split in self._twin_splits:
+            choices = [members & ~left_out for members in choices for left_out in split]
+        peers = np.array([self._peers_among(members) for members in choices])
+        heaviest = (peers @ (self.weights * ~self.silent)).argmax(axis=0)
+        mask: Mask = peers[heaviest, np.arange(len(self.weights))]
+        return mask
+
+    def _peers_among(self, members: Mask) -> Mask:
         if self._course.has_graph:
             peers = np.zeros((len(self.weights),) * 2, np.bool_)
-            for group in self.groups:
+            for group in self._groups_of(members & self._is_present):
                 peers |= np.outer(group, group)
             return peers
         is_open = self._course.open_links(self.at_ns)
-        return is_open & is_open.T & np.outer(~self.down, ~self.down)
+        return is_open & is_open.T & np.outer(members, members)
 
     @cached_property
     def _reaches(self) -> F64:

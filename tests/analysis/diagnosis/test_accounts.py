@@ -123,6 +123,27 @@ def test_only_the_side_without_a_quorum_is_cut_off(tmp_path: Path) -> None:
     assert found == {(FailureKind.CUT_OFF, 2), (FailureKind.CUT_OFF, 6)}
 
 
+@pytest.mark.parametrize(
+    "peers", [{}, {"dissemination": {"kind": "gossip", "fanout": 4}}], ids=["direct", "gossip"]
+)
+def test_twins_do_not_join_two_sides_without_a_quorum(
+    peers: dict[str, Any], tmp_path: Path
+) -> None:
+    """Each side has three of seven validators, and a copy of the twin."""
+    settings = {
+        "duration": "6 s",
+        "quorum": {"adaptive": False},
+        "validators": {"count": 7, "placement": ["aws:us-east-1"]},
+        "consensus": {"timer_base": "300 ms", "min_block_interval": "200 ms", **peers},
+        "adversaries": [{"kind": "twins", "nodes": {"ids": [0]}, "start": "1 s", "end": "3 s"}],
+    }
+    account = worst(sim.run(settings, tmp_path)).account
+    assert account.without_quorum == ((10**9, 3 * 10**9),)
+    assert [(each.failure, len(each.validators)) for each in account.absences] == [
+        (FailureKind.CUT_OFF, 3)
+    ]
+
+
 def test_the_text_and_the_viewer_give_each_view_its_own_reason(tmp_path: Path) -> None:
     late = attack("delay_proposals", nodes={"ids": [5]}, amount="1 s")
     run = run_of(tmp_path, faults=[fault("crash", nodes={"ids": [4]})], adversaries=[late])

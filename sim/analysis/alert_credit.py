@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias
 
 from sim.analysis.diagnosis import Cause, diagnose
 from sim.monitor.alerts import OPEN
-from sim.monitor.progress import Liveness
 from sim.record.folder.runs import Run
 
 if TYPE_CHECKING:
@@ -51,9 +50,8 @@ class AlertCredit:
         self._end_ns = end_ns
         self._budget_s = budget_s
 
-    def of(self, entry: Cause, fired: Sequence[Alert]) -> CreditedAlerts:
+    def of(self, entry: Cause, alerts: Sequence[Alert]) -> CreditedAlerts:
         """Return the first of some alerts that an entry of the scenario has caused."""
-        alerts = [each for each in fired if not _restates_an_expectation(each)]
         if not alerts:
             return CreditedAlerts([], [])
         until_ns = max(self._period_of(each)[1] for each in alerts)
@@ -89,11 +87,6 @@ class AlertCredit:
             if each["fired_ns"] <= to_ns and (each["fired_ns"] >= from_ns or not is_resolved):
                 return True
         return False
-
-
-def _restates_an_expectation(alert: Alert) -> bool:
-    """Return whether an alert only says that a bound of `expect` on liveness was exceeded."""
-    return (alert["metric"], alert["series"]) == ("violations", Liveness.name)
 
 
 def _earliest(alerts: Sequence[Alert]) -> list[Alert]:

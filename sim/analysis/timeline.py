@@ -31,6 +31,7 @@ from sim.record.metrics.service import ServiceOutage
 from sim.record.metrics.unfinished import CommitWaits
 from sim.scenario.model import Scenario
 from sim.scenario.names import Names
+from sim.settings.alerting import OF_THE_GLOBAL_VIEW
 from sim.settings.user_code.own import is_own
 
 Rows: TypeAlias = list[dict[str, Any]]
@@ -62,7 +63,8 @@ class ThreatTimeline:
 
     Accusations, punishments and exclusions are those of its own validators. Alerts, levels and
     gaps are those of the whole network, until this one has ended and another one begins. An alert
-    counts only if a control run without this one does not fire it.
+    counts only if operators could watch its metric, and a control run without this one does not
+    fire it.
 
     Attributes:
         attack_ns: When it began, counted from the start of the run.
@@ -159,7 +161,8 @@ def _timelines(
     if (ended := table("runs")).is_empty():
         raise RunError(f"{run.path.name}: no replicate has ended, the run {run.standing}")
     end_ns = ended["simulated_ns"][0]
-    rows = {name: table(name).to_dicts() for name in ("alerts", "levels", "epochs", "validators")}
+    rows = {name: table(name).to_dicts() for name in ("levels", "epochs", "validators")}
+    rows["alerts"] = _seen_by_operators(table("alerts"), scenario)
     commits = sorted(table("blocks").filter(status="committed")["committed_ns"])
     waits = CommitWaits.of(commits, table("idle").lazy()).until(end_ns)
     tables = partial(run.table, point=point, replicate=replicate)
@@ -203,6 +206,16 @@ def _timelines(
         named = ", ".join(map(names.short, sorted(party.spans)))
         own = replace(own, shared_ns=min(beside, default=None), validator_names=named)
         yield replace(own, name=_given_name(scenario, party))
+
+
+def _seen_by_operators(alerts: pl.DataFrame, scenario: Scenario) -> Rows:
+    """Leave out the alerts whose rules need the simulator's global view."""
+    hidden = {
+        rule.name
+        for rule in scenario.alert_rules()
+        if rule.metric in OF_THE_GLOBAL_VIEW or rule.per in OF_THE_GLOBAL_VIEW
+    }
+    return [row for row in alerts.to_dicts() if row["rule"] not in hidden]
 
 
 def _outages_of(party: _Party, outages: list[ServiceOutage], until_ns: int) -> list[ServiceOutage]:

@@ -537,9 +537,10 @@ def timeline(*results: ResultLike) -> pl.DataFrame:
     went offline during an outage, `recovered_s` is null and `recovery_unknown` says why.
 
     `alerted_s` is the first alert that a control run without the row's attack or fault does not
-    fire, and `other_alerts` names the earlier ones that it fires too. A missed expectation is no
-    alert. If `no_control` is not empty, the first alert may have another cause: the control run
-    would have taken too long (`cost`), or the run cannot be repeated here.
+    fire, and `other_alerts` names the earlier ones that it fires too. Alerts that need the
+    simulator's global view, such as `invariant_broken`, do not count. If `no_control` is not empty,
+    the first alert may have another cause: the control run would have taken too long (`cost`), or
+    the run cannot be repeated here.
 
     Args:
         results: Results of runs or studies, or their folders.

@@ -53,6 +53,8 @@ OF_THE_LEDGER = (
     *("members_lost", "proven_weight", "missed_weight"),
 )
 """The metrics that only the main protocol has."""
+OF_THE_GLOBAL_VIEW = ("violations", "consensus_lost", "unaccounted_messages")
+"""The metrics that need the simulator's global view, so that no operator could watch them."""
 
 RULE_NAME = Text(60, r"[a-z][a-z0-9_]*", "a name of lower-case letters, digits and _")
 Severity: TypeAlias = Literal["info", "warning", "critical"]

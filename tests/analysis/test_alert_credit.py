@@ -94,3 +94,16 @@ def test_an_alert_is_discounted_only_for_the_row_whose_control_run_fires_it(late
     text = shown(pl.concat([row, other.with_columns(other_alerts=pl.lit(""))]))
     assert text.count("Not counted") == 1
     assert "Not counted for scenario: lazy vote (4), since" in text
+
+
+def test_a_fork_that_only_the_simulator_sees_is_not_detected(tmp_path: Path) -> None:
+    attack = owned("twins", 0, 1, 2, 3, 4, start="1 s")
+    expect = [{"safety": "violated"}]
+    done = on_disk(
+        tmp_path, duration="4 s", validators={"count": 7}, adversaries=[attack], expect=expect
+    )
+    assert done.rows("alerts", rule="invariant_broken")
+    course = timeline.course(done.run)
+    assert course.detected_ns is None
+    assert "invariant_broken" not in course.alert + course.other_alerts
+    assert "messages_lost" not in course.alert + course.other_alerts

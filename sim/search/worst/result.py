@@ -294,7 +294,10 @@ class Worst(Answer):
     def _price(self) -> str:
         goal = GOALS[self.request.goal]
         best = self.best
-        judged = [each for each in self.tried if not each.aims_at_halt]
+        # The scenario's own attack may have succeeded with more stake than the request allows.
+        most_stake = (self.request.stake_ppm or PPM) / PPM
+        tried = [each for each in self.tried if not each.reached or each.stake <= most_stake]
+        judged = [each for each in tried if not each.aims_at_halt]
         if best is None and self.rules_tried and not judged:
             return (
                 f"No attack was found to {goal}. The search tried "
@@ -305,7 +308,7 @@ class Worst(Answer):
                 "No attack was confirmed at full size. The best attack in the small network was "
                 f"this one: {self.candidate.describe()}."
             )
-        if best is None and not judged and self.tried and self.exit_code == MET:
+        if best is None and not judged and tried and self.exit_code == MET:
             return f"No attack was found to halt the chain, and so to {goal}. {_NO_PROOF}"
         if best is None and not judged:
             return "There is no answer, because no attack has been tried to its end."
@@ -316,7 +319,7 @@ class Worst(Answer):
                 most += f", or {staked.means}"
             return f"No attack was found to {goal} with up to {most}. {_NO_PROOF}"
         if best is None:
-            stakes = [each.stake for each in self.tried]
+            stakes = [each.stake for each in tried]
             return (
                 f"No attack was found to {goal} with up to {share_text(max(stakes))} of the stake. "
                 f"The search tried {plural(len(stakes), 'attack')}, "
@@ -404,8 +407,8 @@ class Worst(Answer):
         shown = self.best or self.candidate
         if shown is not None:
             lines += _attack_lines(shown, self.request.goal)
-        if prices := [_price_text(each) for each in self.front()]:
-            lines.append(("resources", "\nor ".join(prices)))
+        if self.best is not None:
+            lines.append(("resources", _price_text(self.best)))
         if self.best and self.slowdowns and self.best.how != self._slowest.sentences():
             lines.append(("also found", self._slowest.summary()))
         used = () if shown is None else shown.powers

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -50,3 +51,16 @@ def test_a_fault_that_the_attack_does_not_need_is_left_out(tmp_path: Path) -> No
     assert "crash" not in repr(found)
     assert not sim.load_scenario(found.scenario_file).faults
     assert shows("halt", found.scenario_file)
+
+
+def test_an_attack_with_more_than_the_given_stake_is_not_part_of_the_answer(tmp_path: Path) -> None:
+    """The scenario's own attack halts the chain, with half of the stake."""
+    found = search(silent(0, 2), tmp_path, seeds=1, stake="10 %")
+    (own,) = found.tried
+    assert (own.reached, own.stake) == (True, 0.5)
+    assert "50 %" not in found.answer()
+    weak = replace(own, stake=0.1, outcomes=(replace(own.outcomes[0], reached=False),))
+    lines = dict(replace(found, best=weak).card().lines)
+    assert lines["answer"].startswith("With 10 % of the stake")
+    assert lines["resources"].startswith("10 % of the stake")
+    assert "50 %" not in lines["resources"]

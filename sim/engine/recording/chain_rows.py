@@ -121,7 +121,7 @@ class ChainRows:
     ) -> None:
         self.sizes = sizes
         self.pauses = pauses
-        self._conduct = conduct
+        self.conduct = conduct
         self._chained = chained
         self._rows = rows
         self._row = rows.append_row
@@ -342,8 +342,8 @@ class ChainRows:
         tc = seen.tc
         if self._first_seen("tc", tc.epoch, tc.view):
             self._write_cert("timeout", node, now_ns, tc, NO_ID, len(tc.timeouts), seen.weight)
-            if self._conduct is not None:
-                self._conduct.record_failed_view(node, now_ns, tc)
+            if self.conduct is not None:
+                self.conduct.record_failed_view(node, now_ns, tc)
 
     def _write_cert(
         self, kind: str, node: int, now_ns: int, of: QC | TC, block: str, signers: int, weight: int
@@ -426,8 +426,8 @@ class ChainRows:
             self._split = True
         if self._ledger is not None:
             self._record_stake_changes(block, self._ledger, now_ns)
-        if self._conduct is not None:
-            self._conduct.record_votes(block, now_ns)
+        if self.conduct is not None:
+            self.conduct.record_votes(block, now_ns)
         for each in self._later:
             if each.root_height == block.height:
                 self.record_epoch(replace(each, root=block.id), now_ns)
@@ -729,8 +729,8 @@ class ChainRows:
         self._count_rejection(node, "rejected", seen.what, seen.reason)
         if seen.reason in PEER_METRICS:
             self.suspects[PEER_METRICS[seen.reason], str(seen.sender)] += 1
-        if seen.reason == "invalid_signature" and self._conduct is not None:
-            self._conduct.count_invalid_signature(node, seen.sender)
+        if self.conduct is not None:
+            self.conduct.count_rejection(node, seen)
 
     def _on_dropped(self, node: int, now_ns: int, seen: Dropped) -> None:
         self._count_rejection(node, "dropped", seen.queue, seen.reason, seen.dropped)
@@ -744,8 +744,8 @@ class ChainRows:
         self._closed_ns = now_ns
         self.pauses.close_second(now_ns)
         second = (now_ns - 1) // SECOND_NS
-        if self._conduct is not None:
-            self._conduct.close_second(second)
+        if self.conduct is not None:
+            self.conduct.close_second(second)
         written: dict[str, Sequence[Any]] = {
             "commits": self._commits,
             "views": self._views,

@@ -1,22 +1,30 @@
-"""Record what operators can observe of other validators: votes, failed views and bad signatures.
+"""Record what operators can observe of other validators: votes, failed views and messages.
 
 Nothing here knows who attacks. Votes are read from committed blocks, leaders from the public
-schedule, and the sender of a bad signature from the authenticated connection that carried it.
+schedule, and the sender of a message from the authenticated connection that carried it.
 """
 
 from __future__ import annotations
 
-from typing import Any
+import sys
+from functools import cache
+from typing import Any, Final
 
 from sim.engine.events.row_stream import RowStream
 from sim.engine.transport.node import Node, state_machine_of
 from sim.monitor.base import NOBODY
+from sim.protocol.effects import Rejected
+from sim.protocol.messages import Proposal, TimeoutMessage, VoteMessage, kind_of
 from sim.protocol.types import TC, Block
 from sim.record.tables.definitions import table_of
 
+_ROUTINE: Final = ("late", "wrong_epoch")
+"""The reasons for a rejection that every change of view or epoch brings."""
+_name_of: Final = cache(kind_of)
+
 
 class ConductRows:
-    """Writes the tables `votes`, `failed_views` and `invalid_signatures` of the main protocol."""
+    """Writes `votes`, `failed_views`, `receipts`, `peer_rejections` and `invalid_signatures`."""
 
     def __init__(self, rows: RowStream, nodes: list[Node]) -> None:
         self._rows = rows
@@ -24,6 +32,11 @@ class ConductRows:
         self._keeps_votes = rows.keeps("votes")
         self._invalid: dict[tuple[int, int], int] = {}
         """The messages with an invalid signature in this second, by receiver and sender."""
+        self._rejected: dict[tuple[int, str, str], int] = {}
+        """The other rejections of this second, by sender, kind and reason."""
+        self.keeps_receipts = rows.keeps("receipts")
+        self._receipts: dict[tuple[int, type, bool, int, int], list[int]] = {}
+        """The arrival times of this second's copies, by the other columns of `receipts`."""
 
     def record_votes(self, block: Block, now_ns: int) -> None:
         """Write the votes that a block has put on the chain."""
@@ -48,12 +61,61 @@ class ConductRows:
             next_leader=validator.leader(tc.view + 1) if knows_leaders else NOBODY,
         )
 
-    def count_invalid_signature(self, node: int, sender: int) -> None:
-        """Count a message that `node` has rejected for its signature."""
-        self._invalid[node, sender] = self._invalid.get((node, sender), 0) + 1
+    def count_rejection(self, node: int, seen: Rejected) -> None:
+        """Count a message that `node` has rejected."""
+        if seen.reason == "invalid_signature":
+            self._invalid[node, seen.sender] = self._invalid.get((node, seen.sender), 0) + 1
+        elif seen.reason not in _ROUTINE:
+            key = (seen.sender, seen.what, seen.reason)
+            self._rejected[key] = self._rejected.get(key, 0) + 1
+
+    def count_receipt(self, node: int, sender: int, message: Any, valid: bool, now_ns: int) -> None:
+        """Count a message that `node` has received. `valid` says whether its signatures hold."""
+        kind = type(message)
+        if sender == node and kind is not VoteMessage:
+            return
+        signed: Any = None
+        signer = NOBODY
+        if kind is VoteMessage:
+            signed = message.vote
+            signer = signed.voter
+        elif kind is Proposal:
+            signed = message.block
+            signer = signed.proposer
+        elif kind is TimeoutMessage:
+            signed = message.timeout
+            signer = signed.signer
+            # Timeouts are handed over in batches, so the time of a single one is not known.
+            now_ns = -1
+        if valid and signer == sender and 0 <= signed.epoch | signed.view <= sys.maxsize:
+            key = (sender, kind, valid, signed.epoch, signed.view)
+        else:
+            key = (sender, kind, valid, -1, -1)
+            now_ns = -1
+        times_ns = self._receipts.get(key)
+        if times_ns is None:
+            self._receipts[key] = [now_ns]
+        else:
+            times_ns.append(now_ns)
 
     def close_second(self, second: int) -> None:
         """Write the counts of a second that has ended."""
-        counts = [(second, node, sender, n) for (node, sender), n in self._invalid.items()]
-        self._rows.append_rows("invalid_signatures", table_of("invalid_signatures").names, counts)
+        written: dict[str, list[Any]] = {
+            "invalid_signatures": [(second, *key, n) for key, n in self._invalid.items()],
+            "peer_rejections": [(second, *key, n) for key, n in self._rejected.items()],
+            "receipts": [_receipt_row(second, *each) for each in self._receipts.items()],
+        }
+        for table, rows in written.items():
+            self._rows.append_rows(table, table_of(table).names, rows)
         self._invalid.clear()
+        self._rejected.clear()
+        self._receipts.clear()
+
+
+def _receipt_row(
+    second: int, key: tuple[int, type, bool, int, int], times_ns: list[int]
+) -> tuple[object, ...]:
+    sender, kind, valid, epoch, view = key
+    count = len(times_ns)
+    median_ns = times_ns[(count - 1) // 2] if kind is Proposal else -1
+    return second, sender, _name_of(kind), int(valid), epoch, view, count, times_ns[0], median_ns

@@ -90,6 +90,8 @@ class Driver(MessageReceiver):
         self._absent = chain_rows.rejoins.absent
         self._pauses = chain_rows.pauses
         self._sent = chain_rows.pauses.sent
+        conduct = chain_rows.conduct
+        self._receipts = conduct if conduct is not None and conduct.keeps_receipts else None
         self.transport: Transport
         self._actions: dict[type, Callable[[Node, Any], None]] = {
             Broadcast: self._broadcast,
@@ -123,6 +125,9 @@ class Driver(MessageReceiver):
         now = self.queue.now_ns
         if self._monitors.context.parting is not None and sent.verified:
             self._monitors.on_heard(node.id, sent.sender, now)
+        if self._receipts is not None:
+            valid = not isinstance(event, (MessageReceived, BlocksReceived)) or event.verified
+            self._receipts.count_receipt(node.id, sent.sender, sent.message, valid, now)
         effects = self._step(node, event, now)
         if effects:
             self.execute(node, effects)
@@ -145,6 +150,9 @@ class Driver(MessageReceiver):
             if self._monitors.context.parting is not None:
                 for ballot in ballots:
                     self._monitors.on_heard(node.id, ballot.timeout.signer, self.queue.now_ns)
+            if self._receipts is not None:
+                for ballot in ballots:
+                    self._receipts.count_receipt(node.id, ballot.timeout.signer, ballot, True, -1)
             self.execute(node, validator.count_timeouts(ballots))
 
     def _step(self, node: Node, event: Event, now_ns: int) -> list[Effect]:

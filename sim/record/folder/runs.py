@@ -43,7 +43,10 @@ from sim.settings.quantities import Approximate, AtLeast, Between
 SCHEMA = "creto-sim-run/1"
 _LATER = ("ending", "slashes")
 """Tables added after the first release. Every later run lists `ending` in its manifest."""
-_FIRST_VERSIONS = dict.fromkeys(("votes", "failed_views", "invalid_signatures"), (0, 6))
+_FIRST_VERSIONS = {
+    **dict.fromkeys(("votes", "failed_views", "invalid_signatures"), (0, 6)),
+    **dict.fromkeys(("receipts", "peer_rejections"), (0, 7)),
+}
 """Tables that a manifest lists only if they have rows, with the version that first had them."""
 _DERIVES_SINCE = (0, 6)
 """The first version whose runs have the request outcomes that the `DERIVED` tables need."""

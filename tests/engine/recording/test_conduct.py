@@ -65,3 +65,34 @@ def test_a_run_of_an_earlier_version_does_not_claim_that_no_view_failed(run):
     assert "failed_views" not in earlier.tables()
     with pytest.raises(sim.RunError, match="an earlier version made this run"):
         earlier.table("failed_views")
+
+
+def test_receipts_add_up_to_the_delivered_messages(run):
+    receipts = run.frame("receipts")
+    delivered = run.frame("traffic").filter(lane="consensus", outcome="delivered")
+    for kind in ("proposal", "timeout", "late_votes"):
+        assert receipts.filter(kind=kind)["count"].sum() > 0
+        assert (
+            receipts.filter(kind=kind)["count"].sum()
+            == delivered.filter(kind=kind)["messages"].sum()
+        )
+    assert CRASHED not in receipts["sender"]
+    assert set(receipts.filter(valid=0)["sender"]) == {FORGER}
+
+
+def test_each_vote_on_the_chain_was_received_before(run):
+    received = run.frame("receipts").filter(kind="vote").rename({"sender": "voter"})
+    both = run.frame("votes").join(received, ["epoch", "view", "voter"], "left")
+    assert (both["first_s"] <= both["time_s"]).fill_null(False).all()
+
+
+def test_a_rejected_certificate_names_its_sender(tmp_path):
+    attack = {"kind": "forge_certificate", "nodes": {"ids": [1]}}
+    run = sim.run(
+        {"duration": "1 s", "validators": {"count": 4}, "adversaries": [attack]}, tmp_path
+    )
+    named = run.frame("peer_rejections").filter(reason="below_quorum")
+    assert set(named["sender"]) == {1}
+    assert (
+        named["count"].sum() == run.frame("rejections").filter(reason="below_quorum")["count"].sum()
+    )

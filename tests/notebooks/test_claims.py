@@ -80,9 +80,8 @@ def test_the_fork():
     book = run_cells("forks")
     assert len(book["leaves"]) == 2
     assert set(book["convictions"]["node"]) == set(book["attackers"]["validator"]) == {0, 1, 2, 3}
-    at_once, *others = book["convictions"]["first_accused_s"]
-    assert at_once == 2
-    assert min(others) > 11
+    assert book["partitions"].rows() == [(2, 11)]
+    assert book["convictions"]["first_accused_s"].min() > 11
     assert book["undone"]["blocks_undone"].to_list() == [book["rivals"].height] * 3
     assert book["undone"]["transactions_returned"].min() > book["rivals"]["transactions"].sum()
 

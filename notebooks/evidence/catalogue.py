@@ -7,6 +7,7 @@ from notebooks.evidence import (
     bug_searches,
     deployments,
     findings,
+    hunt,
     leader_rates,
     notebooks,
     real_systems,
@@ -18,6 +19,7 @@ from notebooks.evidence import (
 
 _MODULES = (
     findings,
+    hunt,
     leader_rates,
     speed,
     target_edges,

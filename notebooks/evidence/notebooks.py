@@ -1,9 +1,8 @@
-"""The results that the notebooks read, their stored outputs, and the score of the hunt."""
+"""The results that the notebooks read, and their stored outputs."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
-from tempfile import TemporaryDirectory
 
 import polars as pl
 
@@ -13,11 +12,8 @@ from notebooks.evidence.fingerprints import Fingerprint, Metrics
 from notebooks.evidence.measurement import Measurement
 from sim.docs import notebook_data
 from sim.search.worst.slowdowns.protocols import SHIPPED
-from tests.notebooks.cells import FILES, run_cells, sources
+from tests.notebooks.cells import FILES
 
-HUNT = "find_the_attackers"
-UNSEEN_SEEDS = range(101, 121)
-"""The thresholds of the hunt were chosen on the seeds 1 to 11, and on the main run."""
 _STORED_HERE = [name for name in notebook_data.RUNS if name != "main_run"]
 """The measurement `main_job` stores the main run, so that the README shows the same one."""
 _SIMULATED_IN_CELLS = ("threats/fork_undone", "phase7", "baselines/three_continents")
@@ -48,25 +44,6 @@ def _stored_runs_fingerprint() -> Fingerprint:
     return fingerprints.of(_settings(scenarios), runs=fingerprints.of_designs("phase7"))
 
 
-def _score(seed: int) -> dict[str, int]:
-    """Run the notebook's own cells on newly drawn attackers."""
-    with TemporaryDirectory() as out:
-        run = sim.run(sim.load_scenario("hidden_attackers").set(seed=seed), out)
-        hunt = run_cells(HUNT, run, until_tag="answer")
-    return {
-        "seed": seed,
-        "attackers": len(hunt["attackers"]),
-        "left_a_trace": len(hunt["traced"]),
-        "named": len(hunt["accused"] & hunt["traced"]),
-        "honest_accused": len(hunt["accused"] - hunt["attackers"]),
-    }
-
-
-def _hunt_fingerprint() -> Fingerprint:
-    settings = _settings(["hidden_attackers"])
-    return fingerprints.of(sources(HUNT), settings, runs=fingerprints.of_designs("phase7"))
-
-
 def _slowdowns() -> pl.DataFrame:
     frame = notebook_data.keep_slowdowns()
     return frame.group_by("protocol", maintain_order=True).agg(pl.max("slowdown").round(2))
@@ -91,12 +68,6 @@ def _outputs_fingerprint() -> Fingerprint:
 
 MEASUREMENTS = (
     Measurement("notebook_runs", _stored_runs, _stored_runs_fingerprint, "about 5 CPU-minutes"),
-    Measurement(
-        "hunt",
-        lambda: pl.DataFrame(map(_score, UNSEEN_SEEDS)),
-        _hunt_fingerprint,
-        "about 8 CPU-minutes",
-    ),
     Measurement("slowdowns", _slowdowns, _slowdowns_fingerprint, "about 20 CPU-minutes"),
     Measurement("notebooks", _outputs, _outputs_fingerprint, "about 3 minutes, after all others"),
 )

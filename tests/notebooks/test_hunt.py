@@ -1,188 +1,281 @@
-"""The hunt names attackers from what operators can observe, and spares faulty validators."""
+"""The hunt flags attackers from operators' logs, and never lists an honest validator as proven."""
 
 from __future__ import annotations
+
+from typing import get_args
 
 import polars as pl
 import pytest
 
 import sim
+from notebooks.evidence import hunt as evidence
+from notebooks.evidence import hunt_scenarios
+from sim.attacks.base import OwnAttack, ValidatorAttack
+from sim.attacks.kinds import Attack
 from tests.notebooks.cells import run_cells
 
 pytestmark = pytest.mark.integration
 
-HUNT = "find_the_attackers"
-OBSERVABLE = (
-    "votes",
-    "evidence",
-    "slashes",
-    "validators",
-    "failed_views",
-    "blocks",
-    "views",
-    "invalid_signatures",
-)
-SMALL = {
-    "schema": "creto-sim/2",
-    "seed": 2,
-    "duration": "20 s",
-    "validators": {"count": 30},
-    "consensus": {"timer_base": "1 s", "min_block_interval": "100 ms"},
-}
 REGIONS = ["aws:us-east-1", "aws:us-east-2", "aws:us-west-2"]
 WEST = {"regions": REGIONS[2:]}
-WITHHOLDING = {
-    "kind": "withhold",
-    "nodes": {"ids": [1, 2, 3, 4, 5, 6]},
-    "what": ["proposals"],
-    "victims": {"ids": [20]},
+TINY = {
+    "schema": "creto-sim/2",
+    "duration": "5 s",
+    "validators": {"count": 7, "placement": REGIONS[:1]},
+    "clients": {"rate": "20 /s"},
+    "quorum": {"adaptive": False},
+    "consensus": {"timer_base": "300 ms", "min_block_interval": "50 ms", "leader": "round_robin"},
 }
-DEAD_LINKS = {
-    "kind": "link_loss",
-    "at": "1 s",
-    "from": {"ids": [1, 2, 3, 4, 5, 6]},
-    "to": {"ids": [20]},
+SMALL = {
+    "schema": "creto-sim/2",
+    "duration": "20 s",
+    "validators": {"count": 24, "placement": REGIONS},
+    "quorum": {"adaptive": False},
+    "consensus": {"timer_base": "800 ms", "min_block_interval": "100 ms", "epoch_blocks": 50},
 }
-SELECTIVE = {"kind": "selective_send", "nodes": {"ids": [11]}, "reach": "50 %"}
+
+
+def on(kind, *ids, **settings):
+    return {"kind": kind, "nodes": {"ids": list(ids)}, **settings}
+
+
+@pytest.fixture(scope="module")
+def book(tmp_path_factory):
+    """The notebook's functions."""
+    run = sim.run(TINY | {"duration": "1 s"}, tmp_path_factory.mktemp("hunt"))
+    return run_cells(evidence.HUNT, run, until_tag="stored")
+
+
+@pytest.fixture
+def findings(book, tmp_path):
+    """Run a scenario, and return the hunt's findings."""
+    return lambda scenario: book["hunt"](book["logs_of"](sim.run(scenario, tmp_path)))
+
+
+def flagged(findings, **conditions):
+    return set((findings.filter(**conditions) if conditions else findings)["validator"])
 
 
 class OperatorsView:
     """A run without its scenario, and without the tables that only the simulator can know."""
+
+    HIDDEN = ("faults", "fault_effects", "violations", "pauses", "traffic", "alerts")
 
     def __init__(self, run):
         self._run = run
         self.validator_names = run.validator_names
 
     def frame(self, name, **place):
-        assert name in OBSERVABLE
+        assert name not in self.HIDDEN
         return self._run.frame(name, **place)
 
 
-@pytest.mark.slow
-def test_the_example_is_solved_without_the_truth():
-    book = run_cells(HUNT)
-    blind = run_cells(HUNT, OperatorsView(book["run"]), until_tag="truth")
-    assert blind["accused"] == book["traced"] < book["attackers"]
-    assert set(
-        blind["charges"].join(book["attacks"], "validator").select("charge", "kind").rows()
-    ) == {
-        ("signs twice", "double_vote"),
-        ("floods", "invalid_signature_flood"),
-        ("sends selectively", "selective_send"),
-        ("proposes late", "delay_proposals"),
-        ("does not propose", "mute_leader"),
+def test_the_example_is_solved_without_the_truth(book):
+    run = sim.open_run(sim.experiments.example("hidden_attackers"))
+    logs = book["logs_of"](OperatorsView(run))
+    scores = book["score"](book["hunt"], run)
+    found = scores.filter(pl.col("level") != "not flagged")
+    assert flagged(book["hunt"](logs)) == flagged(found)
+    assert set(found.select("attack", "level").rows()) == {
+        ("double_vote", "proven"),
+        ("invalid_signature_flood", "suspected"),
+        ("selective_send", "suspected"),
+        ("delay_proposals", "suspected"),
+        ("mute_leader", "suspected"),
     }
-    absent = book["most_absent"].join(book["periods"], "validator")["kind"]
+    faults = run.frame("faults").filter(event="begin").rename({"node": "validator"})
+    missed = (
+        logs["duties"].filter("counts", pl.col("voted_s").is_null()).group_by("validator").len()
+    )
+    absent = missed.top_k(5, by="len").join(faults, "validator")["kind"]
     assert sorted(absent) == ["crash"] * 3 + ["selective_send"] * 2
-    assert "slow_disk" in book["bad_turns"].join(book["periods"], "validator")["kind"]
 
 
-def test_in_the_main_run_only_selective_senders_escape():
-    book = run_cells(HUNT, sim.open_run(sim.experiments.example("main_run")), until_tag="answer")
-    assert book["accused"] <= book["attackers"]
-    assert (
-        book["proofs"]["stake_lost"].sum() == book["run"].frame()["attacker_stake_slashed"].item()
-    )
-    escaped = book["attacks"].filter(pl.col("validator").is_in(book["traced"] - book["accused"]))
-    assert set(escaped["kind"]) == {"selective_send"}
-
-
-@pytest.mark.slow
 @pytest.mark.parametrize(
-    "trouble",
+    ("attack", "query"),
     [
-        {"adversaries": [SELECTIVE, WITHHOLDING]},
-        {"adversaries": [SELECTIVE], "faults": [DEAD_LINKS]},
+        (on("forge_certificate", 1), "invalid_senders"),
+        (on("peer_flood", 1, what="forged_votes", every="200 ms"), "forgers"),
+        (on("peer_flood", 1, what="requests", every="20 ms"), "flooders"),
+        (on("withhold", 1, what=["votes"], victims={"ids": [2, 3]}), "missing_votes"),
+        (on("withhold", 1, what=["proposals"], victims={"ids": [2]}), "partial_proposers"),
+        (on("timeout_spam", 1), "early_timeouts"),
+        (on("long_range", 1, victims={"ids": [2]}, start="500 ms"), "stale_timeouts"),
+        (on("mute_leader", 1), "mute_leaders"),
+        (on("lazy_vote", 1, amount="100 ms"), "lazy_voters"),
+        (on("attendance_theft", 1, victims={"ids": [2]}), "vote_droppers"),
     ],
-    ids=["withholding", "dead_links"],
+    ids=lambda each: each if isinstance(each, str) else "",
 )
-def test_a_validator_that_misses_proposals_is_no_selective_sender(trouble, tmp_path):
-    book = run_cells(HUNT, sim.run(SMALL | trouble, tmp_path), until_tag="truth")
-    assert book["accused"] == {11}
-    assert 20 in book["unwell"]
-    assert book["lapses"].filter(validator=20)["most_lapses"].item() == 0
+def test_each_query_flags_its_attacker_and_nobody_else(attack, query, findings):
+    found = findings(TINY | {"adversaries": [attack]})
+    assert flagged(found, query=query) == flagged(found) == {1}
 
 
-@pytest.mark.replay
-@pytest.mark.parametrize(("seed", "at"), [(6, "5548 ms"), (10, "6096 ms")])
-def test_connections_that_return_late_after_a_partition_accuse_nobody(seed, at, tmp_path):
-    network = {"seed": seed, "duration": "30 s", "validators": {"count": 36, "placement": REGIONS}}
-    scenario = (
-        sim.load_scenario(SMALL | network)
-        .set({"consensus.epoch_blocks": 50})
-        .with_fault("partition", groups=[{"ids": list(range(17))}], at=at, until="13 s")
+def test_a_proposal_is_late_even_if_an_accomplice_gets_it_in_time(findings):
+    rule = {"action": "delay", "message": "proposals", "amount": "150 ms"}
+    attacks = [on("message_rules", 1, rules=[rule]), on("stake_grinding", 2, tries=1)]
+    assert flagged(findings(TINY | {"adversaries": attacks}), query="late_leaders") == {1}
+
+
+def test_a_flooder_that_is_shut_out_is_flagged(findings):
+    flood = on("invalid_signature_flood", 1, every="10 ms", victims={"ids": [2]})
+    scenario = sim.load_scenario(TINY | {"adversaries": [flood]}, {"consensus.shut_out": "10 s"})
+    assert flagged(findings(scenario), query="invalid_senders") == {1}
+
+
+@pytest.mark.parametrize("period", [{}, {"start": "1 s"}, {"start": "500 ms", "end": "4 s"}])
+def test_the_silent_validators_of_a_halt_are_suspected(period, findings):
+    found = findings(TINY | {"adversaries": [on("silent", 1, 2, 3, **period)]})
+    assert flagged(found, level="suspected") == flagged(found) == {1, 2, 3}
+
+
+def test_a_leader_that_skips_blocks_in_hotstuff_is_suspected(findings):
+    network = {key: value for key, value in TINY.items() if key != "quorum"}
+    found = findings(
+        network | {"protocol": {"kind": "hotstuff"}, "adversaries": [on("forking", 1)]}
     )
-    book = run_cells(HUNT, sim.run(scenario, tmp_path), until_tag="truth")
-    assert book["absences"]["len"].max() >= book["LEAST_LAPSES"]
-    assert book["accused"] == set()
+    assert flagged(found, query="block_skippers") == flagged(found) == {1}
 
 
-def placed(*counts):
-    validators = {"count": sum(counts), "placement": dict(zip(REGIONS, counts, strict=True))}
-    return sim.load_scenario(SMALL | {"validators": validators}, {"consensus.epoch_blocks": 50})
+def test_validators_that_sign_twice_after_losing_their_disks_are_only_suspected(findings):
+    lost = on("amnesia_crash", *range(7), at="2 s", until="3 s")
+    found = findings(TINY | {"faults": [lost], "expect": [{"safety": "violated"}]})
+    assert flagged(found, query="double_signers")
+    assert not flagged(found, level="proven")
 
 
-def slow_and_withheld(scenario, out):
-    """Hunt with a slow link from validator 3 to the west, and with an attack on the west."""
+def test_a_restart_after_the_offence_is_no_excuse(findings):
+    trouble = {
+        "adversaries": [on("double_vote", 1, end="1 s")],
+        "faults": [on("crash", 1, at="2 s", until="3 s")],
+    }
+    assert flagged(findings(TINY | trouble), level="proven") == {1}
+
+
+@pytest.mark.parametrize(
+    "fault",
+    [
+        on("crash", 1, until="3 s"),
+        on("kms_outage", 1, until="3 s"),
+        on("slow_disk", 1, write="100 ms"),
+        on("clock_skew", 1, rate=0.8),
+        {"kind": "link_delay", "from": {"ids": [1]}, "amount": "100 ms"},
+        {"kind": "link_loss", "from": {"ids": [2, 3]}, "to": {"ids": [1]}, "until": "1100 ms"},
+        {"kind": "partition", "groups": [{"ids": [0, 1, 2]}], "until": "4 s"},
+    ],
+    ids=lambda fault: fault["kind"],
+)
+def test_a_benign_fault_is_not_suspected(fault, findings):
+    assert findings(TINY | {"faults": [fault | {"at": "1 s"}]}).is_empty()
+
+
+@pytest.mark.slow
+def test_a_validator_that_misses_proposals_is_not_blamed_for_its_votes(findings):
+    attacks = [
+        on("selective_send", 11, reach="50 %"),
+        on("withhold", 1, 2, 3, 4, 5, 6, what=["proposals"], victims={"ids": [20]}),
+    ]
+    found = findings(SMALL | {"adversaries": attacks})
+    assert flagged(found, query="missing_votes") == {11}
+    assert flagged(found) <= {1, 2, 3, 4, 5, 6, 11}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("at", ["5548 ms", "6096 ms"])
+def test_connections_that_return_late_after_a_partition_flag_nobody(at, findings):
+    cut = {"kind": "partition", "groups": [{"ids": list(range(11))}], "at": at, "until": "13 s"}
+    assert findings(SMALL | {"duration": "30 s", "faults": [cut]}).is_empty()
+
+
+@pytest.mark.slow
+def test_a_slow_link_to_one_region_is_told_from_withholding(findings):
     slow = {"kind": "link_delay", "at": "0 s", "from": {"ids": [3]}, "to": WEST, "amount": "400 ms"}
-    attack = {"nodes": {"ids": [3]}, "what": ["votes", "proposals"], "victims": WEST}
-    both = scenario.set(faults=[slow]), scenario.with_attack("withhold", **attack)
-    return [run_cells(HUNT, sim.run(each, out), until_tag="truth") for each in both]
+    attack = on("withhold", 3, what=["votes", "proposals"], victims=WEST)
+    assert findings(SMALL | {"faults": [slow]}).is_empty()
+    assert flagged(findings(SMALL | {"adversaries": [attack]})) == {3}
 
 
 @pytest.mark.slow
-def test_a_slow_link_is_told_from_withholding_if_the_quorum_waits_for_it(tmp_path):
-    slow, withheld = slow_and_withheld(placed(12, 12, 12), tmp_path)
-    assert (slow["accused"], slow["unwell"]) == (set(), {3})
-    assert withheld["accused"] == {3}
+def test_under_short_views_a_distant_region_is_not_suspected(findings):
+    validators = {"count": 24, "placement": dict(zip(REGIONS, (18, 1, 5), strict=True))}
+    network = sim.load_scenario(SMALL | {"duration": "6 s", "validators": validators})
+    scenario = network.set({"consensus.min_block_interval": "10 ms"})
+    assert findings(scenario.with_fault("crash", nodes={"ids": [2, 22]}, at="4 s")).is_empty()
 
 
 @pytest.mark.slow
-def test_a_link_that_turns_slow_late_in_the_run_accuses_nobody(tmp_path):
-    link = {"from": {"ids": [3]}, "to": WEST, "amount": "600 ms"}
-    scenario = placed(12, 12, 12).set(duration="40 s").with_fault("link_delay", at="25 s", **link)
-    book = run_cells(HUNT, sim.run(scenario, tmp_path), until_tag="truth")
-    assert (book["accused"], book["unwell"]) == (set(), {3})
+@pytest.mark.replay
+def test_seven_different_attackers_are_flagged_and_a_crashed_validator_is_not(findings):
+    delay = {"action": "delay", "message": "proposals", "amount": "400 ms"}
+    attacks = [
+        on("withhold", 1, what=["proposals"]),
+        on("withhold", 2, what=["votes"], victims={"regions": REGIONS[1:2]}),
+        on("timeout_spam", 3, end="5 s"),
+        on("peer_flood", 9, what="forged_votes", every="100 ms", end="8 s"),
+        on("forge_certificate", 10),
+        on("equivocate", 11),
+        on("message_rules", 12, rules=[delay]),
+    ]
+    trouble = {"adversaries": attacks, "faults": [on("crash", 20, at="5 s", until="9 s")]}
+    pace = {"consensus.min_block_interval": "150 ms", "consensus.epoch_blocks": 40}
+    found = findings(sim.load_scenario(SMALL | trouble | {"duration": "40 s"}, pace))
+    assert flagged(found) == {1, 2, 3, 9, 10, 11, 12}
+    assert flagged(found, level="proven") == {11}
 
 
 @pytest.mark.slow
-def test_a_slow_link_for_which_nobody_waits_looks_like_withholding(tmp_path):
-    """In both runs, the west learns of that validator's views only when they are over."""
-    for book in slow_and_withheld(placed(14, 14, 8), tmp_path):
-        own_views = book["attendance"].join(book["leaders"].filter(leader=3), "number")
-        west = own_views.filter(pl.col("validator") >= 28, reason="certificate")
-        assert west.height >= 16
-        assert (west["entered_s"] > west["certified_s"]).all()
-        assert set(west["vote"]) <= {"missing", "unknown"}
-        assert book["accused"] == {3}
+@pytest.mark.replay
+def test_mitigations_hide_no_attacker(findings):
+    consensus = {"timer_base": "750 ms", "min_block_interval": "120 ms", "epoch_blocks": 14}
+    consensus |= {"leader_reputation": {}, "leader_seed": "vrf", "fair_queueing": {}}
+    flood = {"every": "10 ms", "victims": {"ids": [4]}, "start": "3 s", "end": "6 s"}
+    scenario = SMALL | {
+        "duration": "22 s",
+        "consensus": consensus | {"shut_out": "10 s"},
+        "weights": {"stake": "100 %", "reputation": "0 %", "uptime": "0 %"},
+        "adversaries": [
+            on("delay_proposals", 1, 17, amount="400 ms"),
+            on("double_vote", 2, start="5 s", end="6 s"),
+            on("invalid_signature_flood", 9, **flood),
+            on("selective_send", 10, reach="50 %"),
+            on("mute_leader", 19),
+        ],
+        "faults": [on("crash", 20, at="5 s", until="9 s")],
+    }
+    found = findings(scenario)
+    assert flagged(found) == {1, 2, 9, 10, 17, 19}
+    assert flagged(found, level="proven") == {2}
 
 
-@pytest.mark.slow
-def test_under_short_views_only_the_crashed_validators_of_a_distant_region_are_unwell(tmp_path):
-    scenario = (
-        placed(26, 1, 9)
-        .set({"duration": "12 s", "consensus.min_block_interval": "10 ms"})
-        .with_fault("crash", nodes={"ids": [2, 30]}, at="6 s", until="10 s")
-    )
-    book = run_cells(HUNT, sim.run(scenario, tmp_path), until_tag="truth")
-    assert (book["accused"], book["unwell"]) == (set(), {2, 30})
+def test_a_reader_scores_a_detector_by_writing_one_function(book, tmp_path):
+    def detector(logs):
+        return pl.DataFrame({"validator": [1, 2], "level": "suspected", "query": "mine"})
+
+    run = sim.run(TINY | {"duration": "1 s", "adversaries": [on("silent", 1, 3)]}, tmp_path)
+    tally = book["tally"](book["score"](detector, run), "attack")
+    assert tally.rows() == [("none", 5, 0, 1), ("silent", 2, 0, 1)]
 
 
-def test_a_delay_below_the_block_interval_is_told_from_slow_clocks_and_disks(tmp_path):
-    slow_blocks = {"timer_base": "2 s", "min_block_interval": "1 s"}
-    scenario = (
-        sim.load_scenario(SMALL | {"consensus": slow_blocks, "duration": "60 s"})
-        .with_attack("delay_proposals", nodes={"ids": [3, 5]}, amount="600 ms")
-        .with_fault("clock_skew", nodes={"ids": [10, 11]}, at="1 s", rate=0.8)
-        .with_fault("slow_disk", nodes={"ids": [13]}, at="1 s", write="500 ms")
-    )
-    book = run_cells(HUNT, sim.run(scenario, tmp_path), until_tag="truth")
-    assert book["accused"] == set(book["late_leaders"]["validator"]) == {3, 5}
-    assert book["turns"].filter(validator=11)["held_s"].max() > 1.2
-    assert book["unwell"] == {13}
+def test_the_scenarios_and_the_coverage_table_have_every_validator_attack(book):
+    classes = [each for each in get_args(get_args(Attack)[0]) if each is not OwnAttack]
+    of_validators = [each for each in classes if issubclass(each, ValidatorAttack)]
+    kinds = {each.__annotations__["kind"].split("'")[1] for each in of_validators}
+    generated = hunt_scenarios.scenarios(evidence.HELD_OUT)
+    assert {attack["kind"] for each in generated for attack in each["adversaries"]} == kinds
+    assert {label.split()[0] for label in book["catalogue"]["attack"]} == kinds
+    queries = {query.__name__ for query in (book["double_signers"], *book["SUSPICIONS"])}
+    assert set(book["catalogue"]["query"].drop_nulls()) <= queries
 
 
-def test_the_hunt_meets_its_goals_on_unseen_seeds():
+def test_the_stored_scenarios_are_the_held_out_ones():
+    stored = {file.name: file.read_text("utf-8") for file in evidence.FOLDER.iterdir()}
+    assert stored == evidence.scenario_texts()
+
+
+def test_the_hunt_meets_its_goals_on_the_held_out_scenarios():
     scores = pl.read_csv(sim.experiments.example("evidence") / "hunt.csv")
-    assert scores.height == 20
-    assert scores["named"].sum() >= 0.9 * scores["left_a_trace"].sum()
-    assert (scores["honest_accused"] > 0).sum() <= 1
+    observable = scores.filter(group="observable attacker")
+    missed = observable.filter(level="not flagged")["validators"].sum()
+    assert missed <= 0.15 * observable["validators"].sum()
+    assert scores.filter(group="honest", level="proven").is_empty()

@@ -58,9 +58,14 @@ def test_a_run_without_agents_has_no_share_of_requests_served(idle):
     assert eval(share, book)["in_time_percent"].item() is None
 
 
+def hunted(run):
+    book = run_cells("find_the_attackers", run, until_tag="truth")
+    return set(book["hunt"](book["logs"])["validator"])
+
+
 def test_the_hunt_names_exactly_the_attackers(attacked, idle):
-    assert run_cells("find_the_attackers", attacked)["accused"] == {3}
-    assert run_cells("find_the_attackers", idle)["accused"] == set()
+    assert hunted(attacked) == {3}
+    assert hunted(idle) == set()
 
 
 @pytest.mark.slow
@@ -106,13 +111,12 @@ def test_the_hunt_finds_an_equivocation_that_no_validator_saw(tmp_path):
     scenario = sim.load_scenario(CALM | {"clients": {"rate": "50 /s"}})
     run = sim.run(scenario.with_attack("equivocate", nodes={"ids": [1]}), tmp_path)
     assert run.frame("evidence").is_empty()
-    assert run_cells("find_the_attackers", run, until_tag="truth")["accused"] == {1}
+    assert hunted(run) == {1}
 
 
 def test_a_leader_that_restarts_during_its_turn_is_not_accused(tmp_path):
     outage = sim.load_scenario(CALM).with_fault("crash", nodes="all", at="3 s", until="4 s")
-    book = run_cells("find_the_attackers", sim.run(outage, tmp_path), until_tag="truth")
-    assert book["bad_turns"].is_empty()
+    assert hunted(sim.run(outage, tmp_path)) == set()
 
 
 def test_each_point_of_a_storm_is_judged_by_its_own_duration(tmp_path):
@@ -147,7 +151,7 @@ def test_views_that_are_replayed_after_the_loss_of_a_disk_do_not_count(tmp_path)
         "amnesia_crash", nodes={"ids": [1]}, at="4 s", until="5 s"
     )
     book = run_cells("find_the_attackers", sim.run(lost, tmp_path), until_tag="truth")
-    assert book["attendance"].filter(pl.col("began_s") < 3)["entered_s"].max() < 4
+    assert book["logs"]["duties"].filter(pl.col("began_s") < 3)["entered_s"].max() < 4
 
 
 def test_expired_messages_count_once(tmp_path):
@@ -337,8 +341,7 @@ def test_replicas_go_only_to_the_regions_with_gateways(tmp_path, monkeypatch):
 def test_the_hunt_names_a_large_group_of_selective_senders(tmp_path):
     network = sim.load_scenario(CALM | {"validators": {"count": 20}, "duration": "20 s"})
     attacked = network.with_attack("selective_send", nodes={"ids": [0, 1, 2, 3]}, reach="50 %")
-    book = run_cells("find_the_attackers", sim.run(attacked, tmp_path), until_tag="truth")
-    assert book["accused"] == {0, 1, 2, 3}
+    assert hunted(sim.run(attacked, tmp_path)) == {0, 1, 2, 3}
 
 
 def test_the_load_of_attackers_is_shown_apart(tmp_path):

@@ -87,6 +87,7 @@ class ConductRows:
             signer = signed.signer
             # Timeouts are handed over in batches, so the time of a single one is not known.
             now_ns = -1
+        key: tuple[int, type, bool, int, int]
         if valid and signer == sender and 0 <= signed.epoch | signed.view <= sys.maxsize:
             key = (sender, kind, valid, signed.epoch, signed.view)
         else:

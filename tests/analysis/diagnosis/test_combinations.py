@@ -94,12 +94,12 @@ def test_a_crash_that_prevents_an_expected_punishment_is_the_cause() -> None:
 @pytest.mark.fixed_leaders
 @pytest.mark.integration
 def test_a_halt_after_a_fork_names_the_crash_that_it_took_as_well() -> None:
-    # Validator 2 loses its side when the second copies end, learns of the other branch, and stops.
-    sides = [{"ids": [3]}, {"ids": [2]}]
+    # Validator 3 loses its side when the second copies end, learns of the other branch, and stops.
+    sides = [{"ids": [2]}, {"ids": [3]}]
     sections = {
         "consensus": TIMERS | {"timer_base": "200 ms", "timer_backoff": 1, "leader": "round_robin"},
         "adversaries": [on("twins", 0, 1, start="1 s", end="4 s", sides=sides)],
-        "faults": [on("crash", 3, at="5 s")],
+        "faults": [on("crash", 2, at="5 s")],
     }
     stop = diagnosis_of(4, "6 s", **sections).stop
     assert sets_of(stop) == [["faults.0", "adversaries.0"]]

@@ -89,7 +89,8 @@ def _private_names(code: str) -> list[str]:
             found += [alias.name for alias in node.names if alias.name not in LIBRARIES]
         elif isinstance(node, ast.Attribute):
             name, allowed = ast.unparse(node), public.get(ast.unparse(node.value), [node.attr])
-            if node.attr.startswith("_") or (node.attr not in allowed and name not in public):
+            is_private = node.attr.startswith("_") and node.attr != "__name__"
+            if is_private or (node.attr not in allowed and name not in public):
                 found.append(name)
     return found
 

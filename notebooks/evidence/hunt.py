@@ -22,6 +22,7 @@ HELD_OUT = 11
 """The seed of the held-out set. The queries were developed on the sets 1 and 2."""
 FOLDER = DATA / "hunt"
 """The held-out scenarios, on which the notebook scores a reader's own detector."""
+_OF_AGENTS = ("messages_", "delivery_", "lookup_")
 _STORED_SCORES = "stored"
 """The tag of the first cell that reads this measurement."""
 
@@ -62,7 +63,12 @@ def _fingerprint() -> Fingerprint:
     code = cells(HUNT, "code")
     queries = takewhile(lambda cell: _STORED_SCORES not in cell["metadata"].get("tags", ()), code)
     sources = [cell["source"] for cell in queries]
-    return fingerprints.of(sources, scenario_texts(), runs=fingerprints.of_designs("phase7"))
+    # The scenarios have no agents, so only the metrics of consensus matter.
+    metrics = fingerprints.of_designs("phase7")["phase7"]
+    of_consensus = {
+        name: value for name, value in metrics.items() if not name.startswith(_OF_AGENTS)
+    }
+    return fingerprints.of(sources, scenario_texts(), runs={"phase7": of_consensus})
 
 
 MEASUREMENTS = (Measurement("hunt", _scores, _fingerprint, "about 3 CPU-minutes"),)

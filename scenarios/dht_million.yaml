@@ -16,6 +16,8 @@ adversaries: []
 
 agents:
   directory:
+    # With one replica, an agent's record would leave with its node until it is next republished.
+    replicas: 3
     # Each offline contact costs 500 ms, and a lookup needs time to try several of them.
     timeout: 5 s
     routing:

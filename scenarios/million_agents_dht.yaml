@@ -9,6 +9,8 @@ question: >-
 
 agents:
   directory:
+    # With one replica, an agent's record would leave with its node until it is next republished.
+    replicas: 3
     # Each offline contact costs 500 ms, and a lookup needs time to try several of them.
     timeout: 5 s
     # A node does not know the nodes that joined since it last refreshed its routing tables.

@@ -8,6 +8,7 @@ question: >-
   resist the attacks in the findings, for which see `designs/repaired`.
 
 # A lookup that leaves its region takes longer than 10 ms, so each region holds every record.
+# The DHT of `phase7` can do that too, with `routing.replicas_per_region`.
 agents:
   directory: {routing: {kind: one_hop}, replicas: 5}
 

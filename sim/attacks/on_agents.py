@@ -180,8 +180,9 @@ class LookupDrop(AgentAttack):
     """Malicious DHT nodes do not answer queries.
 
     Each query to such a node costs the requester one timeout, as a dead node would, so lookups
-    become slower before they fail. A lookup fails if a malicious node is closest to the key and
-    withholds the record. A silent node cannot be told apart from one that has left.
+    become slower before they fail. A lookup fails if all replicas of the record are malicious, or
+    if the timeouts add up to `agents.directory.timeout`. A silent node cannot be told apart from
+    one that has left.
     """
 
     kind: Literal["lookup_drop"]
@@ -202,9 +203,8 @@ class LookupMisroute(AgentAttack):
     A recursive lookup is lost at the first malicious node on its way. If a share f of the nodes is
     malicious, (1 - f)^h of the lookups with h hops succeed. An iterative lookup ranks all contacts
     that it learns of, so it survives until malicious nodes fill its shortlist. Disjoint paths
-    improve the chances of both. Either needs an honest node among those that hold the record, whose
-    number is `agents.directory.replicas`. Records are signed, so a false result is detected,
-    counted with the outcome `poisoned`, and retried.
+    improve the chances of both. Either needs an honest replica of the record. Records are signed,
+    so a false result is detected, counted with the outcome `poisoned`, and retried.
     """
 
     kind: Literal["lookup_misroute"]
@@ -222,11 +222,12 @@ class LookupMisroute(AgentAttack):
 class Eclipse(AgentAttack):
     """Malicious DHT nodes take the ids next to their victims' keys and lie only about those keys.
 
-    Nodes choose their own ids. If the nodes are gateways or routers, as many identities as the
-    registry has replicas hold every copy of a victim's record, and nothing helps. If the nodes are
-    agents, the victim holds its own record, and a lookup succeeds if an honest node names the
-    victim first. In that case even a bucket full of identities poisons only a part of the lookups.
-    The attackers answer all other lookups honestly, so other agents notice nothing.
+    Nodes choose their own ids. If the nodes are gateways or routers, as many identities as
+    `agents.directory.replicas` take every replica of a victim's record in the global ring. A
+    regional ring keeps honest replicas until enough identities are in that region. Fewer identities
+    only delay lookups, unless their timeouts exceed the deadline or a quorum needs them. If the
+    nodes are agents, the victim is a replica of its own record, so even a bucket full of identities
+    poisons only a part of the lookups. The attackers answer all other lookups honestly.
 
     Source: Singh et al., "Eclipse Attacks on Overlay Networks: Threats and Defenses", INFOCOM 2006.
     """

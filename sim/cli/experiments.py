@@ -59,6 +59,9 @@ def dht(
     alpha: Annotated[
         int | None, typer.Option(help="Parallel requests of an iterative lookup. Default: 3.")
     ] = None,
+    replicas: Annotated[
+        int | None, typer.Option(help="Nodes that store a record. Default: 1, or 20 under churn.")
+    ] = None,
     timeout: Annotated[str | None, _time("Wait for one contact. Default: 500 ms.")] = None,
     deadline: Annotated[str | None, _time("Limit of a whole lookup. Default: none.")] = None,
     online: Annotated[str | None, _time("Mean length of a session. Default: Kad's.")] = None,
@@ -81,7 +84,13 @@ def dht(
     """
     shared = _options(out, workers, scheduler, budget, csv, json)
     shared |= {"nodes": nodes, "lookups": lookups, "replicates": replicates, "seed": seed}
-    shared |= {"k": k, "alpha": alpha, "timeout": timeout, "deadline": deadline}
+    shared |= {
+        "k": k,
+        "alpha": alpha,
+        "replicas": replicas,
+        "timeout": timeout,
+        "deadline": deadline,
+    }
     return answer(sim.dht, study, online=online, offline=offline, shape=shape, **shared)
 
 

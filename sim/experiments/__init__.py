@@ -13,6 +13,7 @@ if TYPE_CHECKING:
     from sim.experiments.attack_costs import measure_attacks
     from sim.experiments.dht import measure_dht
     from sim.experiments.dht_plots import plot_dht
+    from sim.experiments.dht_trace import trace_lookups
     from sim.experiments.examples import example
     from sim.experiments.partition_recovery import measure_healing, plot_healing
     from sim.experiments.phase_diagram import measure_phase
@@ -47,6 +48,7 @@ __all__ = [
     "plot_protocols",
     "plot_remedies",
     "plot_validation",
+    "trace_lookups",
     "validation_table",
 ]
 

@@ -38,6 +38,7 @@ from sim.world.routing.nodes import (
     build,
     declare,
     with_behaviours,
+    with_records,
     with_states,
 )
 from sim.world.routing.parameters import RoutingParameters
@@ -64,6 +65,8 @@ REFRESH_MINUTES = (5, 15, 30, 60, 120, 240, 480)
 OWN_REGION_PERCENT = (0, 20, 40, 60, 80, 100)
 WAYS = (routing.RECURSIVE, routing.ITERATIVE)
 COST_LOOKUPS = {routing.RECURSIVE: 200_000, routing.ITERATIVE: 10_000}
+CHURN_REPLICAS = 20
+"""The replicas of a record in the study of churn, as in Kademlia. The other studies have one."""
 COST_K = {routing.RECURSIVE: 20, routing.ITERATIVE: 16}
 
 
@@ -73,8 +76,8 @@ USED = {
     "cost": ("k", "alpha", "deadline"),
     "depth": ("k",),
     "hierarchy": ("k", "deadline"),
-    "churn": ("k", "alpha", "timeout", "deadline", "online", "offline", "shape"),
-    "attack": ("k", "alpha", "timeout", "deadline"),
+    "churn": ("k", "alpha", "replicas", "timeout", "deadline", "online", "offline", "shape"),
+    "attack": ("k", "alpha", "replicas", "timeout", "deadline"),
 }
 """The settings of `measure_dht` that have an effect in each study."""
 
@@ -125,7 +128,10 @@ def build_dht(count: int, streams: Chance, wires: NetworkTables, **settings: Any
 
 
 def ask(dht: Bundle, sources: Any, keys: Any, homes: Any | None = None, t_ns: int = 0) -> Any:
-    """Run one DHT lookup for each key, and return the results as LOOKUP records."""
+    """Run one DHT lookup for each key, and return the results as LOOKUP records.
+
+    If the DHT stores records, these must be their keys. Otherwise they count as just published.
+    """
     # Kernels compile when they are first imported, which `--help` should not wait for.
     from sim.world.routing.kernels.lookups import route_many
 
@@ -133,8 +139,19 @@ def ask(dht: Bundle, sources: Any, keys: Any, homes: Any | None = None, t_ns: in
     out = records(np.zeros(count, dtype=LOOKUP))
     if homes is None:
         homes = np.full(count, NOWHERE)
-    route_many(dht, sources, keys, homes, t_ns, 0, out)
+    route_many(
+        dht, sources, keys, homes, t_ns, 0, out, stored=np.arange(count) if len(dht.record) else -1
+    )
     return out
+
+
+def publish(dht: Bundle, keys: Any) -> Bundle:
+    """Return the DHT with a record for each key, as hourly republishing has left it."""
+    from sim.world.routing.kernels.records import place_records
+
+    dht = with_records(dht, keys, NOWHERE)
+    place_records(dht)
+    return dht
 
 
 def counts(out: Any) -> dict[str, int]:
@@ -275,18 +292,25 @@ def _same_region(rng: np.random.Generator, region: Any, sources: Any) -> Any:
 def churn(plan: StudySize) -> pl.DataFrame:
     """Look up keys while nodes come and go in equilibrium, for several refresh intervals.
 
-    By default, sessions are those of `sessions: {kind: weibull}` (Steiner et al. 2007).
+    By default, sessions are those of `sessions: {kind: weibull}` (Steiner et al. 2007). A record
+    is lost if all its replicas have left since it was last republished, up to an hour ago.
     """
     rows = []
     wires = network()
     for replicate, style, paths in product(range(plan.first, plan.replicates), WAYS, PATHS):
         streams = Chance(plan.seed, replicate)
-        settings = {"style": style, "disjoint_paths": paths, **plan.routing}
+        settings = {
+            "style": style,
+            "disjoint_paths": paths,
+            "holders": CHURN_REPLICAS,
+            **plan.routing,
+        }
         dht = equilibrium(build_dht(plan.nodes, streams, wires, **settings), streams, plan.sessions)
         rng = streams.stream("dht/churn")
         alive = np.flatnonzero(dht.node["up"])
         sources = rng.choice(alive, plan.lookups)
         keys = random_keys(rng, plan.lookups)
+        dht = publish(dht, keys)
         for refresh_min in REFRESH_MINUTES:
             dht.constants["refresh_ns"] = refresh_min * MINUTE_NS
             dht.tally[:] = 0
@@ -297,6 +321,7 @@ def churn(plan: StudySize) -> pl.DataFrame:
                     "style": style,
                     "refresh_min": refresh_min,
                     "paths": paths,
+                    "replicas": settings["holders"],
                     "replicate": replicate,
                     **counts(out),
                     "alive": len(alive),
@@ -342,9 +367,11 @@ def attack(plan: StudySize) -> pl.DataFrame:
 
     A larger share of malicious nodes contains the smaller ones, and the sources are always honest.
     `expected_ppm` is the success rate of one recursive path under poisoning, predicted from the
-    depths of lookups without attackers.
+    depths of lookups without attackers. With several replicas, it is only a lower bound, because
+    the asker gets past a replica that withholds the record.
     """
     rows = []
+    replicas = plan.routing.get("holders", 1)
     wires = network()
     for replicate, style, behaviour, paths in product(
         range(plan.first, plan.replicates), WAYS, (routing.DROP, routing.POISON), PATHS
@@ -365,6 +392,7 @@ def attack(plan: StudySize) -> pl.DataFrame:
                 "style": style,
                 "malice": behaviour,
                 "paths": paths,
+                "replicas": replicas,
                 "malicious_percent": percent,
             }
             rows.append({**point, "replicate": replicate, **counts(ask(dht, sources, keys))})
@@ -387,6 +415,7 @@ def measure_dht(
     seed: int = 1,
     k: int | None = None,
     alpha: int | None = None,
+    replicas: int | None = None,
     timeout: str | None = None,
     deadline: str | None = None,
     online: str | None = None,
@@ -404,6 +433,8 @@ def measure_dht(
         seed: The seed of the ids, sources, keys and delays.
         k: The number of contacts per bucket. The default is 20, except in "cost" and "depth".
         alpha: The number of parallel requests of an iterative lookup. The default is 3.
+        replicas: The number of nodes that store a record, whatever the style of the lookups. The
+            default is 20 in "churn", and otherwise 1.
         timeout: How long a lookup waits for one contact, such as "1 s". The default is 500 ms.
         deadline: The time after which a whole lookup has failed. By default there is none.
         online: The mean length of a session in "churn", such as "30 min". The default is Kad's.
@@ -412,13 +443,13 @@ def measure_dht(
 
     Returns:
         One row of totals per point and replicate. Divide by `lookups` for means. If any of the
-        last seven arguments is given, the column `settings` states them.
+        last eight arguments is given, the column `settings` states them.
 
     Raises:
         ValueError: If an argument is out of range, or has no effect in the study.
     """
     stated: dict[str, Any] = {"k": k, "alpha": alpha, "timeout": timeout, "deadline": deadline}
-    stated |= {"online": online, "offline": offline, "shape": shape}
+    stated |= {"online": online, "offline": offline, "shape": shape, "replicas": replicas}
     return dht_frame(study, plan_of(study, nodes, lookups, replicates, seed, stated), stated)
 
 
@@ -477,6 +508,10 @@ def _rows_of(study: str, plan: StudySize) -> list[dict[str, Any]]:
 def _routing(stated: Mapping[str, Any]) -> dict[str, int]:
     """Return the fields of `RoutingParameters` that the arguments of `measure_dht` state."""
     found = {name: stated[name] for name in ("k", "alpha") if name in stated}
+    if "replicas" in stated:
+        found["holders"] = stated["replicas"]
+        if not 1 <= stated["replicas"] <= routing.MAX_REPLICAS:
+            raise ValueError(f"replicas {stated['replicas']}: need 1 to {routing.MAX_REPLICAS}")
     for name, key in (("timeout", "rpc_timeout_ns"), ("deadline", "deadline_ns")):
         if name in stated:
             found[key] = _duration_ns(name, stated[name], "1 ms", "1 h")

@@ -59,7 +59,12 @@ DELAY_MS = pl.col("delay_ns") / pl.max_horizontal(pl.col("found"), 1) / MS
 
 
 def _caption(data: pl.DataFrame) -> str:
-    return f"n = {data['replicate'].n_unique()} networks per point{_settings(data)}"
+    networks = f"n = {data['replicate'].n_unique()} networks per point"
+    return f"{networks}{_replicas(data)}{_settings(data)}"
+
+
+def _replicas(data: pl.DataFrame) -> str:
+    return f"; replicas per record: {data['replicas'][0]}" if "replicas" in data.columns else ""
 
 
 def _settings(data: pl.DataFrame) -> str:
@@ -235,6 +240,12 @@ def show_churn(data: pl.DataFrame) -> TextTable:
     return TextTable(heads, rows, labels=2)
 
 
+def _has_theory(rows: pl.DataFrame) -> bool:
+    """Return whether `expected_ppm` is exact for the rows of one style and one attack."""
+    row = rows.row(0, named=True)
+    return (row["style"], row["malice"], row.get("replicas", 1)) == (RECURSIVE, POISON, 1)
+
+
 def draw_attack(data: pl.DataFrame) -> Figure:
     """Draw lookups' success and delay against the share of malicious nodes, by disjoint paths."""
     figure, panels = new_figure(_caption(data), 2, 4, (12.0, 5.2))
@@ -246,7 +257,7 @@ def draw_attack(data: pl.DataFrame) -> Figure:
             draw_curve(found, means(of, "malicious_percent", SUCCESS), colour, label)
             seconds = means(of.filter(pl.col("found") > 0), "malicious_percent", DELAY_MS / 1e3)
             draw_curve(delay, seconds, colour, label)
-        if (way, behaviour) == (RECURSIVE, POISON):
+        if _has_theory(part):
             theory = means(part.filter(paths=1), "malicious_percent", pl.col("expected_ppm") / 1e4)
             x, y = [x for x, _ in theory], [i.estimate for _, i in theory]
             found.plot(x, y, "--", color=INK, lw=1, label="1 path, theory")
@@ -265,7 +276,7 @@ def show_attack(data: pl.DataFrame) -> TextTable:
     for (way, behaviour, percent), part in wanted.group_by(*keys, maintain_order=True):
         found = [plus_minus(mean(part.filter(paths=paths), SUCCESS), 1) for paths in DRAWN_PATHS]
         theory = ""
-        if (way, behaviour) == (RECURSIVE, POISON):
+        if _has_theory(part):
             expected = mean(part.filter(paths=1), pl.col("expected_ppm") / 1e4)
             theory = f"{expected.estimate:.1f}"
         names = STYLES[int(str(way))], BEHAVIOURS[int(str(behaviour))], f"{percent} %"
@@ -301,7 +312,7 @@ _TITLES = {
 
 def dht_answer(study: str, data: pl.DataFrame) -> PlainAnswer:
     """Return the answer for the frame that `measure_dht` returned for a study."""
-    card = Card(title=f"DHT: {_TITLES[study]}", table=SHORT_TABLES[study](data))
+    card = Card(title=f"DHT: {_TITLES[study]}{_replicas(data)}", table=SHORT_TABLES[study](data))
     values = {"study": study, "replicates": data["replicate"].n_unique()}
     return PlainAnswer("dht", card, {f"dht_{study}": data}, partial(plot_dht, study, data), values)
 

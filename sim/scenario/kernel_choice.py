@@ -28,6 +28,9 @@ many, `patient` notices that during the run.
 """
 _PATH_S = {"recursive": 1e-3, "iterative": 20e-3}
 """The interpreted CPU time per path of a lookup in a DHT."""
+_SLOT_S = 0.1e-3
+_RECORD_S = 0.05e-3
+"""The interpreted CPU time to place one replica in a DHT, and to check a record once per second."""
 
 
 def takes_sources(scenario: Scenario) -> bool:
@@ -44,6 +47,8 @@ def takes_sources(scenario: Scenario) -> bool:
     if not isinstance(routing := scenario.agents.directory.routing, OneHop):
         lookups = sum(count for kind, count in requests.items() if kind != "transaction")
         expected_s += lookups * routing.disjoint_paths * _PATH_S[routing.style]
+        slots = scenario.agents.directory.replica_slots(len({*scenario.validators.regions()}))
+        expected_s += scenario.agents.count * (slots * _SLOT_S + seconds * _RECORD_S)
     expected_s += cells * scenario.validators.count * _GATEWAY_S
     regions = len({*scenario.validators.regions(), *scenario.agents.placement.regions})
     expected_s += cells * max(0, regions**2 - _USUAL_PAIRS) * _PAIR_S

@@ -20,6 +20,7 @@ from sim.scenario.hardware import Hardware, hardware_of
 from sim.scenario.model import Scenario
 from sim.scenario.notes.estimate import view_s
 from sim.scenario.notes.offered import offered_requests, online_share
+from sim.scenario.rules.agents import gateways_and_regions
 from sim.scenario.sections.chain import Crypto
 from sim.scenario.sections.state_sync import application_bytes
 from sim.scenario.sections.validators import Workers
@@ -267,7 +268,8 @@ def memory_bytes(scenario: Scenario) -> int:
     waiting_s = scenario.consensus.longest_timer_ns / SECOND_NS
     needed = expected_growth(scenario, at_peak=True).payload_bytes_per_s * waiting_s
     if (agents := scenario.agents) is not None:
-        records = agents.count * agents.directory.replicas
+        regions = gateways_and_regions(agents, scenario.validators)[1]
+        records = agents.count * agents.directory.replica_slots(regions)
         needed += records * agents.directory.record_bytes / scenario.validators.count
     if agents is not None and (sent := agents.workload.messages):
         away = 1 - online_share(agents)

@@ -67,6 +67,18 @@ def test_more_paths_find_more_and_cost_more(attack: pl.DataFrame) -> None:
 
 
 @pytest.mark.integration
+@pytest.mark.parametrize("replicas", [None, 3])
+def test_both_styles_get_the_same_replicas(replicas, monkeypatch) -> None:
+    monkeypatch.setattr(dht, "PATHS", (8,))
+    monkeypatch.setattr(dht, "MALICIOUS_PERCENT", (0, 50))
+    data = dht.measure_dht("attack", nodes=1_000, lookups=400, replicates=1, replicas=replicas)
+    assert data["replicas"].unique().to_list() == [replicas or 1]
+    for style in (RECURSIVE, ITERATIVE):
+        found = success(data, style=style, malice=DROP, malicious_percent=50)
+        assert found == pytest.approx(1 - 0.5 ** (replicas or 1), abs=0.1)
+
+
+@pytest.mark.integration
 def test_sessions_are_in_equilibrium() -> None:
     chance = Chance(3, 0)
     bundle = dht.equilibrium(dht.build_dht(20_000, chance, dht.network()), chance)
@@ -165,7 +177,7 @@ def test_sessions_timeouts_and_alpha_act_on_the_churn_study(monkeypatch) -> None
 
     usual = iterative()
     assert usual["alive"] == pytest.approx(1_500, abs=80)
-    assert iterative(alpha=1)["rounds"] > usual["rounds"]
+    assert iterative(alpha=1)["rpcs"] < usual["rpcs"]
     assert iterative(timeout="5 s")["delay_ns"] > usual["delay_ns"]
     assert iterative(deadline="1 ms")["timed_out"] > 90 > usual["timed_out"]
 

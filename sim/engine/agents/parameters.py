@@ -228,6 +228,8 @@ def _dht_parameters(
         rpc_bytes=asked.rpc_size_bytes,
         contact_bytes=asked.contact_size_bytes,
         refresh_ns=asked.refresh_ns,
+        republish_ns=asked.republish_ns or RoutingParameters().republish_ns,
+        replicas_per_region=directory.replicas_per_region,
         deadline_ns=directory.timeout_ns,
     )
     zones = _zones(gateways, census) if kind == HIERARCHICAL else ()

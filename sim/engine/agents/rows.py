@@ -37,6 +37,7 @@ def record_rows(
     lookups = rows.lookups
     moved = rows.records["records"]
     answers = rows.records["answers"]
+    stored_bytes = rows.dht_records["replicas"] * directory.record_bytes
     between_gateways = (
         ("message_batch", sent, sent["batches"], sent["bytes"]),
         ("directory_lookup", lookups, lookups["messages"], lookups["bytes"]),
@@ -52,6 +53,8 @@ def record_rows(
         ("latency", rows.latency),
         ("lookups", lookups),
         ("lookup_latency", rows.lookup_latency),
+        ("lookup_hops", rows.lookup_hops),
+        ("dht_records", rows.dht_records | {"stored_bytes": stored_bytes}),
         ("registry", rows.registry),
         ("availability", rows.availability),
         ("demand", rows.demand),

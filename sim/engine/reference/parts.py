@@ -481,6 +481,8 @@ class Ledgers:
     blame: dict[tuple[int, int, int], list[int]] = field(default_factory=dict)
     attack_traffic: dict[tuple[int, ...], list[int]] = field(default_factory=dict)
     attack_latency: Counter[tuple[int, ...]] = field(default_factory=Counter)
+    hops: Counter[tuple[int, int, int]] = field(default_factory=Counter)
+    dht_records: dict[tuple[int, int], list[int]] = field(default_factory=dict)
 
     def note(self, what: str) -> None:
         """Count a case, so that tests can check that they have covered it."""
@@ -671,6 +673,7 @@ class Ledgers:
         rows += map(pop_sums, (self.machines, self.copy_links, self.attack_traffic))
         rows += [pop_counts(self.attack_latency), pop_sums(self.blame), pop_rows(self.demand)]
         rows += [pop_counts(self.duplicates), pop_counts(self.setbacks)]
+        rows += [pop_counts(self.hops), pop_sums(self.dht_records)]
         return DrainedTables(*map(_columns, tables.COLUMNS, rows))
 
 

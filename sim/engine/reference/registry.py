@@ -14,6 +14,7 @@ import simpy
 
 from sim.engine.reference.dht import DhtReference
 from sim.engine.reference.parts import Lost, Message, OrderedStage, Query, QueuedJob, Steps
+from sim.protocol.units import SECOND_NS
 from sim.world.agents import kinds, tables
 from sim.world.agents.changes import CopiesLost, LinkChange
 from sim.world.agents.draws import jittered_ns, scaled
@@ -213,14 +214,19 @@ class RegistryReference:
         witnesses = [host]
         wait_ns = 0
         if (self.d.writes if writes else self.d.reads) == "quorum":
-            trips = [self._round_trip_ns(query, host, rank, node) for rank, node in others]
-            waited = quorum_wait_ns(trips, self.d.replicas)
+            voters = [(rank, node, 0) for rank, node in others]
+            replicas = self.d.replicas
+            if self.dht is not None:
+                voters = self.dht.records.voters(query, host)
+                replicas = self.dht.paths.group_size(0)
+            trips = [self._round_trip_ns(query, host, *voter) for voter in voters]
+            waited = quorum_wait_ns(trips, replicas)
             if waited is None:
                 ledgers.registry(self.env.now, host, tables.FAILED_QUORUM)
                 raise Lost(kinds.LOOKUP_FAILED)
             wait_ns = waited
-            pairs = zip(others, trips, strict=True)
-            witnesses += [node for (_, node), t in pairs if t != DOWN_NS and t <= wait_ns]
+            pairs = zip(voters, trips, strict=True)
+            witnesses += [node for (_, node, _), t in pairs if t != DOWN_NS and t <= wait_ns]
         confirmed = tuple(rank for rank, node in others if node in witnesses)
         if not writes:
             self._read(query, host, witnesses)
@@ -240,13 +246,13 @@ class RegistryReference:
             self.written.append(Write(self.env.now, query, host, held_back, confirmed))
 
     def _other_replicas(self, key: int, node: int) -> list[tuple[int, int]]:
-        """Return (position, host) of a record's other copies, outside the node's own region."""
+        """Return (position, host) of a shard's replicas outside a node's region; none in a DHT."""
         region = self.p.node_region
         row = enumerate(self.hosts[self.shard_of(key)])
         away = [(rank, host) for rank, host in row if region[host] != region[node]]
-        return away[: self.d.replicas - 1]
+        return [] if self.dht else away[: self.d.replicas - 1]
 
-    def _round_trip_ns(self, query: Query, host: int, rank: int, node: int) -> int:
+    def _round_trip_ns(self, query: Query, host: int, rank: int, node: int, access_ns: int) -> int:
         links = self.model.links
         key = self.model.keys["replica_trip"]
         blocked = links.blocked(host, node) or links.blocked(node, host)
@@ -257,7 +263,7 @@ class RegistryReference:
         wire = [
             links.delay_ns(a, b, mix(key, query.ident, place + i)) for i, (a, b) in enumerate(ways)
         ]
-        return sum(wire) + self._query_cpu_ns()
+        return sum(wire) + 2 * access_ns + self._query_cpu_ns()
 
     def _await_quorum(self, host: int, wait_ns: int) -> simpy.Event:
         event = self.env.event()
@@ -311,6 +317,12 @@ class RegistryReference:
         row = self.hosts[self.shard_of(agent)]
         if record.coordinator in (EVERYONE, node):
             return True
+        if self.dht is not None:
+            replicas = self.dht.records
+            if replicas.is_cut_off(record.coordinator, node, record.written_ns):
+                return False
+            if self.d.writes == "quorum" and node in replicas.hosts(agent, is_global=True):
+                return True
         if node in row and row.index(node) in record.confirmed:
             return True
         if node in row and record.missed >> row.index(node) & 1:
@@ -336,6 +348,8 @@ class RegistryReference:
         self._detect_failures(boundary_ns)
         if self.dht is not None:
             self.dht.update_liveness(boundary_ns)
+            if boundary_ns % SECOND_NS == 0:
+                self.dht.records.maintain(boundary_ns)
         self.model.failover.update_searches(boundary_ns)
 
     def _apply_write(self, write: Write) -> None:
@@ -351,6 +365,8 @@ class RegistryReference:
             record.version = record.version + 1
             record.missed = write.missed
             record.confirmed = write.confirmed
+        if self.dht is not None:
+            self.dht.records.write(agent, write.node)
         if query.kind == RE_HOME:
             region = int(population.region[agent])
             population.home[agent] = query.gateway
@@ -375,7 +391,7 @@ class RegistryReference:
             down and boundary_ns - since >= timeout
             for down, since in zip(model.down, self.down_since_ns, strict=True)
         ]
-        if self.known_down == before or self.d.replicas == 1:
+        if self.known_down == before or self.d.replicas == 1 or self.dht is not None:
             return
         down = [node for node, known in enumerate(self.known_down) if known]
         p = self.p
@@ -403,7 +419,7 @@ class RegistryReference:
         for entry in [entry for entry in self.confirming if entry[0] == node]:
             self.confirming.remove(entry)
             entry[1].fail(Lost(kinds.CRASH))
-        if self.d.replicas == 1:
+        if not self.p.replicated:
             return
         gone = [w for w in self.written if w.node == node and self._is_only_copy(w, w.query.key)]
         for write in gone:
@@ -430,8 +446,13 @@ class RegistryReference:
         else:
             node = written.coordinator
             time_ns = written.written_ns
-        others = [rank for rank, _ in self._other_replicas(agent, node)]
         waits = time_ns + self.d.replication_lag_ns > self.env.now
+        if self.dht is not None:
+            replicas = self.dht.records
+            hosts = [host for host in replicas.hosts(agent) if host != node]
+            is_alone = waits or all(replicas.is_cut_off(node, host, time_ns) for host in hosts)
+            return bool(hosts) and is_alone and self.d.writes != "quorum"
+        others = [rank for rank, _ in self._other_replicas(agent, node)]
         return bool(others) and (waits or all(written.missed >> rank & 1 for rank in others))
 
     def switch_attack(self, place: int, on: bool) -> None:

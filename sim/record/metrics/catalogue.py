@@ -23,16 +23,19 @@ from sim.record.metrics.measures import (
     direct_messages,
     distinct,
     honest_only,
+    hops_quantile,
     in_time,
     largest,
     latency_measure,
     longest_request,
+    longest_unreachable,
     lookup_success,
     of_requests,
     pending,
     quantile,
     ratio,
     rejoin_time,
+    replicas_bytes,
     row_count,
     share_of,
     stake_slashed,
@@ -566,7 +569,7 @@ METRICS: tuple[RunMetric, ...] = (
         ),
         records_moved_bytes=(
             "directory data moved",
-            "bytes of the records that were moved when shards changed hosts",
+            "bytes of the records that were moved when shards changed hosts or DHT nodes joined",
             total("registry", "bytes", event="moved_in"),
         ),
         routing_short_ppm=(
@@ -578,6 +581,42 @@ METRICS: tuple[RunMetric, ...] = (
             "share of stale routing contacts",
             "share of the encountered DHT contacts that had left",
             None,
+        ),
+    ),
+    *_metrics(
+        "lookup_hops",
+        lookup_hops_per_1000=(
+            "hops per 1,000 DHT lookups",
+            "mean hop count of the directory queries that reached a replica, times 1,000",
+            TableFigure("lookup_hops", 1_000 * pl.col("hops").dot("count") // pl.sum("count")),
+        ),
+        lookup_hops_p50=(
+            "median hops of a DHT lookup",
+            "median hop count of the directory queries that reached a replica",
+            hops_quantile(500_000),
+        ),
+        lookup_hops_p99=(
+            "99th percentile hops of a DHT lookup",
+            "99th percentile of that hop count",
+            hops_quantile(_TAIL_PPM),
+        ),
+    ),
+    *_metrics(
+        "dht_records",
+        records_unreachable=(
+            "records that became unreachable",
+            "times that a record became unreachable in the DHT, as checked once per second",
+            total("dht_records", "became_unreachable"),
+        ),
+        longest_unreachable_ns=(
+            "longest time that a record was unreachable",
+            "longest time for which a record in the DHT was unreachable, in whole seconds",
+            longest_unreachable,
+        ),
+        replicas_bytes=(
+            "memory of the DHT's replicas",
+            "most memory that the replicas of all agents' records took at once",
+            replicas_bytes,
         ),
     ),
     *_metrics(

@@ -355,6 +355,32 @@ def lookup_success(tables: Tables) -> int | None:
     return answered * 1_000_000 // settled if settled else None
 
 
+def hops_quantile(ppm: int) -> Measure:
+    """Return a measure of a quantile of the hop counts of DHT lookups."""
+
+    def measure(tables: Tables) -> int | None:
+        counts = few(tables("lookup_hops").group_by("hops").agg(pl.sum("count"))).sort("hops")
+        reached = counts.filter(pl.col("count").cum_sum() * 1_000_000 >= pl.sum("count") * ppm)
+        return int(reached["hops"][0]) if reached.height else None
+
+    return measure
+
+
+def longest_unreachable(tables: Tables) -> int | None:
+    """Return the longest time that a DHT's record was unreachable; a bound if one still is."""
+    is_last = pl.col("second") == pl.max("second")
+    longest = pl.max("longest_ns"), pl.col("unreachable").filter(is_last).sum()
+    longest_ns, still = few(tables("dht_records").select(longest)).row(0)
+    return AtLeast(longest_ns) if still else longest_ns
+
+
+def replicas_bytes(tables: Tables) -> int | None:
+    """Return the most memory that all replicas in a DHT took at once."""
+    by_second = tables("dht_records").group_by("second").agg(pl.sum("stored_bytes"))
+    most: int | None = few(by_second.select(pl.max("stored_bytes"))).item()
+    return most
+
+
 def rejoin_time(tables: Tables) -> int | None:
     """Return the longest time that a validator took to rejoin by state sync."""
     taken = pl.col("ended_ns") - pl.col("started_ns")

@@ -22,7 +22,7 @@ STEPPED = frozenset(
     ("traffic", "latency", "stations", "lookups", "lookup_latency", "registry", "batches")
 ).union(
     ("leaders", "machines", "machine_queues", "attack_traffic", "attack_latency", "blame"),
-    ("duplicates", "edges"),
+    ("duplicates", "edges", "lookup_hops", "dht_records"),
 )
 _PER_SECOND = {"traffic": "flows", "attack_traffic": "attack_flows"}
 """The tables that keep the counts of requests per second, by the table that is aggregated."""

@@ -104,6 +104,9 @@ _RATE_BYTES = 100
 """Bytes for one request per second."""
 _NODE_BYTES = 150
 """Further bytes for an agent that is a node of the DHT."""
+_RECORD_BYTES = 28
+_REPLICA_BYTES = 4
+"""Bytes for a record in the DHT, and for each of its replicas."""
 _ROWS_BYTES = 100 << 20
 """Bytes of the recorder's buffers when they are full."""
 _REQUEST_ROWS_BYTES = 10
@@ -224,6 +227,9 @@ def _memory_bytes(scenario: Scenario, pace: ChainPace) -> float:
         memory += min(_ROWS_BYTES, sent * _REQUEST_ROWS_BYTES)
         if isinstance(getattr(agents.directory.routing, "nodes", None), AgentNodes):
             memory += agents.count * _NODE_BYTES
+        if agents.directory.routing.kind != "one_hop":
+            slots = agents.directory.replica_slots(len({*scenario.validators.regions()}))
+            memory += agents.count * (_RECORD_BYTES + slots * _REPLICA_BYTES)
         kept_s = min(seconds, agents.store.ttl_ns / _NS or seconds)
         each = offered_requests(scenario).get("messages", 0) / agents.count * kept_s / seconds
         away = agents.count * (1 - online_share(agents))

@@ -435,7 +435,7 @@ def _there_is_an_aim(
     agents: Any, validators: Any, adversaries: Any, faults: Any
 ) -> Iterator[Finding]:
     directory = agents.directory
-    versions = directory.replicas > 1 or directory.re_home
+    versions = directory.replicas > 1 or directory.replicas_per_region or directory.re_home
     for path, item in _struck(adversaries, faults):
         match item:
             case on_agents.AgentSpam(what="transactions") if item.target:

@@ -16,6 +16,7 @@ _FARTHEST_TAIL = 30
 """The tables of session lengths end before lengths that are as rare as exp(-30)."""
 DEFAULT_ALPHA = 3
 """Concurrent queries of a lookup (Maymounkov and Mazieres, "Kademlia", 2002, section 2.3)."""
+_SHARD_REPLICAS = 16
 COLLISIONS_PER_RUN = 2_000
 """2^id_bits >= n^2 x 1,000 keeps the chance that two of n ids are equal below 1 / 2,000."""
 _WHOLE = 1_000_000
@@ -199,19 +200,24 @@ def _gateway_places(agents: Any, validators: Any) -> tuple[int, list[str]]:
 def _replicas(agents: Any, validators: Any) -> Iterator[Finding]:
     directory: Directory = agents.directory
     gateways, regions = gateways_and_regions(agents, validators)
-    if directory.replicas > regions:
+    has_dht = not isinstance(directory.routing, OneHop)
+    if not has_dht and directory.replicas > regions:
         yield (
             (*_WHERE, "replicas"),
             f"{directory.replicas} replicas, but gateways are in {regions} "
             f"region{'s' if regions != 1 else ''} and no two copies share one: ask for at most "
-            f"{regions}, or place gateways in more regions",
+            f"{regions}, place gateways in more regions, or use a DHT",
         )
+    elif not has_dht and directory.replicas > _SHARD_REPLICAS:
+        message = f"a shard has at most {_SHARD_REPLICAS} replicas: ask for fewer, or use a DHT"
+        yield (*_WHERE, "replicas"), message
     if directory.replicas == 1:
-        moves = directory.record_size_bytes is not None
+        moves = directory.record_size_bytes is not None and not has_dht
+        lags = directory.replication_lag_ns > 0 and not directory.replicas_per_region
         for name, stated, why in (
             ("reads", directory.reads == "quorum", "a quorum of one replica is that replica"),
             ("writes", directory.writes == "quorum", "a quorum of one replica is that replica"),
-            ("replication_lag", directory.replication_lag_ns > 0, "there is no copy to send"),
+            ("replication_lag", lags, "there is no copy to send"),
             ("record_size", moves, "no record moves to another host"),
         ):
             if stated:

@@ -13,15 +13,17 @@ from typing import Any
 import numpy as np
 
 from sim.protocol.units import SECOND_NS
-from sim.world.agents.dht_nodes import DhtNodes, LookupOrigins
-from sim.world.agents.kernels.dht import list_requests, send_queries
+from sim.world.agents.dht_nodes import DhtNodes
+from sim.world.agents.kernels.dht import list_requests, maintain_records, send_queries
 from sim.world.agents.state.codes import ROUTING
-from sim.world.agents.state.model import AgentModelState, bytes_of
+from sim.world.agents.state.model import AgentModelState
+from sim.world.agents.state.rows import I32
 from sim.world.kernels.compiler import compile_if_slow, is_interpreted
 from sim.world.kernels.precompile import KernelCall
 from sim.world.kernels.shared import records
 from sim.world.routing import nodes
 from sim.world.routing.kernels.lookups import route_all, routing_kernel
+from sim.world.routing.kernels.records import note_joins, place_records
 
 _NEAR_NS = 4 * SECOND_NS
 """The time between two scans of all agents for sessions that are about to start or end."""
@@ -46,7 +48,7 @@ class Router:
     def __reduce__(self) -> tuple[Any, ...]:
         return type(self), ()
 
-    def route(self, state: AgentModelState, dht_arrays: nodes.Bundle, askers: LookupOrigins) -> Any:
+    def route(self, state: AgentModelState, dht_arrays: nodes.Bundle, askers: I32) -> Any:
         """Return a LOOKUP record for each query of the interval. The next call overwrites them."""
         count = int(state.pending.size[ROUTING])
         if count > len(self._requests):
@@ -78,7 +80,7 @@ class Router:
         self,
         state: AgentModelState,
         dht_arrays: nodes.Bundle,
-        askers: LookupOrigins,
+        askers: I32,
         chunks: Iterator[slice],
     ) -> None:
         """Run chunks of lookups until none is left; both threads take from the same iterator."""
@@ -106,6 +108,20 @@ class DhtDirectory(DhtNodes):
         yield list_requests, state, self.dht_arrays, self.askers, 0, requests
         yield routing_kernel(self.dht_arrays), self.dht_arrays, requests, results
         yield send_queries, state, self.dht_arrays, results
+        yield place_records, self.dht_arrays
+        yield note_joins, self.dht_arrays, 0, 0
+        yield maintain_records, state, state.down, 0
+
+    def place_records(self) -> None:
+        """Store the records as they are at the start of the run."""
+        with compile_if_slow():
+            place_records(self.dht_arrays)
+
+    def maintain(self, state: AgentModelState, boundary_ns: int) -> None:
+        """At the end of a second, hand over and republish the records that are due."""
+        note_joins(self.dht_arrays, boundary_ns - SECOND_NS, boundary_ns)
+        state.registry.budget_bytes[:] = state.link_bps[:2] // 8
+        maintain_records(state, np.zeros(len(self.dht_arrays.rings), np.uint8), boundary_ns)
 
     def look_up(self, state: AgentModelState) -> None:
         """Find the host for each query raised in this interval, and send the query there."""
@@ -132,7 +148,3 @@ class DhtDirectory(DhtNodes):
         """Return the shares of short buckets and of stale contacts that lookups met."""
         state = nodes.declare(self.dht_arrays)
         return state.short_ppm, state.stale_ppm
-
-    def memory_bytes(self) -> int:
-        """Bytes of ids, rings and nodes."""
-        return bytes_of(self.dht_arrays, self.askers)

@@ -1,10 +1,10 @@
-"""The membership of the agent model's DHT: its nodes, which are up, and which are Byzantine."""
+"""The membership of the agent model's DHT: its nodes, their states, and its records."""
 
 from __future__ import annotations
 
 from collections.abc import Collection
 from dataclasses import replace
-from typing import Any, NamedTuple
+from typing import Any
 
 import numpy as np
 from numpy.typing import NDArray
@@ -26,15 +26,6 @@ from sim.world.network.tables import NetworkTables
 from sim.world.routing import nodes
 from sim.world.routing.nodes import Bundle, change_states, with_states
 from sim.world.routing.parameters import AIMED, HONEST
-
-
-class LookupOrigins(NamedTuple):
-    """Where each gateway's lookups start."""
-
-    node: NDArray[np.int32]
-    """The DHT node of each validator, or -1 if lookups start at the asking agent's node."""
-    home_region: NDArray[np.int16]
-    """For each agent region, the DHT's number for the region whose gateways serve it."""
 
 
 class DhtNodes:
@@ -76,10 +67,16 @@ class DhtNodes:
         numbers: dict[str, int] = {}
         region_of = [numbers.setdefault(split_site(s)[0], len(numbers)) for s in network.regions]
         served_by = neighbours.served_by
-        self.askers = LookupOrigins(
-            _own_nodes(parameters, dht, self.dht_arrays),
-            np.array([region_of[region] for region in served_by], dtype=np.int16),
+        home = np.array([region_of[region] for region in served_by], dtype=np.int16)
+        self.dht_arrays = nodes.with_records(
+            self.dht_arrays,
+            _record_keys(parameters, self.dht_arrays),
+            np.concatenate(
+                (home[population.region], np.full(parameters.capabilities, -1, np.int16))
+            ),
         )
+        self.askers = _own_nodes(parameters, dht, self.dht_arrays)
+        """The DHT node of each validator, or -1 if lookups start at the asking agent's node."""
 
     def set_liveness(self, up: NDArray[Any], members: NDArray[Any], boundary_ns: int) -> None:
         """Record at a step boundary whether each of `members` is up (1) or down (0)."""
@@ -223,6 +220,18 @@ def _dht_members(
     if dht.nodes == DHT_ROUTERS:
         return nodes.routers(p.gateways, p.node_region, dht.per_region)
     return nodes.gateways(p.gateways)
+
+
+def _record_keys(p: AgentParameters, dht_arrays: Bundle) -> U64:
+    """Return the keys of all agents and then of all capabilities, in the order of queries' keys."""
+    shift = np.uint64(64 - int(dht_arrays.constants["id_bits"][0]))
+
+    def hashed(purpose: int, count: int) -> U64:
+        return (mix_array(int(dht_arrays.draw[purpose]), np.arange(count)) >> shift) << shift
+
+    are_nodes = dht_arrays.constants["agents"][0]
+    agents = dht_arrays.ids[dht_arrays.node_of] if are_nodes else hashed(nodes.AGENT_KEY, p.agents)
+    return np.concatenate((agents, hashed(nodes.CAPABILITY_KEY, p.capabilities)))
 
 
 def _own_nodes(p: AgentParameters, dht: Dht, dht_arrays: Bundle) -> NDArray[np.int32]:

@@ -83,6 +83,10 @@ class _Dht:
     """Size of one contact in a response: a 20-byte id, an IPv6 address and a port (BEP 32)."""
     refresh_ns: Annotated[int, duration("1 s", "365 d")] = 3_600_000_000_000
     """Time between two refreshes of a node's routing table. Kademlia uses one hour."""
+    republish_ns: Annotated[int, duration("1 s", "365 d")] | None = None
+    """Time after which an agent's gateway sends its record again to the live nodes closest to the
+    key, which replaces replicas that have left. It is rounded up to whole seconds. If omitted, it
+    is one hour, as in Kademlia."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -97,6 +101,10 @@ class Hierarchical(_Dht):
     """A DHT of nested rings: zone, region and world (Ganesan et al., "Canon in G Major", 2004)."""
 
     kind: Literal["hierarchical"]
+    replicas_per_region: Annotated[int, Count(1, 64)] | None = None
+    """Number of replicas of each record in every region's own ring, in addition to the `replicas`
+    in the global ring. Lookups then stay in their region. If omitted, only the ring of the agent's
+    home region has replicas, as many as the global ring."""
 
 
 Routing: TypeAlias = Annotated[OneHop | Kademlia | Hierarchical, ByKind()]
@@ -141,9 +149,10 @@ class Directory:
     answer_size_bytes: Annotated[int, size("0 B", "1 MiB")] | None = None
     """Size of the directory's answer, on its way from the host to the gateway and from there to
     the agent. Default: 333 B, the entry of a record without its key and signature."""
-    replicas: Annotated[int, Count(1, 16)] = 1
-    """Number of replicas of each record. Each replica is in a different region. In a DHT, so many
-    of the nodes closest to a key can answer a lookup for it."""
+    replicas: Annotated[int, Count(1, 64)] = 1
+    """Number of replicas of each record. With `one_hop`, there are at most 16, each in a different
+    region. In a DHT, they are the nodes of the global ring that are closest to the key, in any
+    region, and a quorum is a majority of them."""
     reads: Literal["nearest", "quorum"] = "nearest"
     """How reads are answered. `nearest`: by the nearest replica alone. `quorum`: with the newest
     version among a majority of the replicas."""
@@ -175,6 +184,17 @@ class Directory:
     again."""
     registered_ppm: Annotated[int, share()] = 1_000_000
     """Share of the agents that are registered at the start."""
+
+    @property
+    def replicas_per_region(self) -> int:
+        """The number of replicas in each region's ring; 0 without per-region placement."""
+        routing = self.routing
+        return (routing.replicas_per_region or 0) if isinstance(routing, Hierarchical) else 0
+
+    def replica_slots(self, regions: int) -> int:
+        """Return the most replicas that a record has if gateways are in so many regions."""
+        at_home = self.replicas * (isinstance(self.routing, Hierarchical) and regions > 1)
+        return self.replicas + (self.replicas_per_region * regions or at_home)
 
     @property
     def answer_bytes(self) -> int:

@@ -44,7 +44,7 @@ class Hosts:
         known[:] = found
         state.registry.deserted[0] = self._p.directory.re_home and found.any()
         state.registry.nearest[:] = -1
-        if self._p.directory.replicas > 1:
+        if state.registry.hosts.shape[1] > 1:
             self._replace_failed_hosts(state, boundary_ns)
 
     def lose_replicas(self, state: AgentModelState, change: CopiesLost, now_ns: int) -> None:

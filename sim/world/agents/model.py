@@ -40,7 +40,7 @@ from sim.world.agents.room import GrowingState
 from sim.world.agents.service.fine_latencies import FineCounts, SingleLatencies, fine_latencies
 from sim.world.agents.service.setbacks import SetbackJudge
 from sim.world.agents.service.victims import VictimOutcomes, VictimRequests, victim_groups
-from sim.world.agents.state.model import AgentModelState, build_state, bytes_of
+from sim.world.agents.state.model import AgentModelState, build_state, bytes_of, with_dht
 from sim.world.agents.tables import SETBACKS, Counters, DrainedTables
 from sim.world.agents.traffic_rows import TrafficRows
 from sim.world.agents.workload import WorkloadDraws
@@ -90,6 +90,7 @@ class AgentModel:
             from sim.world.agents.dht_directory import DhtDirectory
 
             self._dht = DhtDirectory(parameters, network, population, keys, chance)
+            arrays.state = with_dht(state, self._dht.dht_arrays)
         start_closed_loops(state, parameters, keys)
         failover = FailoverTimers(parameters, network, keys) if parameters.failover else None
         outages = Outages(parameters)
@@ -113,6 +114,8 @@ class AgentModel:
         )
         self._compiler = compiler
         self.precompile()
+        if self._dht is not None:
+            self._dht.place_records()
 
     def __getstate__(self) -> dict[str, Any]:
         """Stop the second thread before any part is pickled."""
@@ -346,6 +349,5 @@ class AgentModel:
 
     def memory_bytes(self) -> int:
         """Return the size of all arrays that the agent model keeps."""
-        dht = 0 if self._dht is None else self._dht.memory_bytes()
         kept = self._payload.memory_bytes() + self._traffic.memory_bytes()
-        return bytes_of(self._arrays.state) + kept + dht
+        return bytes_of(self._arrays.state) + kept

@@ -350,7 +350,13 @@ class AgentParameters:
     @property
     def recorded(self) -> bool:
         """Whether records need versions, because replicas can lag or agents can change gateway."""
-        return self.directory.replicas > 1 or self.moves
+        return self.replicated or self.moves
+
+    @property
+    def replicated(self) -> bool:
+        """Whether the scenario asks for more than one replica of a record."""
+        per_region = self.dht.routing.replicas_per_region if self.dht else 0
+        return self.directory.replicas > 1 or per_region > 0
 
     @property
     def has_floods(self) -> bool:

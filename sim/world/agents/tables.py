@@ -39,6 +39,15 @@ LOOKUP_OUTCOMES = ("found", "not_found", "timed_out", "poisoned")
 ROUTE_FOUND, ROUTE_NOT_FOUND, ROUTE_TIMED_OUT, ROUTE_POISONED = range(len(LOOKUP_OUTCOMES))
 LOOKUP_LATENCY = LATENCY
 """The time from a query to its answer's arrival at the gateway, by the second the answer left."""
+LOOKUP_HOPS = ("second", "kind", "hops", "count")
+"""The DHT lookups that reached a replica, by their `depth`. `MOST_HOPS` stands for any more."""
+MOST_HOPS = 63
+DHT_RECORD_SUMS = (
+    *("records", "replicas", "unreachable", "became_unreachable", "longest_ns", "republished"),
+)
+REGISTERED, REPLICAS, UNREACHABLE, BECAME_UNREACHABLE, LONGEST, REPUBLISHED = range(6)
+DHT_RECORDS = ("second", "source_region", *DHT_RECORD_SUMS)
+"""The records of each region's registered agents in the DHT, at the end of each second."""
 REGISTRY = ("second", "node", "event", "count", "bytes")
 """Events at a registry host, or at the gateway that queried it."""
 REGISTRY_EVENTS = (
@@ -63,7 +72,7 @@ REGISTRY_EVENTS = (
 - `lost_write`: acknowledged writes that were lost with the node.
 - `re_homed`: agents that moved to the node.
 - `taken_over`: shards that it took over or got back.
-- `moved_in`: records that it received for those shards, with their bytes.
+- `moved_in`: records that it received for those shards or in a DHT's handovers, with their bytes.
 - `failed_over`: agents that moved to the node because their own gateways did not serve them.
 - `failed_back`: agents that moved back to the node, their first home.
 """
@@ -143,6 +152,7 @@ COLUMNS = (
     *(TRAFFIC, LATENCY, STATION, SAMPLES, LOOKUPS, LOOKUP_LATENCY, REGISTRY, BATCHES),
     *(RECORDS, COPIES, COPY_STATIONS, AVAILABILITY, MACHINES, COPY_LINKS),
     *(ATTACK_TRAFFIC, ATTACK_LATENCY, BLAME, DEMAND, DUPLICATES, SETBACKS),
+    *(LOOKUP_HOPS, DHT_RECORDS),
 )
 """The columns of each table in the order of `DrainedTables`, as the recorder names them."""
 
@@ -175,6 +185,8 @@ class DrainedTables(NamedTuple):
     demand: dict[str, I64]
     duplicates: dict[str, I64]
     setbacks: dict[str, I64]
+    lookup_hops: dict[str, I64]
+    dht_records: dict[str, I64]
 
 
 class Counters(NamedTuple):

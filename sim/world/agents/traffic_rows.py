@@ -94,6 +94,9 @@ class TrafficRows:
         rows["lookups"] = take_sums(
             counts.lookups if self._dht else _by_flow(counts.asked, regions), second
         )
+        if self._dht:
+            rows["lookup_hops"] = take_sums(counts.hops, second)
+            rows["dht_records"] = take_sums(counts.dht_records, second)
         self._closed.append((second, rows))
 
     def take(self, before: int) -> list[Rows]:

@@ -1,7 +1,7 @@
 """Build a DHT, and change its nodes' liveness, behaviour and links.
 
-As in Kademlia, each node has a random id, and the record of a key is held by the live nodes whose
-ids are closest to it by XOR distance. A node knows up to k contacts in each range of distances (a
+As in Kademlia, each node has a random id, and a record is sent to the live nodes whose ids are
+closest to its key by XOR distance. A node knows up to k contacts in each range of distances (a
 *bucket*), so a lookup reaches a key in O(log n) hops. Contacts go stale between refreshes.
 
 A *ring* is a set of nodes that route among themselves. A flat DHT uses only the global ring. In a
@@ -22,7 +22,7 @@ from typing import Any, NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
-from sim.protocol.units import PPM
+from sim.protocol.units import PPM, SECOND_NS
 from sim.world.chance import I64, U64, Chance, mix, mix_array
 from sim.world.kernels.compiler import by_address
 from sim.world.kernels.shared import LINE_BYTES, aligned_rows, line_dtype, records
@@ -34,6 +34,7 @@ from sim.world.routing.parameters import (
     ITERATIVE,
     MAX_ALPHA,
     MAX_K,
+    MAX_REPLICAS,
     REGION,
     WORLD,
     ZONE,
@@ -133,6 +134,9 @@ def build(
         cells=cells,
         node_of=node_of,
         member_of=order.astype(np.int32),
+        record=aligned_rows(RECORD_ROW, 0),
+        replicas=np.zeros(0, dtype=np.int32),
+        by_key=np.zeros(0, dtype=np.int32),
         bad=np.zeros(0, dtype=np.int32),
         planted=np.zeros(0, dtype=np.int32),
         aims=np.zeros(0, dtype=np.uint64),
@@ -158,6 +162,21 @@ def own_ids(parameters: RoutingParameters, members: Members, chance: Chance) -> 
     check_id_bits(parameters.id_bits, len(members.host))
     key = chance.key(f"routing/{PURPOSES[AGENT_KEY if members.agents else NODE_KEY]}")
     return _keyed_ids(key, len(members.host), parameters)
+
+
+def with_records(bundle: Bundle, keys: U64, home_regions: Any) -> Bundle:
+    """Return a bundle with a record for each key. `kernels.records.place_records` stores them.
+
+    A home region of -1 means none. The result shares its arrays with the given bundle.
+    """
+    record = aligned_rows(RECORD_ROW, len(keys))
+    record["key"] = keys
+    record["home_region"] = home_regions
+    phases = mix_array(int(bundle.draw[REPUBLISH_DRAW]), np.arange(len(keys)))
+    record["republish_s"] = 1 + phases % np.uint64(bundle.constants["republish_s"][0])
+    replicas = np.full(len(keys) * int(bundle.constants["slots"][0]), -1, dtype=np.int32)
+    by_key = np.argsort(keys).astype(np.int32)
+    return bundle._replace(record=record, replicas=replicas, by_key=by_key)
 
 
 def with_behaviours(
@@ -212,6 +231,7 @@ def with_states(bundle: Bundle, up: Any, since_ns: Any, before_ns: Any) -> Bundl
     bundle.states[:] = packed_states(bundle.node)[bundle.at]
     always = (bundle.node["up"] == 1) & (bundle.node["since_ns"] == ALWAYS_NS)
     bundle.constants["changed"] = int(not always.all())
+    bundle.constants["online_ppm"] = np.count_nonzero(bundle.node["up"]) * PPM // len(always)
     return bundle
 
 
@@ -263,10 +283,12 @@ def declare(bundle: Bundle) -> TableState:
 # ring (0), each region r (1 + r) and each zone z (1 + regions + z). Ids ascend within a ring.
 # Routing tables are not stored; `kernels.tables` computes them on demand.
 
-PURPOSES = ("node", "agent", "capability", "contact", "refresh", "hop", "planted")
-NODE_KEY, AGENT_KEY, CAPABILITY_KEY, CONTACT_DRAW, REFRESH_DRAW, HOP_DRAW, PLANTED_DRAW = range(
-    len(PURPOSES)
+PURPOSES = (
+    *("node", "agent", "capability", "contact", "refresh", "hop", "planted"),
+    *("republish", "past"),
 )
+NODE_KEY, AGENT_KEY, CAPABILITY_KEY, CONTACT_DRAW, REFRESH_DRAW, HOP_DRAW, PLANTED_DRAW = range(7)
+REPUBLISH_DRAW, PAST_DRAW = range(7, len(PURPOSES))
 
 SHORTLIST_FACTOR = 4
 """An iterative lookup remembers the 4k nearest nodes it has heard of."""
@@ -274,6 +296,8 @@ TRIES = 16
 """At most TRIES x k positions are drawn for a bucket. After that it stays under-filled."""
 SEEN_WORDS = 64
 """The number of 64-bit words in the bitmap of positions already drawn."""
+MAX_AVOIDED = 64
+"""A recursive query carries up to this many nodes that were silent or withheld the record."""
 MAX_REGIONS = 255
 CELL_NODES_BITS = 3
 """A cell of a ring's prefix index covers 4 to 8 nodes on average, under two cache lines of ids."""
@@ -323,6 +347,24 @@ NODE_ROW = line_dtype(
   from all others there. Deeper buckets are empty.
 """
 
+RECORD_ROW = line_dtype(
+    ("key", np.uint64),
+    ("republish_s", np.int32),
+    ("unreachable_s", np.int32),
+    ("copies", np.uint16),
+    ("home_region", np.int16),
+    ("due", np.uint8),
+    itemsize=24,
+)
+"""One record.
+
+- `republish_s`: the second at which it is next republished.
+- `unreachable_s`: for how many seconds in a row it has been unreachable.
+- `copies`: the number of nodes that store it, whether they are up or not.
+- `due`: HANDOVER or REPUBLISH until that has reached all its targets, and otherwise 0.
+"""
+HANDOVER, REPUBLISH = 1, 2
+
 RING_ROW = np.dtype(
     [("first", np.int64), ("last", np.int64), ("cells", np.int64), ("bits", np.int64)]
 )
@@ -331,7 +373,7 @@ RING_ROW = np.dtype(
 CONSTANTS = (
     *(field.name for field in fields(RoutingParameters)),
     *("nodes", "regions", "inner", "iterative", "agents", "changed", "malicious"),
-    *("planted_ppm", "cuts"),
+    *("planted_ppm", "cuts", "online_ppm", "regional", "groups", "slots", "republish_s"),
 )
 CONSTANTS_ROW = np.dtype([(name, np.int64) for name in CONSTANTS])
 """The routing parameters, and these derived values:
@@ -342,6 +384,10 @@ CONSTANTS_ROW = np.dtype([(name, np.int64) for name in CONSTANTS])
 - `malicious`: whether there are malicious nodes.
 - `planted_ppm`: the share of contacts that malicious nodes have replaced.
 - `cuts`: whether some hosts cannot reach others.
+- `online_ppm`: the share of the nodes that were up at the start.
+- `regional`: the size of a record's group of replicas in a region's ring; 0 in a flat DHT.
+- `groups`, `slots`: the number of a record's groups, and the sum of their sizes.
+- `republish_s`: the republish interval, rounded up to whole seconds.
 """
 RUNNING = np.dtype([("aimed", np.int64), ("lookups", np.int64)])
 """The current lookup: whether attackers target its key (`aimed`), and its number (`lookups`)."""
@@ -370,25 +416,22 @@ LOOKUP_FIELDS = (
 LOOKUP = np.dtype([(name, np.int64) for name in LOOKUP_FIELDS])
 """The result of a lookup. `ring` is the kind of ring in which it ended."""
 
-REQUEST = np.dtype(
-    [("key", np.uint64)]
-    + [(name, np.int64) for name in ("source", "home_region", "t_ns", "ident", "attempt")]
-)
+_ASKED = ("source", "home_region", "t_ns", "ident", "attempt", "record", "purpose")
+REQUEST = np.dtype([("key", np.uint64)] + [(name, np.int64) for name in _ASKED])
 """The arguments of one lookup; see `kernels.lookups.route`."""
 
-_PROGRESS = ("source", "goal", "t_ns", "ident", "number", "path", "first", "aimed", "shunned")
-_BUCKET = ("level", "step", "contacts", "chosen")
+_PROGRESS = (*_ASKED, "number", "path", "first", "aimed", "avoided")
+_BUCKET = ("level", "step", "inner", "contacts", "chosen")
 PATH = np.dtype(
     [("key", np.uint64)] + [(name, np.int64) for name in (*LOOKUP_FIELDS, *_PROGRESS, *_BUCKET)]
 )
-"""One path of a lookup in progress: the LOOKUP fields, and the state of a recursive path.
+"""One path of a lookup in progress: the LOOKUP and REQUEST fields, and a recursive path's state.
 
 - `owner`: the node that currently has the query, and searches its ring of kind `ring`.
-- `goal`: the kind of the last ring to search.
 - `number`: the number of the path's first message.
 - `first`: the first node that accepted the query.
-- `shunned`: how many holders have withheld the record from this path.
-- `level`, `step`: the owner's next bucket.
+- `avoided`: the number of nodes in this lane's row of `B.avoided`.
+- `level`, `step`, `inner`: the owner's next bucket, and the innermost kind of ring to take it from.
 - `contacts`, `chosen`: the size of the last bucket, and the position of its closest contact.
 """
 
@@ -398,12 +441,12 @@ HEARD = np.dtype(
         ("node", np.int64),
         ("status", np.int64),
         ("depth", np.int64),
-        ("arrive_ns", np.int64),
     ]
 )
 """An entry of an iterative lookup's shortlist."""
 FLIGHT = np.dtype(
     [
+        ("arrive_ns", np.int64),
         ("finish_ns", np.int64),
         ("number", np.int64),
         ("node", np.int64),
@@ -447,6 +490,13 @@ class Bundle(NamedTuple):
     """The node of each member."""
     member_of: I32
     """The member of each node."""
+    record: Any
+    """One RECORD_ROW per record; empty unless `with_records` has added some."""
+    replicas: I32
+    """The nodes that store each record, flat by [record, slot]; -1 in an empty slot. The slots of
+    the global ring come first."""
+    by_key: I32
+    """The records in the order of their keys."""
     bad: I32
     """Malicious nodes, ascending."""
     planted: I32
@@ -475,11 +525,14 @@ class Bundle(NamedTuple):
     heard: Any
     known: Any
     liars: Any
+    targets: Any
     flights: Any
     path: Any
     """One PATH per interleaved lookup (lane). A lookup that runs alone uses the first."""
     bucket: I32
     """The positions of the contacts in each lane's current bucket, indexed by [lane, k]."""
+    avoided: I32
+    """The nodes that each lane's query does not try again, indexed by [lane, MAX_AVOIDED]."""
     active: I64
     """The lanes whose paths have not ended."""
 
@@ -507,9 +560,11 @@ def _scratch(nodes: int, k: int) -> dict[str, Any]:
         "heard": _padded_zeros(HEARD, SHORTLIST_FACTOR * k + 1),
         "known": _padded_zeros(HEARD, 3 * MAX_K),
         "liars": _padded_zeros(HEARD, MAX_K + 1),
+        "targets": _padded_zeros(HEARD, MAX_REPLICAS + 1),
         "flights": _padded_zeros(FLIGHT, MAX_ALPHA),
         "path": _padded_zeros(PATH, LANES),
         "bucket": _padded_zeros(np.int32, LANES * k).reshape(LANES, k),
+        "avoided": _padded_zeros(np.int32, LANES * MAX_AVOIDED).reshape(LANES, -1),
         "active": _padded_zeros(np.int64, LANES),
     }
 
@@ -541,8 +596,8 @@ def _unique_bits(ids: U64, rings: Any) -> I32:
 
 
 def _writable(array: I64) -> I64:
-    """Return a writable array, since Numba would compile a second version for read-only ones."""
-    return array if array.flags.writeable else array.copy()
+    """Return a writable C array, since Numba would compile a second version for any other."""
+    return np.require(array, requirements=("C", "W"))
 
 
 def _keyed_ids(key: int, count: int, parameters: RoutingParameters) -> U64:
@@ -644,7 +699,11 @@ def _kernel_constants(
         inner = ZONE if zones else REGION
     known = {"nodes": count, "regions": regions, "inner": inner, "agents": are_agents}
     stated = {field.name: getattr(p, field.name) for field in fields(p)}
-    stated["holders"] = p.holders or (p.k if p.style == ITERATIVE else 1)
+    stated["holders"] = holders = min(p.holders or 1, count)
+    regional = 0 if inner == WORLD else p.replicas_per_region or holders
+    groups = regions if p.replicas_per_region else int(regional > 0)
+    known |= {"regional": regional, "groups": 1 + groups, "slots": holders + groups * regional}
+    known["republish_s"] = -(-p.republish_ns // SECOND_NS)
     for name, value in {**stated, **known, "iterative": p.style == ITERATIVE}.items():
         constants[name] = value
     return constants

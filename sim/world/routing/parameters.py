@@ -21,7 +21,13 @@ AIMED = 4
 WORLD, REGION, ZONE = range(3)
 """Kinds of rings, outermost first."""
 
+QUORUM = 1
+"""A flag of a lookup's purpose: it needs a quorum, and so ends only at a global replica."""
+WRITE = 2
+"""A flag of a lookup's purpose: if it is iterative, it goes on to find all the closest nodes."""
+
 MAX_K = 64
+MAX_REPLICAS = 64
 MAX_B = 8
 MAX_ALPHA = 16
 MAX_PATHS = 8
@@ -50,9 +56,12 @@ class RoutingParameters:
     """The number of parallel requests of an iterative lookup."""
     disjoint_paths: int = 1
     holders: int = 0
-    """How many of the live nodes closest to a key hold its record. In a run, that is the number of
-    the registry's replicas. 0 is for a DHT without a registry: the k closest hold it if lookups are
-    iterative, as in Kademlia, and otherwise the closest alone."""
+    """The number of a record's replicas in the global ring; 0 means one. A hierarchical DHT keeps
+    as many in the ring of the record's home region."""
+    replicas_per_region: int = 0
+    """If positive, every region's ring of a hierarchical DHT keeps this many replicas instead."""
+    republish_ns: int = 3_600_000_000_000
+    """The time between two republishes of a record: one hour, as in Kademlia."""
     proximity: bool = True
     """Whether a bucket's k contacts are chosen from 2k draws, preferring the node's own region."""
     rpc_timeout_ns: int = 500_000_000
@@ -93,7 +102,15 @@ class RoutingParameters:
                 1 <= self.disjoint_paths <= MAX_PATHS,
                 f"disjoint_paths {self.disjoint_paths}: need 1 to {MAX_PATHS}",
             ),
-            (self.holders >= 0, "holders must not be negative"),
+            (
+                0 <= self.holders <= MAX_REPLICAS,
+                f"holders {self.holders}: need 0 to {MAX_REPLICAS}",
+            ),
+            (
+                0 <= self.replicas_per_region <= MAX_REPLICAS * (self.kind == HIERARCHICAL),
+                f"replicas_per_region: need 0 to {MAX_REPLICAS}, and a hierarchical DHT",
+            ),
+            (self.republish_ns > 0, "republish must be positive"),
             (self.rpc_timeout_ns > 0, "rpc_timeout must be positive"),
             (self.refresh_ns > 0, "refresh must be positive"),
             (self.rpc_bytes > 0 and self.contact_bytes > 0, "message sizes must be positive"),

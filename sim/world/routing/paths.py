@@ -10,8 +10,10 @@ themselves, and its kind is zone, region or world. A lookup follows one or more 
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
+from itertools import chain
+from typing import Any
 
 import numpy as np
 
@@ -20,8 +22,6 @@ from sim.world.chance import interpolate, mix, proceed
 from sim.world.routing import nodes, parameters
 
 _LOW = (1 << 32) - 1
-_NO_PATH = -1
-"""The path of a node that all paths of a lookup avoid."""
 
 
 @dataclass(slots=True)
@@ -50,7 +50,6 @@ class _ShortlistEntry:
     node: int
     depth: int
     status: str = "unasked"
-    arrive_ns: int = 0
 
 
 @dataclass(slots=True)
@@ -61,7 +60,8 @@ class _Flight:
     number: int
     entry: _ShortlistEntry
     wave: int
-    answered: bool
+    arrive_ns: int | None = None
+    """When the request reaches its node; None if that node is silent."""
 
 
 class Paths:
@@ -79,25 +79,54 @@ class Paths:
         self.shape = bundle.shape.tolist()
         self.path_of: dict[int, int] = {}
         """The path of the current lookup to which each visited node belongs."""
+        self.trail: list[tuple[int, int, int]] = []
+        """The requests of the last lookup: sender, receiver, and the kind of ring searched."""
 
     def route(
-        self, source: int, key: int, home_region: int, t_ns: int, ident: int, attempt: int
-    ) -> Lookup:
+        self, source: int, key: int, home_region: int, t_ns: int, ident: int, attempt: int,
+        *, record: int = -1, purpose: int = 0,
+    ) -> Lookup:  # fmt: skip
         """Look up `key`; see `kernels.lookups.route`."""
         c = self.c
-        at_home = c.inner != parameters.WORLD and home_region == self.region[source]
-        goal = parameters.REGION if at_home else parameters.WORLD
         self.path_of = {}
+        self.trail = []
         self.aimed = key in self.bundle.aims.tolist()
+        if record >= 0:
+            groups = self.stored(record)
+        else:
+            groups = [self.targets(ring, key) for ring in self.rings_of_record(home_region)]
+        replicas = groups[0] if purpose & parameters.QUORUM else list(chain(*groups))
         whole = Lookup()
         for number in range(c.disjoint_paths):
-            run = _LookupPath(self, source, key, goal, t_ns, (ident, attempt, number))
-            path = run.run_iterative() if c.iterative else run.run_recursive()
+            run = _LookupPath(self, source, key, replicas, t_ns, (ident, attempt, number))
+            writes = bool(purpose & parameters.WRITE)
+            path = run.run_iterative(writes) if c.iterative else run.run_recursive()
             whole = path if number == 0 else _merge_path(whole, path)
         if whole.outcome in (parameters.POISONED, parameters.TIMED_OUT):
             whole.owner = -1
         whole.host = int(self.bundle.node["host"][whole.owner]) if whole.owner >= 0 else -1
         return whole
+
+    def rings_of_record(self, home_region: int) -> list[int]:
+        """Return the rings that store a record, the global one first."""
+        if self.c.replicas_per_region:
+            return list(range(1 + int(self.c.regions)))
+        return [0, 1 + home_region] if self.c.regional and home_region >= 0 else [0]
+
+    def group_size(self, ring: int) -> int:
+        """Return how many replicas of a record a ring keeps."""
+        return int(self.c.regional if ring else self.c.holders)
+
+    def targets(self, ring: int, key: int, is_up: Callable[[int], bool] | None = None) -> list[int]:
+        """Return the nodes to which a ring sends a record: the live ones closest to its key."""
+        alive = filter(is_up or self.up, self.members(ring))
+        return sorted(alive, key=lambda node: self.ids[node] ^ key)[: self.group_size(ring)]
+
+    def stored(self, record: int) -> list[Any]:
+        """Return views of the slots of a stored record, one for each of `rings_of_record`."""
+        rings = self.rings_of_record(int(self.bundle.record["home_region"][record]))
+        slots = self.bundle.replicas[record * int(self.c.slots) :]
+        return np.split(slots, np.cumsum([self.group_size(ring) for ring in rings]))[:-1]
 
     def closest(self, ring: int, key: int) -> int:
         """Return the live node of a ring that is closest to `key`, or -1 if there is none."""
@@ -194,8 +223,8 @@ class Paths:
         return sum(1 for o in self.members(ring) if self.ids[o] ^ key < own and self.up(o))
 
     def holds(self, node: int, kind: int, key: int) -> bool:
-        """Return whether a live node holds the record of `key` in its ring of the given kind."""
-        return self.closer(self.ring_of(node, kind), node, key) < int(self.c.holders)
+        """Return whether a record published now would reach a node in its ring of a kind."""
+        return node in self.targets(self.ring_of(node, kind), key)
 
     def colluders(self, key: int, want: int) -> list[int]:
         """Return the live malicious nodes that are closest to `key`."""
@@ -206,6 +235,13 @@ class Paths:
 
     def table(self, x: int, outer: int, t_ns: int) -> list[int]:
         """Return all contacts of node x in rings from the innermost to kind `outer`."""
+        return [node for rings in self.contacts(x, outer, t_ns) for node in next(rings, [])]
+
+    def contacts(self, x: int, outer: int, t_ns: int) -> list[Iterator[list[int]]]:
+        """Return for each bucket of x its contacts in each ring that has any, innermost first.
+
+        The contacts in the outer rings are only backups.
+        """
         c = self.c
         row = self.bundle.node[x]
         refresh_ns = int(c.refresh_ns)
@@ -215,15 +251,14 @@ class Paths:
         if row["up"]:
             filled_ns = max(filled_ns, int(row["since_ns"]))
         rings = [(kind, self._buckets(x, kind)) for kind in range(int(c.inner), outer - 1, -1)]
-        contacts: list[int] = []
-        for bucket in sorted({name for _, buckets in rings for name in buckets}):
+
+        def by_ring(bucket: tuple[int, int]) -> Iterator[list[int]]:
             for kind, buckets in rings:
                 here = buckets.get(bucket, [])
-                chosen = self._choose_contacts(x, kind, bucket, here, period, filled_ns)
-                if chosen:
-                    contacts += chosen
-                    break
-        return contacts
+                if chosen := self._choose_contacts(x, kind, bucket, here, period, filled_ns):
+                    yield chosen
+
+        return list(map(by_ring, sorted({name for _, buckets in rings for name in buckets})))
 
     def _buckets(self, x: int, kind: int) -> dict[tuple[int, int], list[int]]:
         """Sort the other nodes of x's ring into buckets (level, digit)."""
@@ -321,23 +356,26 @@ class _LookupPath:
     """One path of one lookup."""
 
     def __init__(
-        self, paths: Paths, source: int, key: int, goal: int, t_ns: int, draws: tuple[int, int, int]
-    ) -> None:
+        self, paths: Paths, source: int, key: int, replicas: list[int], t_ns: int,
+        draws: tuple[int, int, int],
+    ) -> None:  # fmt: skip
         self.p = paths
         self.source = source
         self.key = key
-        self.goal = goal
+        self.replicas = replicas
         self.t_ns = t_ns
         self.ident, attempt, self.path = draws
         self.number = attempt << 20 | self.path << 16
         self.deadline_ns = int(paths.c.deadline_ns)
         self.out = Lookup()
         self.shortlist: list[_ShortlistEntry] = []
+        self.avoided: list[int] = []
 
     def distance(self, node: int) -> int:
         return self.p.ids[node] ^ self.key
 
     def count_query(self, a: int, b: int) -> None:
+        self.p.trail.append((a, b, self.out.ring))
         self.out.rpcs += 1
         self.out.messages += 1
         self.out.bytes += int(self.p.c.rpc_bytes)
@@ -346,47 +384,51 @@ class _LookupPath:
     # -- recursive ------------------------------------------------------------------------------
 
     def run_recursive(self) -> Lookup:
-        """Run one recursive path. If a holder withholds the record, begin again without it."""
+        """Run one recursive path. If a replica withholds the record, begin again without it."""
         p = self.p
         out = self.out
         self.first = -1
         self.run_from_source()
-        for _ in range(int(p.c.holders) - 1):
-            if out.outcome != parameters.POISONED or not p.holds(self.at, self.goal, self.key):
+        for _ in range(int(p.c.holders + p.c.regional) - 1):
+            if out.outcome != parameters.POISONED or self.at not in self.replicas:
                 break
-            p.path_of[self.at] = _NO_PATH
+            self.avoid(self.at)
             self.count_hop(self.at, self.source)
             self.run_from_source()
+            if out.outcome == parameters.NOT_FOUND:
+                out.outcome = parameters.POISONED
+                break
+        if out.outcome == parameters.FOUND and self.at != self.first:
+            p.path_of.pop(self.at, None)
         out.owner = self.at
         out.rounds = min(1, out.rpcs)
         out.back_ns = out.delay_ns
         return out
 
+    def avoid(self, node: int) -> None:
+        self.p.path_of[node] = self.path
+        self.avoided = [*self.avoided, node][: nodes.MAX_AVOIDED]
+
     def run_from_source(self) -> None:
-        """Forward the query from node to node, from the innermost ring outwards, and judge it."""
+        """Forward the query from node to node, from the innermost ring outwards."""
         out = self.out
         out.ring = int(self.p.c.inner)
         out.depth = 0
         self.at = self.source
         try:
-            poisoned = self.descend()
+            out.outcome = self.descend()
         except _DeadlinePassed:
             out.outcome = parameters.TIMED_OUT
-        else:
-            out.outcome = parameters.POISONED if poisoned else self.judge_end()
 
-    def descend(self) -> bool:
-        """Forward the query until no contact in the last ring is closer to the key.
-
-        Return whether it reached a malicious node that poisons lookups.
-        """
+    def descend(self) -> int:
+        """Forward the query until it reaches a replica, a poisoner or a dead end; say which."""
         p = self.p
         out = self.out
-        while True:
+        while self.at not in self.replicas:
             node = self.next_hop()
             if node is None:
-                if out.ring == self.goal:
-                    return False
+                if out.ring == parameters.WORLD:
+                    return parameters.NOT_FOUND
                 out.ring -= 1
                 continue
             p.path_of[node] = self.path
@@ -396,22 +438,31 @@ class _LookupPath:
                 liars = p.colluders(self.key, 1)
                 if liars and liars[0] != node and p.reaches(node, liars[0]):
                     self.count_hop(node, liars[0])
-                return True
+                return parameters.POISONED
+        return parameters.FOUND
+
+    def closer_contacts(self) -> Iterator[int]:
+        """Yield the current node's contacts that are closer to the key, in the order of trying."""
+        buckets = self.p.contacts(self.at, self.out.ring, self.t_ns)
+        filled = [(first, backups) for backups in buckets if (first := next(backups, None))]
+        for first, backups in sorted(filled, key=lambda each: self.distance(each[0][0])):
+            if self.distance(first[0]) < self.distance(self.at):
+                for contacts in chain([first], backups):
+                    yield from sorted(contacts, key=self.distance)
 
     def next_hop(self) -> int | None:
         """Forward to the closest responding contact that is nearer the key than this node."""
         x = self.at
         out = self.out
-        for node in sorted(self.p.table(x, out.ring, self.t_ns), key=self.distance):
-            if self.distance(node) > self.distance(x):
-                break
-            if self.p.taken(node, self.path):
+        for node in self.closer_contacts():
+            if node in self.avoided or self.p.taken(node, self.path):
                 continue
             if self.p.answers(x, node):
                 self.count_hop(x, node)
                 self.check_deadline()
                 return node
             self.count_query(x, node)
+            self.avoid(node)
             out.timeouts += 1
             out.delay_ns += int(self.p.c.rpc_timeout_ns)
             self.check_deadline()
@@ -426,35 +477,29 @@ class _LookupPath:
         if 0 < self.deadline_ns < self.out.delay_ns:
             raise _DeadlinePassed
 
-    def judge_end(self) -> int:
-        """Return the outcome of a recursive path from the node at which it ended."""
-        p = self.p
-        at = self.at
-        if at not in (self.first, self.source):
-            p.path_of.pop(at, None)
-        if at != self.source and p.behaviour(at) != parameters.HONEST:
-            return parameters.POISONED
-        return parameters.FOUND if p.holds(at, self.out.ring, self.key) else parameters.NOT_FOUND
-
     # -- iterative ------------------------------------------------------------------------------
 
-    def run_iterative(self) -> Lookup:
+    def run_iterative(self, writes: bool) -> Lookup:
         """Run one iterative path, from the innermost ring outwards."""
-        p = self.p
         out = self.out
-        out.ring = int(p.c.inner)
-        while True:
+        self.writes = writes
+        out.ring = int(self.p.c.inner)
+        out.owner = self.source
+        out.outcome = parameters.FOUND if self.source in self.replicas else parameters.NOT_FOUND
+        while self.is_searching():
             self.seed_shortlist()
             self.query_until_converged()
-            in_time = self.deadline_ns == 0 or out.back_ns <= self.deadline_ns
-            if out.ring == self.goal or not in_time:
+            is_late = 0 < self.deadline_ns < out.back_ns
+            if is_late and out.outcome != parameters.FOUND:
+                out.outcome = parameters.TIMED_OUT
+            if is_late or out.ring == parameters.WORLD or not self.is_searching():
                 break
             out.ring -= 1
-        self.set_outcome()
-        whole = out.outcome == parameters.FOUND and out.ring == self.goal
-        if not in_time and not (whole and out.delay_ns <= self.deadline_ns):
-            out.outcome = parameters.TIMED_OUT
         return out
+
+    def is_searching(self) -> bool:
+        """Return whether the path goes on. A write has to find all the closest nodes."""
+        return self.writes or self.out.outcome != parameters.FOUND
 
     def nearest(self, node: int) -> list[int]:
         """Return the k contacts of a node that are closest to the key."""
@@ -483,31 +528,30 @@ class _LookupPath:
     def next_unasked(self) -> _ShortlistEntry | None:
         hopeful = [heard for heard in self.shortlist if heard.status != "silent"]
         unasked = [h for h in hopeful[: int(self.p.c.k)] if h.status == "unasked"]
-        return unasked[0] if unasked else None
+        return unasked[0] if unasked and self.is_searching() else None
 
     def query_until_converged(self) -> None:
         out = self.out
-        now_ns = self.out.back_ns
-        wave = self.out.rounds + 1
+        wave = out.rounds + 1
         flights: list[_Flight] = []
         while True:
             while len(flights) < self.p.c.alpha and (entry := self.next_unasked()):
-                flights.append(self.send_request(entry, now_ns, wave))
-            if not flights or 0 < self.deadline_ns < now_ns:
+                flights.append(self.send_request(entry, out.back_ns, wave))
+            if not flights or 0 < self.deadline_ns < out.back_ns:
                 break
             flight = min(flights, key=lambda f: (f.finish_ns, f.number))
             flights.remove(flight)
-            now_ns = flight.finish_ns
+            if self.is_searching():
+                out.back_ns = flight.finish_ns
             wave = flight.wave + 1
-            status = "answered" if flight.answered else "silent"
             for heard in self.shortlist:
                 if heard.node == flight.entry.node:
-                    heard.status = status
-            if flight.answered:
-                self.learn_contacts(flight.entry)
-            else:
+                    heard.status = "silent" if flight.arrive_ns is None else "answered"
+            if flight.arrive_ns is None:
                 out.timeouts += 1
-        out.back_ns = now_ns
+            else:
+                self.take_record(flight.entry, flight.arrive_ns)
+                self.learn_contacts(flight.entry)
 
     def send_request(self, entry: _ShortlistEntry, now_ns: int, wave: int) -> _Flight:
         p = self.p
@@ -520,10 +564,10 @@ class _LookupPath:
         self.count_query(self.source, node)
         out.rounds = max(out.rounds, wave)
         if not p.answers(self.source, node):
-            return _Flight(now_ns + int(p.c.rpc_timeout_ns), order, entry, wave, False)
-        entry.arrive_ns = now_ns + p.message_ns(self.source, node, self.ident, number)
+            return _Flight(now_ns + int(p.c.rpc_timeout_ns), order, entry, wave)
+        arrive_ns = now_ns + p.message_ns(self.source, node, self.ident, number)
         back_ns = p.message_ns(node, self.source, self.ident, number + 1)
-        return _Flight(entry.arrive_ns + back_ns, order, entry, wave, True)
+        return _Flight(arrive_ns + back_ns, order, entry, wave, arrive_ns)
 
     def learn_contacts(self, entry: _ShortlistEntry) -> None:
         p = self.p
@@ -539,21 +583,15 @@ class _LookupPath:
             if node != self.source and not p.taken(node, self.path):
                 self.add_to_shortlist(node, entry.depth + 1)
 
-    def set_outcome(self) -> None:
-        """Set the outcome from the closest honest node that answered, which may be the asker."""
-        p = self.p
+    def take_record(self, entry: _ShortlistEntry, arrive_ns: int) -> None:
+        """Set the outcome after a response, unless an honest replica has already answered."""
         out = self.out
-        ring = p.ring_of(self.source, out.ring)
-        counts = p.c.disjoint_paths == 1 or not p.closer(ring, self.source, self.key)
-        own = self.distance(self.source)
-        nearer = [h for h in self.shortlist if not counts or self.distance(h.node) < own]
-        answered = [h for h in nearer if h.status == "answered"]
-        honest = [h for h in answered if p.behaviour(h.node) == parameters.HONEST]
-        best = honest[0] if honest else _ShortlistEntry(self.source, 0)
-        out.owner = best.node
-        out.depth = best.depth
-        out.delay_ns = best.arrive_ns
-        lied = bool(answered) and answered[0] is not best
-        out.outcome = parameters.POISONED if lied else parameters.NOT_FOUND
-        if (honest or counts) and p.holds(out.owner, out.ring, self.key):
+        if out.outcome == parameters.FOUND:
+            return
+        if self.p.behaviour(entry.node) == parameters.POISON:
+            out.outcome = parameters.POISONED
+        elif entry.node in self.replicas and not 0 < self.deadline_ns < arrive_ns:
             out.outcome = parameters.FOUND
+            out.owner = entry.node
+            out.depth = entry.depth
+            out.delay_ns = arrive_ns

@@ -35,9 +35,9 @@ DHT = "agents.directory.routing"
         (
             "agents.directory.replicas=3",
             "3 replicas, but gateways are in 2 regions and no two copies share one: ask for at "
-            "most 2, or place gateways in more regions",
+            "most 2, place gateways in more regions",
         ),
-        ("agents.directory={replicas: 17}", "17 is above the maximum, 16"),
+        ("agents.directory={replicas: 65}", "65 is above the maximum, 64"),
         ("agents.directory.reads=quorum", "a quorum of one replica is that replica"),
         ("agents.directory.writes=quorum", "set `replicas` to 2 or more, or leave it out"),
         ("agents.directory.writes=all", "`all` is not one of: one or quorum"),

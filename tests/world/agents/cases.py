@@ -227,6 +227,8 @@ def _directory(
     shards = tuple(draw(st.lists(hosts, min_size=1, max_size=3)))
     station = _station(draw, scale)
     dht = _dht(draw, nodes) if pick(draw, True, False) else None
+    if dht is not None:
+        replicas = pick(draw, 1, 2, 3, 20)
     directory = d.Directory(
         servers=station.servers,
         service_ns=station.service_ns,
@@ -263,6 +265,9 @@ def _dht(draw: DrawFn, nodes: int) -> p.Dht:
         refresh_ns=pick(draw, 200, 5_000) * MS,
         deadline_ns=pick(draw, 60, 300) * MS,
     )
+    per_region = pick(draw, 0, 1, 2) if routing.kind == HIERARCHICAL else 0
+    republish_ns = pick(draw, 1, 2, 3_600) * SECOND
+    routing = replace(routing, replicas_per_region=per_region, republish_ns=republish_ns)
     zones = tuple(range(nodes)) if pick(draw, True, False) else ()
     who = pick(draw, p.DHT_GATEWAYS, p.DHT_ROUTERS, p.DHT_AGENTS, p.DHT_AGENTS)
     return p.Dht(routing=routing, nodes=who, per_region=pick(draw, 1, 3), zones=zones)
@@ -356,6 +361,40 @@ def directories(busy: p.AgentParameters) -> tuple[p.AgentParameters, ...]:
         ),
     )
     return copied, sure, routed
+
+
+def stored_in_dhts() -> list[Case]:
+    """Return cases in which records are lost, handed over and republished over thin links."""
+    routing = RoutingParameters(
+        kind=HIERARCHICAL, k=3, rpc_timeout_ns=20 * MS, refresh_ns=300 * MS, republish_ns=2 * SECOND
+    )
+    sessions = s.WeibullSessions(kind="weibull", on_scale_ns=900 * MS, off_scale_ns=500 * MS)
+    script = (
+        (250, changes.NodeDown(0)),
+        (450, changes.LinkChange(sources=(1,), targets=(2, 3), blocked=True)),
+        (700, changes.NodeDown(1)),
+        (1_150, changes.NodeUp(0)),
+        (1_300, changes.NodeUp(1)),
+        (2_020, changes.LinkChange(sources=(1,), targets=(2, 3))),
+    )
+    timed = tuple((t * MS, what) for t, what in script)
+    found = []
+    for nodes, changed, directory in (
+        (p.DHT_GATEWAYS, {"replicas_per_region": 1}, {"replication_lag_ns": 180 * MS}),
+        (p.DHT_ROUTERS, {}, {"replicas": 3, "reads": "quorum", "writes": "quorum"}),
+        (p.DHT_AGENTS, {"replicas_per_region": 2}, {"replicas": 2, "writes": "quorum"}),
+        (p.DHT_AGENTS, {"kind": KADEMLIA, "style": ITERATIVE}, {"replicas": 2}),
+    ):
+        parameters = basic(
+            traffic=basic().traffic[1:5],
+            directory=replace(basic().directory, cache_slots=0, lease_ns=4 * SECOND, **directory),
+            dht=p.Dht(routing=replace(routing, **changed), nodes=nodes, per_region=4),
+            sessions=sessions if nodes == p.DHT_AGENTS else None,
+            uplink=p.Link(bits_per_s=400_000),
+            capabilities=4,
+        )
+        found.append(Case(parameters, network(2), 5, timed, 2_250 * MS))
+    return found
 
 
 def relayed() -> p.AgentParameters:
@@ -503,7 +542,7 @@ def fixed_cases() -> list[Case]:
         script = sorted([*struck, *away, *asks], key=lambda row: row[0])
         timed = tuple((t * MS, what) for t, what in script)
         found.append(Case(parameters, network(2, loss_ppb=10**7), seed, timed, 2_050 * MS))
-    return found + failing_over() + crowded(found) + storms()
+    return found + failing_over() + crowded(found) + storms() + stored_in_dhts()
 
 
 def on_unequal_machines() -> p.AgentParameters:

@@ -59,6 +59,8 @@ MUST_OCCUR = (
     "dht_failed",
     "dht_came",
     "dht_went",
+    *("dht_handed_over", "dht_republished", "dht_copy_deferred", "dht_out_of_bandwidth"),
+    "dht_no_global_replica",
     "borrowed",
     "dht_poisoned",
     "forgotten",

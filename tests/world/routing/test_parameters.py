@@ -10,11 +10,13 @@ import pytest
 from sim.world.chance import Chance
 from sim.world.routing import nodes
 from sim.world.routing.kernels.lookups import route_many, set_up
-from sim.world.routing.nodes import agents, build, declare, gateways, routers
+from sim.world.routing.kernels.records import place_records
+from sim.world.routing.nodes import agents, build, declare, gateways, routers, with_records
 from sim.world.routing.parameters import (
     FOUND,
     HIERARCHICAL,
     ITERATIVE,
+    NOT_FOUND,
     TIMED_OUT,
     RoutingParameters,
     check_id_bits,
@@ -128,14 +130,16 @@ def test_a_dead_contact_costs_its_timeout() -> None:
     """Everybody but the asker dies after the refresh: every question times out."""
     timeout_ns = 250 * MS
     bundle = world(30, k=20, rpc_timeout_ns=timeout_ns)
+    key = bundle.node["ident"][[29]] ^ np.uint64(1)
+    bundle = with_records(bundle, key, -1)
+    place_records(bundle)
     for node in range(1, 30):
         set_up(bundle, node, 0, 10 * HOUR)
     out = blank(1)
-    key = bundle.node["ident"][[29]] ^ np.uint64(1)
-    route_many(bundle, np.array([0]), key, np.array([-1]), 10 * HOUR, 0, out)
+    route_many(bundle, np.array([0]), key, -1, 10 * HOUR, 0, out, stored=0)
     assert out["timeouts"] == out["rpcs"] > 0
     assert out["delay_ns"] == out["timeouts"] * timeout_ns
-    assert (out["owner"], out["outcome"]) == (0, FOUND)
+    assert (out["owner"], out["outcome"]) == (0, NOT_FOUND)
 
 
 def test_a_lookup_past_its_deadline_has_timed_out() -> None:
@@ -155,7 +159,7 @@ def test_an_iterative_lookup_ends_at_its_deadline() -> None:
     assert 0 < found.sum() < len(found)
     assert set(late["outcome"].tolist()) == {FOUND, TIMED_OUT}
     assert (late["delay_ns"][found] <= limit_ns).all()
-    assert (free["back_ns"] > limit_ns).all()
+    assert (free["back_ns"][~found] > limit_ns).all()
     assert late["rpcs"].sum() < free["rpcs"].sum()
 
 

@@ -13,7 +13,7 @@ from sim.world.network.jitter import shape_table
 from sim.world.network.tables import NetworkTables
 from sim.world.routing.kernels.lookups import route_many, set_up
 from sim.world.routing.nodes import agents, build
-from sim.world.routing.parameters import FOUND, ITERATIVE, RoutingParameters
+from sim.world.routing.parameters import FOUND, ITERATIVE, WRITE, RoutingParameters
 from tests.world.routing.stored_kademlia import grown, look_up, mixed
 from tests.world.routing.worlds import HOUR, MS, blank
 
@@ -71,7 +71,10 @@ def stored(
 
 
 def implicit(n: int, k: int, alpha: int, lookups: int, dead: float = 0.0) -> np.ndarray:
-    """Return the same of the kernels; every thirtieth part has tables of its own."""
+    """Return the same of the kernels; every thirtieth part has tables of its own.
+
+    Like the lookups of the stored Kademlia, those for a write find all the closest nodes.
+    """
     parts, rng = 30, np.random.default_rng(n)
     members = agents(np.zeros(n, dtype=np.int64), np.zeros(n, dtype=np.int64))
     p = RoutingParameters(style=ITERATIVE, k=k, alpha=alpha)
@@ -88,7 +91,7 @@ def implicit(n: int, k: int, alpha: int, lookups: int, dead: float = 0.0) -> np.
         keys = rng.integers(2**63, size=count).astype(np.uint64) * np.uint64(2)
         sources = rng.choice(np.flatnonzero(up), count)
         # All tables were filled before the dead died: at the last refresh, within the hour.
-        route_many(bundle, sources, keys, np.full(count, -1), 10 * HOUR, 0, out)
+        route_many(bundle, sources, keys, -1, 10 * HOUR, 0, out, purpose=WRITE)
         assert (out["outcome"] == FOUND).all()
         rows.append(np.stack([out["depth"], out["rounds"], out["rpcs"]], axis=1))
     return np.concatenate(rows)

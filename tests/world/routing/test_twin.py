@@ -67,7 +67,7 @@ def compare_with_many_at_once(case: Case) -> None:
     alone, together = (for_another_thread(case.bundle) for _ in range(2))
     requests, expected, found = np.zeros(len(lookups), REQUEST), *map(blank, [len(lookups)] * 2)
     for i, (source, key, *rest) in enumerate(lookups):
-        requests[i] = (key, source, *rest)
+        requests[i] = (key, source, *rest, -1, 0)
         kernels.route(alone, source, np.uint64(key), *rest, expected[i])
     kernels.route_all(together, records(requests), found)
     assert found.tolist() == expected.tolist()

@@ -108,6 +108,8 @@ def cases(draw: DrawFn) -> Case:
         "refresh_ns": draw(st.sampled_from([SECOND, HOUR])),
         "deadline_ns": draw(st.sampled_from([0, 0, 60 * MS, SECOND])),
     }
+    if settings["kind"] == HIERARCHICAL:
+        settings["replicas_per_region"] = draw(st.sampled_from([0, 0, 1, 3]))
     bundle = world(
         n,
         regions=draw(st.integers(1, 4)),

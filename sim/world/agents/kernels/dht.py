@@ -1,4 +1,4 @@
-"""Turn directory queries into DHT lookups, and send each query to the host that was found."""
+"""Route directory queries through the DHT, and maintain the records that it stores."""
 
 from __future__ import annotations
 
@@ -6,15 +6,19 @@ from typing import Any
 
 import numpy as np
 
-from sim.world.agents.kernels.resolve import fail
+from sim.protocol.units import SECOND_NS
+from sim.world.agents import tables
+from sim.world.agents.kernels.replicas import replicate
+from sim.world.agents.kernels.requests import leased_at
+from sim.world.agents.kernels.resolve import fail, is_cached
 from sim.world.agents.kernels.ways import link_delay, lost_on_link
-from sim.world.agents.kinds import LOOKUP_CAPABILITY, RE_HOME, REGISTRATION, RENEWAL
 from sim.world.agents.state import codes
-from sim.world.agents.tables import RECEIVED_BYTES, SENT_BYTES
+from sim.world.agents.tables import MOST_HOPS, RECEIVED_BYTES, SENT_BYTES
 from sim.world.kernels.events import schedule
-from sim.world.kernels.shared import compiled, inlined, mix64, modulo64, prefetch
-from sim.world.routing.kernels.lookups import agent_key, capability_key
-from sim.world.routing.parameters import FOUND
+from sim.world.kernels.shared import cold, compiled, inlined, mix64, modulo64, prefetch
+from sim.world.routing.kernels.records import NOW, list_targets, live_replica, regional_slot
+from sim.world.routing.nodes import REPUBLISH
+from sim.world.routing.parameters import FOUND, QUORUM, WRITE
 
 _AHEAD = 12
 """The prefetch distance, in queries, for each step of a chain of dependent reads."""
@@ -27,7 +31,7 @@ def list_requests(model: Any, dht_arrays: Any, askers: Any, first: int, requests
     Nothing else is written, so two threads may list different queries at the same time.
     """
     due = model.pending.due[codes.ROUTING]
-    agents = model.constants[0].agents
+    constants = model.constants[0]
     end = first + len(requests)
     for i in range(first, end):
         prefetch_for_requests(model, dht_arrays, due, i, end)
@@ -36,33 +40,29 @@ def list_requests(model: Any, dht_arrays: Any, askers: Any, first: int, requests
         request.t_ns = due[i].time_ns
         request.ident = query_row.ident
         request.attempt = query_row.attempt
-        request.source = askers.node[query_row.gateway]
+        request.source = askers[query_row.gateway]
         if request.source < 0:
             request.source = dht_arrays.node_of[query_row.following]
-        if query_row.kind == LOOKUP_CAPABILITY:
-            request.key = capability_key(dht_arrays, query_row.key - agents)
-            request.home_region = -1
+        request.key = dht_arrays.record[query_row.key].key
+        request.home_region = dht_arrays.record[query_row.key].home_region
+        if is_cached(query_row.kind):
+            request.record = query_row.key
+            request.purpose = QUORUM * constants.quorum_reads
         else:
-            request.key = agent_key(dht_arrays, query_row.key)
-            request.home_region = askers.home_region[model.contacts[query_row.key].region]
+            request.record = -1
+            request.purpose = WRITE | QUORUM * constants.quorum_writes
 
 
 @inlined
 def prefetch_for_requests(model: Any, dht_arrays: Any, due: Any, i: int, end: int) -> None:
-    """Prefetch in three steps: the rows of later queries, their agents, and those agents' ids."""
+    """Prefetch in two steps: the rows of later queries, then their records and askers' nodes."""
     rows = model.queries.row
-    agents_are_nodes = dht_arrays.constants[0].agents != 0
-    if i + 3 * _AHEAD >= end:
-        return
-    prefetch(rows, due[i + 3 * _AHEAD].slot)
-    query_row = rows[due[i + 2 * _AHEAD].slot]
-    prefetch(model.contacts, query_row.key)
-    if agents_are_nodes:
-        prefetch(dht_arrays.node_of, query_row.following)
-        prefetch(dht_arrays.node_of, query_row.key)
+    if i + 2 * _AHEAD < end:
+        prefetch(rows, due[i + 2 * _AHEAD].slot)
         query_row = rows[due[i + _AHEAD].slot]
-        if query_row.kind != LOOKUP_CAPABILITY:
-            prefetch(dht_arrays.ids, dht_arrays.node_of[query_row.key])
+        prefetch(dht_arrays.record, query_row.key)
+        if dht_arrays.constants[0].agents != 0:
+            prefetch(dht_arrays.node_of, query_row.following)
 
 
 @compiled
@@ -122,6 +122,7 @@ def send_query(model: Any, dht_arrays: Any, found: Any, query: int, t: int) -> N
     if host < 0:
         fail(model, query, t + found.delay_ns)
         return
+    model.counts.hops[query_row.kind, min(found.depth, MOST_HOPS), 0] += 1
     arrival = t + found.delay_ns
     if host != gateway:
         if (
@@ -132,8 +133,79 @@ def send_query(model: Any, dht_arrays: Any, found: Any, query: int, t: int) -> N
         ):
             fail(model, query, t)
             return
-        if dht_arrays.constants[0].iterative and query_row.kind in (REGISTRATION, RENEWAL, RE_HOME):
+        if dht_arrays.constants[0].iterative and not is_cached(query_row.kind):
             # An iterative write is sent after the lookup ends, whereas a read travels with it.
             bits = mix64(model.draw[0].query_delay, query_row.ident, query_row.attempt)
             arrival = t + found.back_ns + link_delay(links, gateway, host, bits)
     schedule(model.pending, codes.ASKING, arrival, query, host, 0)
+
+
+@compiled
+def maintain_records(model: Any, has_live_nodes: Any, now_ns: int) -> None:
+    """Send the records that are due at the end of a second, and count those that are unreachable.
+
+    `has_live_nodes` is scratch space, with an entry for each region.
+    """
+    B = model.registry.dht
+    c = B.constants[0]
+    agents = model.constants[0].agents
+    second = now_ns // SECOND_NS
+    for region in range(c.regions):
+        has_live_nodes[region] = list_targets(B, 1 + region, np.uint64(0), 1, NOW)
+    for record in range(len(B.record)):
+        row = B.record[record]
+        is_registered = record >= agents or leased_at(model, record, now_ns)
+        is_periodic = row.republish_s <= second
+        if is_periodic:
+            row.republish_s += c.republish_s
+            row.due = REPUBLISH
+        sent = send_due(model, record, is_registered, is_periodic) if row.due else 0
+        if record >= agents or not is_registered:
+            row.unreachable_s = 0
+            continue
+        sums = model.counts.dht_records[model.contacts[record].region]
+        sums[tables.REGISTERED] += 1
+        sums[tables.REPLICAS] += row.copies
+        sums[tables.REPUBLISHED] += sent
+        if live_replica(B, record * c.slots, c.holders) < 0 and lacks(B, record, has_live_nodes):
+            row.unreachable_s += 1
+            sums[tables.UNREACHABLE] += 1
+            sums[tables.BECAME_UNREACHABLE] += row.unreachable_s == 1
+            unreachable_ns = np.int64(row.unreachable_s) * SECOND_NS
+            sums[tables.LONGEST] = max(sums[tables.LONGEST], unreachable_ns)
+        elif row.unreachable_s:
+            row.unreachable_s = 0
+
+
+@cold
+def send_due(model: Any, record: int, is_registered: bool, is_periodic: bool) -> int:
+    """Send a record that is due, if any node can. Return the number of copies republished.
+
+    The agent's gateways republish it, and a replica stands in for them and makes handovers.
+    """
+    B = model.registry.dht
+    due = np.int64(B.record[record].due)
+    replica = live_replica(B, record * B.constants[0].slots, B.constants[0].slots)
+    sender = np.int64(B.node[replica].host) if replica >= 0 else -1
+    owner = model.contacts[record % model.constants[0].agents]
+    if due == REPUBLISH and not (model.down[owner.home] and model.down[owner.secondary]):
+        sender = np.int64(owner.secondary if model.down[owner.home] else owner.home)
+    if sender < 0:
+        return 0
+    sent = replicate(model, record, sender, due, is_periodic, is_registered)
+    return sent if due == REPUBLISH else 0
+
+
+@cold
+def lacks(B: Any, record: int, has_live_nodes: Any) -> bool:
+    """Return whether a region with live nodes has no live replica of a record, or none has any."""
+    c = B.constants[0]
+    is_served = False
+    for region in range(c.regions):
+        slot = regional_slot(B, B.record[record].home_region, region)
+        if has_live_nodes[region] and (
+            slot < 0 or live_replica(B, record * c.slots + slot, c.regional) < 0
+        ):
+            return True
+        is_served = is_served or has_live_nodes[region] != 0
+    return not is_served

@@ -1,6 +1,8 @@
 """Replication of registry records: which host answers, with which version, and what a crash loses.
 
-Sets of replicas are bitmaps over the positions in a shard's row of `registry.hosts`.
+Without a DHT, sets of replicas are bitmaps over the positions in a shard's row of `registry.hosts`.
+With one, the replicas are the nodes that `registry.dht` lists for the record, and those hosts lack
+the newest version whose link from the coordinator has been blocked since the write.
 """
 
 from __future__ import annotations
@@ -16,11 +18,26 @@ from sim.world.agents.kinds import GRID_NS, LOOKUP_CAPABILITY, NEVER, PPB, RE_HO
 from sim.world.agents.parameters import DENY, STALE_LIE
 from sim.world.agents.population import LOTS, WRITTEN
 from sim.world.agents.state import codes
-from sim.world.agents.tables import FAILED_BACK, FAILED_OVER, LOST_WRITE, RE_HOMED, STALE
+from sim.world.agents.tables import FAILED_BACK, FAILED_OVER, LOST_WRITE, MOVED_IN, RE_HOMED, STALE
 from sim.world.kernels.events import SLOT, TIME_SHIFT, copy_entry, take_by_station
-from sim.world.kernels.shared import compiled, inlined, inner, jittered64, mix64, scaled64
+from sim.world.kernels.shared import (
+    compiled,
+    inlined,
+    inner,
+    jittered64,
+    mix64,
+    noinline,
+    scaled64,
+)
 from sim.world.kernels.slots import free_slot
 from sim.world.registry.kernels.reads import coordinator_of, quorum_wait
+from sim.world.routing.kernels import records as placement
+from sim.world.routing.kernels.byzantine import is_aimed
+from sim.world.routing.nodes import HANDOVER, REPUBLISH
+from sim.world.routing.parameters import AIMED, HONEST
+
+_WRITE = REPUBLISH + 1
+"""The third cause for which `replicate` sends a record."""
 
 
 @inlined
@@ -70,25 +87,69 @@ def is_blocked(links: Any, source: int, target: int) -> bool:
 
 
 @inner
+def list_other_hosts(model: Any, query_row: Any) -> int:
+    """Write the shard's other hosts to `asked`, and return the number of replicas."""
+    registry = model.registry
+    hosts = registry.hosts[row_of(model, query_row.key)]
+    places = others_of(model, query_row.key, query_row.station)
+    for rank in range(len(hosts)):
+        registry.asked[rank] = hosts[rank] if (places >> rank) & 1 else -1
+        registry.trips[rank] = 0
+    return len(hosts)
+
+
+@inner
+def list_other_nodes(model: Any, query_row: Any) -> int:
+    """Write the hosts of the DHT's other global replicas to `asked`; return the number of replicas.
+
+    A write asks the record's targets instead. Malicious nodes do not count towards a quorum. The
+    round trip over each node's access link is left in `trips`.
+    """
+    registry = model.registry
+    B = registry.dht
+    c = B.constants[0]
+    key = B.record[query_row.key].key
+    writes = query_row.kind > LOOKUP_CAPABILITY
+    targets = placement.list_targets(B, 0, key, c.holders, placement.NOW) if writes else 0
+    has_met_itself = False
+    for rank in range(c.holders):
+        registry.asked[rank] = -1
+        node = -1 if writes else np.int64(B.replicas[query_row.key * c.slots + rank])
+        if rank < targets:
+            node = B.targets[rank].node
+        if node < 0 or B.node[node].up == 0:
+            continue
+        row = B.node[node]
+        if row.host == query_row.station and not has_met_itself:
+            has_met_itself = True
+        elif row.malice == HONEST or (row.malice >= AIMED and not is_aimed(B, key)):
+            registry.asked[rank] = row.host
+            registry.trips[rank] = 2 * row.access_ns
+    return int(c.holders)
+
+
+@inner
 def wait_for_quorum(model: Any, query: int) -> int:
     """Return how long a coordinator waits for its quorum, or -1 if no quorum is reachable.
 
-    The round trip to each replica is left in `registry.trips`, with -1 for one that does not
-    answer.
+    The round trip to each host of `registry.asked` is left in `registry.trips`, with -1 for one
+    that does not answer.
     """
     registry = model.registry
     links = model.links
     query_row = model.queries.row[query]
-    replicas = registry.hosts.shape[1]
+    if model.constants[0].dht:
+        replicas = list_other_nodes(model, query_row)
+    else:
+        replicas = list_other_hosts(model, query_row)
     node = query_row.station
-    hosts = registry.hosts[row_of(model, query_row.key)]
     trips = registry.trips
-    places = others_of(model, query_row.key, node)
     key = model.draw[0].replica_trip
     for rank in range(replicas):
+        access_ns = trips[rank]
         trips[rank] = trips[replicas + rank] = -1
-        host = hosts[rank]
-        if (places >> rank) & 1 == 0 or model.down[host]:
+        host = registry.asked[rank]
+        if host < 0 or model.down[host]:
             continue
         if is_blocked(links, node, host) or is_blocked(links, host, node):
             continue
@@ -96,8 +157,24 @@ def wait_for_quorum(model: Any, query: int) -> int:
         place = np.int64(query_row.attempt) << 8 | rank << 1
         there = link_delay(links, node, host, mix64(key, query_row.ident, place))
         back = link_delay(links, host, node, mix64(key, query_row.ident, place + 1))
-        trips[rank] = trips[replicas + rank] = there + back + model.constants[0].query_work_ns
+        trip = there + back + access_ns + model.constants[0].query_work_ns
+        trips[rank] = trips[replicas + rank] = trip
     return int(quorum_wait(trips[replicas:], replicas, replicas // 2))
+
+
+@inlined
+def consulted(model: Any) -> int:
+    """Return how many entries of `registry.asked` the last read has set."""
+    if not model.constants[0].quorum_reads:
+        return 0
+    registry = model.registry
+    return int(registry.dht.constants[0].holders if model.constants[0].dht else len(registry.asked))
+
+
+@inlined
+def is_cut_off(B: Any, source: int, target: int, written_ns: int) -> bool:
+    """Return whether the link between two of the DHT's hosts has been blocked since a write."""
+    return bool(B.cut[source, target] != 0 and B.cut_ns[source, target] < written_ns)
 
 
 @inner
@@ -117,7 +194,16 @@ def has_newest(model: Any, agent: int, node: int, t: int) -> bool:
     links = model.links
     if record.coordinator == codes.EVERYONE or record.coordinator == node:
         return True
-    if record.missed or record.confirmed:
+    if model.constants[0].dht:
+        B = model.registry.dht
+        if is_cut_off(B, record.coordinator, node, record.written_ns):
+            return False
+        # A quorum write is sent to all global replicas a round trip before it is acknowledged.
+        for rank in range(B.constants[0].holders * model.constants[0].quorum_writes):
+            replica = B.replicas[agent * B.constants[0].slots + rank]
+            if replica >= 0 and B.node[replica].host == node:
+                return True
+    elif record.missed or record.confirmed:
         hosts = model.registry.hosts[row_of(model, agent)]
         for rank in range(len(hosts)):
             if hosts[rank] == node and (record.confirmed >> rank) & 1:
@@ -144,9 +230,8 @@ def denies(model: Any, query_row: Any, wait: int) -> bool:
     registry = model.registry
     if registry.lies[query_row.station] != DENY:
         return False
-    hosts = registry.hosts[row_of(model, query_row.key)]
-    for rank in range(len(hosts) if model.constants[0].quorum_reads else 0):
-        if 0 <= registry.trips[rank] <= wait and registry.lies[hosts[rank]] != DENY:
+    for rank in range(consulted(model)):
+        if 0 <= registry.trips[rank] <= wait and registry.lies[registry.asked[rank]] != DENY:
             return False
     return True
 
@@ -166,13 +251,9 @@ def read(model: Any, query: int, t: int, wait: int) -> None:
         return
     agent = model.contacts[query_row.key]
     newest = vouches(model, query_row.key, query_row.station, t)
-    if constants.quorum_reads and not newest:
-        hosts = model.registry.hosts[row_of(model, query_row.key)]
-        for rank in range(len(hosts)):
-            if 0 <= model.registry.trips[rank] <= wait and vouches(
-                model, query_row.key, hosts[rank], t
-            ):
-                newest = True
+    for rank in range(consulted(model)):
+        if not newest and 0 <= model.registry.trips[rank] <= wait:
+            newest = vouches(model, query_row.key, model.registry.asked[rank], t)
     if lies[query_row.station] == STALE_LIE and model.registry.records[query_row.key].version == 0:
         newest = True  # There is no older version to show.
     if newest:
@@ -191,6 +272,8 @@ def read(model: Any, query: int, t: int, wait: int) -> None:
 @inner
 def missed_copies(model: Any, key: int, node: int) -> int:
     """Return a bitmap of the key's other replicas to which the link from `node` is blocked."""
+    if model.constants[0].dht:
+        return int(model.registry.dht.constants[0].cuts)
     missed = 0
     places = others_of(model, key, node)
     hosts = model.registry.hosts[row_of(model, key)]
@@ -211,13 +294,78 @@ def count_record(model: Any, source: int, target: int) -> None:
 
 @inner
 def count_records(model: Any, key: int, gateway: int, node: int) -> None:
-    """Count the transfers of a written record: from its gateway to `node`, then to each replica."""
+    """Count the transfers of a written record: from its gateway to `node`, then to each replica.
+
+    A DHT's replicas get theirs from `replicate`.
+    """
     places = others_of(model, key, node)
     hosts = model.registry.hosts[row_of(model, key)]
     count_record(model, gateway, node)
     for rank in range(len(hosts)):
         if (places >> rank) & 1:
             count_record(model, node, hosts[rank])
+
+
+@noinline
+def replicate(
+    model: Any, record: int, sender: int, cause: int, to_all: bool, is_registered: bool
+) -> int:
+    """Send a record of the DHT from a host to its targets, and return the number of copies sent.
+
+    Unless `to_all` is set, only targets that lack it get a copy. Each takes the slot of a replica
+    that is no longer a target. The record stays due until all targets have it. An agent that is
+    not registered has no record to send, but its lookups still need nodes at which to end.
+    """
+    B = model.registry.dht
+    c = B.constants[0]
+    row = B.record[record]
+    row.due = 0
+    sent = 0
+    for group in range(c.groups):
+        ring, first, size = placement.group_of(B, record, group)
+        count = placement.list_targets(B, ring, row.key, size, placement.NOW)
+        for slot in range(first, first + size if cause == _WRITE else 0):
+            if not placement.is_target(B, count, B.replicas[slot]):
+                B.replicas[slot] = -1
+        for i in range(count):
+            node = B.targets[i].node
+            is_listed = placement.is_listed(B, first, size, node)
+            if to_all:
+                has_copy = group > 0 and placement.stores(B, record, -1, node)
+            else:
+                slot = placement.regional_slot(B, row.home_region, np.int64(B.region[node]))
+                has_copy = placement.stores(B, record, slot, node)
+            if is_registered and not has_copy:
+                has_copy = send_copy(model, sender, B.node[node].host, cause)
+                sent += has_copy
+            if is_listed:
+                continue
+            if has_copy or not is_registered:
+                B.replicas[placement.spare_slot(B, first, size, count)] = node
+            else:
+                row.due = min(cause, REPUBLISH)
+    placement.count_copies(B, record)
+    return sent
+
+
+@inner
+def send_copy(model: Any, sender: int, host: int, cause: int) -> bool:
+    """Send a record, unless the link is blocked or maintenance has used up its bandwidth."""
+    budget = model.registry.budget_bytes
+    size = model.constants[0].record_bytes
+    if sender != host:
+        if is_blocked(model.links, sender, host):
+            return False
+        if cause != _WRITE:
+            if budget[codes.UP, sender] <= 0 or budget[codes.DOWN, host] <= 0:
+                return False
+            budget[codes.UP, sender] -= size
+            budget[codes.DOWN, host] -= size
+    count_record(model, sender, host)
+    if cause == HANDOVER:
+        model.counts.registry[host, MOVED_IN, 0] += 1
+        model.counts.registry[host, MOVED_IN, 1] += size
+    return True
 
 
 @inner
@@ -285,6 +433,10 @@ def publish_pass(model: Any, boundary_ns: int) -> None:
             record.confirmed = query_row.home
             record.coordinator = query_row.station
             contact.marks |= WRITTEN
+        if constants.dht:
+            replicate(
+                model, np.int64(query_row.key), np.int64(query_row.station), _WRITE, True, True
+            )
         if query_row.kind == RE_HOME:
             model.registry.moved_ns[0] = boundary_ns
             left = contact.home
@@ -305,9 +457,19 @@ def publish_pass(model: Any, boundary_ns: int) -> None:
 @inner
 def is_only_at(model: Any, key: int, node: int, time_ns: int, missed: int, now_ns: int) -> bool:
     """Return whether a write exists only at `node`, because of replication lag or blocked links."""
-    others = others_of(model, key, node)
     waits = time_ns + model.constants[0].replication_lag_ns > now_ns
-    return bool(others != 0 and (waits or (missed & others) == others))
+    if not model.constants[0].dht:
+        others = others_of(model, key, node)
+        return bool(others != 0 and (waits or (missed & others) == others))
+    B = model.registry.dht
+    slots = B.constants[0].slots
+    has_others = False
+    for replica in B.replicas[key * slots : (key + 1) * slots]:
+        if replica >= 0 and B.node[replica].host != node:
+            if not (waits or is_cut_off(B, node, B.node[replica].host, time_ns)):
+                return False
+            has_others = True
+    return has_others and not model.constants[0].quorum_writes
 
 
 @inner
@@ -340,7 +502,7 @@ def roll_back(model: Any, key: int, now_ns: int) -> None:
 @inner
 def crash_records(model: Any, node: int, now_ns: int) -> None:
     """Lose the writes that a crashing node has not sent to any other replica."""
-    if model.registry.hosts.shape[1] == 1:
+    if not model.constants[0].loses_writes:
         return
     pending = model.pending
     lost = 0

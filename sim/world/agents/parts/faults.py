@@ -26,7 +26,7 @@ from sim.world.agents.parts.timers import SessionTimers
 from sim.world.agents.payload import PayloadBook
 from sim.world.agents.population import UNSURE
 from sim.world.agents.room import GrowingState
-from sim.world.agents.state.model import AgentModelState
+from sim.world.agents.state.model import AgentModelState, with_dht
 from sim.world.agents.workload import WorkloadDraws
 from sim.world.chance import mix_array
 from sim.world.kernels.precompile import KernelCall
@@ -163,10 +163,10 @@ class FaultHandler:
         links.special[pairs] = change != restored
         self._mark_changed_links()
         self.outages.links_changed(self.arrays.state)
-        if reopens and len(self.arrays.state.registry.records):
-            send_missed(self.arrays.state)
         if self.dht is not None:
             self.dht.on_link_change(change, now_ns)
+        elif reopens and len(self.arrays.state.registry.records):
+            send_missed(self.arrays.state)
 
     def _set_tunnel_waits(self, change: changes.TunnelWaits) -> None:
         links = self.arrays.state.links
@@ -221,5 +221,6 @@ class FaultHandler:
         self.workload.attack(place, on)
         if self.dht is not None and isinstance(self.parameters.attacks[place], DhtAttack):
             self.dht.attack(self._attacks)
+            self.arrays.state = with_dht(self.arrays.state, self.dht.dht_arrays)
         self.arrays.state.registry.lies[:] = self.parameters.lies(self._attacks)
         self.payload.network.withhold(self.parameters.withholding(self._attacks))

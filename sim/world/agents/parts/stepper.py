@@ -137,6 +137,8 @@ class Stepper:
         self.hosts.update_liveness(state, boundary_ns)
         if self.dht is not None:
             self.dht.update_liveness(state, boundary_ns)
+            if boundary_ns % SECOND_NS == 0:
+                self.dht.maintain(state, boundary_ns)
         self._fail_over(boundary_ns)
         self.meter.end_step(self.arrays.state, boundary_ns)
 

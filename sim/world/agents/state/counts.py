@@ -12,10 +12,12 @@ from sim.world.agents.state.rows import I32, U8
 from sim.world.agents.tables import (
     BLAME_SUMS,
     BUCKETS,
+    DHT_RECORD_SUMS,
     FINE_BUCKETS,
     LOOKUP_OUTCOMES,
     LOOKUP_SUMS,
     MACHINE_SUMS,
+    MOST_HOPS,
     REGISTRY_EVENTS,
     SAMPLES,
 )
@@ -84,6 +86,10 @@ class TrafficCounts(NamedTuple):
     """Messages stored now, by kind."""
     lookups: I64
     """[kind of query, source region, target region, outcome, sums from `lookups` to `timeouts`]."""
+    hops: I64
+    """[kind of query, hops, 1]."""
+    dht_records: I64
+    """[region, one of `tables.DHT_RECORD_SUMS`]."""
     asked: Any
     """ASKED_ROW by (query kind, source region, target region), for runs without a DHT: all queries,
     and those that the gateway answers itself. They become the `lookups` table."""
@@ -138,6 +144,8 @@ def empty_counts(
         lookups=np.zeros(
             (len(QUERY_KINDS), regions, regions, len(LOOKUP_OUTCOMES), len(LOOKUP_SUMS)), np.int64
         ),
+        hops=np.zeros((len(QUERY_KINDS), MOST_HOPS + 1, 1), dtype=np.int64),
+        dht_records=np.zeros((regions, len(DHT_RECORD_SUMS)), dtype=np.int64),
         asked=records(np.zeros(len(QUERY_KINDS) * regions**2, dtype=ASKED_ROW)),
         answers=_empty_histogram(len(QUERY_KINDS), regions),
         registry=np.zeros((nodes, len(REGISTRY_EVENTS), 2), dtype=np.int64),

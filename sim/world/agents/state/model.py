@@ -34,6 +34,7 @@ from sim.world.kernels.events import Order, Pending, empty_pending, orders
 from sim.world.kernels.shared import aligned_rows, records
 from sim.world.kernels.slots import Table, empty_table
 from sim.world.network.tables import NetworkTables
+from sim.world.routing.nodes import Bundle
 
 _FIRST_ROWS = 1024
 _FIRST_MESSAGES = 1 << 21
@@ -212,6 +213,11 @@ def build_state(
     )
 
 
+def with_dht(state: AgentModelState, dht_arrays: Bundle) -> AgentModelState:
+    """Return the state with the current arrays of its DHT."""
+    return state._replace(registry=state.registry._replace(dht=dht_arrays))
+
+
 def _empty_caches(p: AgentParameters) -> tuple[NDArray[Any], NDArray[np.int64]]:
     """Return the rows of all gateways' caches, and each node's first row, or -1 if it has none."""
     slots = p.directory.cache_slots
@@ -335,6 +341,7 @@ def _kernel_constants(p: AgentParameters) -> NDArray[Any]:
         "moves": int(p.moves),
         "distant_gateways": int(p.has_distant_gateways),
         "replicated": int(p.directory.replicas > 1 or p.dht is not None),
+        "loses_writes": int(p.replicated),
         "dht": int(p.dht is not None),
         "gateways_route": int(p.dht is not None and p.dht.nodes == DHT_GATEWAYS),
         "lies": int(any(isinstance(attack, Lies) for attack in p.attacks)),

@@ -12,11 +12,13 @@ from sim.world.agents.parameters import AgentParameters
 from sim.world.agents.population import Neighbours, Population
 from sim.world.agents.state.codes import EVERYONE
 from sim.world.agents.state.rows import I32, U8
-from sim.world.chance import I64
+from sim.world.chance import I64, Chance
 from sim.world.kernels.compiler import by_address
 from sim.world.kernels.shared import records
 from sim.world.network.tables import NetworkTables
 from sim.world.registry import limits, placement
+from sim.world.routing import nodes as dht_nodes
+from sim.world.routing.parameters import RoutingParameters
 
 # The default burst sizes of the limits on registrations.
 GATEWAY_BURST = 100
@@ -40,7 +42,8 @@ RECORD_ROW = np.dtype(
 
 - `coordinator`, `written_ns`: which host wrote the newest version, and when. The coordinator is
   EVERYONE if all replicas have that version.
-- `missed`: a bitmap of the replicas to which the write could not be sent.
+- `missed`: a bitmap of the replicas to which the write could not be sent. In a DHT, it only says
+  whether any link was blocked.
 - `confirmed`: a bitmap of the replicas that confirmed it before it was acknowledged.
 - `before_*`: the contents of the previous version.
 - `moving_until_ns`: no further move starts before this time; NEVER during a move.
@@ -85,24 +88,32 @@ class Registry(NamedTuple):
     """Each node's kind of false answer, or 0 if it is honest."""
     trips: I64
     """Scratch space for the round-trip times of one quorum."""
+    asked: I64
+    """Scratch space for the hosts that those round trips go to, with -1 for none."""
+    dht: dht_nodes.Bundle
+    """The DHT, which has the replicas in place of `hosts`. Without one, this is a placeholder."""
+    budget_bytes: I64
+    """What each node may still send and receive of this second's handovers and republishes."""
 
 
 def base_hosts(p: AgentParameters) -> placement.Placement:
     """Return the hosts of each shard while all nodes are up, first choice first."""
-    if p.directory.replicas == 1:
+    if p.directory.replicas == 1 or p.dht is not None:
         return tuple((host,) for host in p.shards)
     return placement.place(p.shards, p.gateways, p.node_region, p.directory.replicas)
 
 
 def build_registry(p: AgentParameters, network: NetworkTables, population: Population) -> Registry:
+    """Return the registry at time 0. `with_dht` in `state.model` adds the DHT."""
     d = p.directory
+    hosts = base_hosts(p)
     nodes = len(p.node_region)
     neighbours = Neighbours(p, network.median_ns.tolist())
     rows = records(np.zeros(p.agents if p.recorded else 0, dtype=RECORD_ROW))
     rows["coordinator"] = EVERYONE
     returning = p.agents if p.failback_ns else 0
     return Registry(
-        hosts=placement.hosts_array(base_hosts(p), d.replicas),
+        hosts=placement.hosts_array(hosts, len(hosts[0])),
         known_down=np.zeros(nodes, dtype=np.uint8),
         nearest=np.full((len(network.regions), len(p.shards)), -1, dtype=np.int32),
         deserted=np.zeros(1, dtype=np.uint8),
@@ -122,6 +133,11 @@ def build_registry(p: AgentParameters, network: NetworkTables, population: Popul
         registry_due_ns=np.zeros(1, dtype=np.int64),
         lies=np.zeros(nodes, dtype=np.uint8),
         trips=np.zeros(2 * d.replicas, dtype=np.int64),
+        asked=np.zeros(d.replicas, dtype=np.int64),
+        dht=dht_nodes.build(
+            RoutingParameters(), dht_nodes.gateways([0]), [0], network, Chance(0, 0)
+        ),
+        budget_bytes=np.zeros((2, nodes), dtype=np.int64),
     )
 
 

@@ -17,10 +17,11 @@ import numpy as np
 
 from sim.world.kernels.shared import inlined, prefetch
 from sim.world.routing.kernels.contacts import node_at
-from sim.world.routing.kernels.recursive import ask_other_holders, choose_contact, end_path, forward
+from sim.world.routing.kernels.records import regional_slot
+from sim.world.routing.kernels.recursive import choose_contact, end_path, forward
 from sim.world.routing.kernels.tables import ring_number
 from sim.world.routing.nodes import CACHED_NODES
-from sim.world.routing.parameters import POISONED
+from sim.world.routing.parameters import REGION, WORLD
 
 _NEIGHBOURS = 8
 """Ids are also prefetched this many positions after the start of a key's index cell."""
@@ -49,11 +50,7 @@ def run_paths(B: Any, count: int) -> None:
             active += np.int64(forward(B, lane))
     for lane in range(count):
         B.running[0].aimed = B.path[lane].aimed
-        end_path(B, B.path[lane])
-        if B.path[lane].outcome == POISONED:
-            # A new number, so that this lookup does not avoid the holders that another one did.
-            B.running[0].lookups += 1
-            ask_other_holders(B, lane)
+        end_path(B, lane)
 
 
 @inlined
@@ -65,15 +62,21 @@ def prefetch_around_keys(B: Any, count: int) -> None:
     inner = B.constants[0].inner
     for lane in range(count):
         p = B.path[lane]
-        for kind in range(p.goal, inner + 1):
+        for kind in range(last_ring(B, p), inner + 1):
             prefetch(B.cells, cell_of(B, p, kind))
     for lane in range(count):
         p = B.path[lane]
-        for kind in range(p.goal, inner + 1):
+        for kind in range(last_ring(B, p), inner + 1):
             position = np.int64(B.cells[cell_of(B, p, kind)])
             prefetch(B.ids, position)
             prefetch(B.ids, position + _NEIGHBOURS)
             prefetch(B.states, position)
+
+
+@inlined
+def last_ring(B: Any, p: Any) -> Any:
+    """Return the kind of ring in which a path is expected to end."""
+    return REGION if regional_slot(B, p.home_region, B.node[p.source].region) >= 0 else WORLD
 
 
 @inlined

@@ -1,10 +1,9 @@
 """One path of an iterative lookup: the asker keeps a shortlist and queries alpha nodes at a time.
 
 The asker queries the closest unqueried node among the k closest that it knows, and sends a new
-request as soon as fewer than alpha are in flight. The lookup ends when the k closest nodes that
-have not timed out have all answered (Maymounkov and Mazieres, "Kademlia", IPTPS 2002, section 2.3).
-The owner returns the record when it is first queried. The lookup still runs to its end, which adds
-requests but no latency.
+request as soon as fewer than alpha are in flight. A read ends at the first response from an
+honest replica. A write, and a read that meets none, ends when the k closest nodes that have not
+timed out have all answered (Maymounkov and Mazieres, "Kademlia", IPTPS 2002, section 2.3).
 
 A path is one of the disjoint routes that a lookup tries. A ring is the set of DHT nodes of one
 zone, one region or the world (its kind).
@@ -16,20 +15,20 @@ from typing import Any
 
 from sim.world.kernels.shared import inlined, noinline
 from sim.world.routing.kernels.byzantine import colluders
-from sim.world.routing.kernels.tables import closer_alive, holds, list_nearest
+from sim.world.routing.kernels.records import is_replica
+from sim.world.routing.kernels.tables import list_nearest
 from sim.world.routing.kernels.wire import (
     answers,
     behaviour_of,
     count_answer,
     count_query,
-    first_number,
     is_marked,
     mark,
     message_ns,
     on_other_path,
 )
 from sim.world.routing.nodes import SHORTLIST_FACTOR
-from sim.world.routing.parameters import FOUND, HONEST, NOT_FOUND, POISON, POISONED, TIMED_OUT
+from sim.world.routing.parameters import FOUND, POISON, POISONED, TIMED_OUT, WORLD, WRITE
 
 UNASKED, ASKED, ANSWERED, SILENT = range(4)
 
@@ -55,7 +54,6 @@ def add_to_shortlist(B: Any, heard: int, place: int, distance: Any, node: int, d
     row.node = node
     row.status = UNASKED
     row.depth = depth
-    row.arrive_ns = 0
     return heard, place
 
 
@@ -75,20 +73,30 @@ def next_unasked(B: Any, heard: int) -> int:
 
 
 @inlined
-def send_request(
-    B: Any, source: int, place: int, now_ns: int, wave: int, ident: int, number: int
-) -> Any:
-    """Send a request. Return when it is answered or times out, and whether it is answered."""
+def send_request(B: Any, f: Any, row: Any, now_ns: int, wave: int) -> None:
+    """Send a request to the node of a shortlist's row, and describe it in the FLIGHT `f`."""
     p = B.path[0]
-    row = B.heard[place]
     row.status = ASKED
-    number += 2 * p.rpcs
-    count_query(B, p, source, row.node)
+    if B.constants[0].disjoint_paths > 1:
+        mark(B, row.node, p.path)
+    f.number = p.rpcs
+    f.node = row.node
+    f.depth = row.depth
+    f.wave = wave
+    f.alive = answers(B, p.source, row.node)
+    f.finish_ns = now_ns + B.constants[0].rpc_timeout_ns
+    if f.alive:
+        number = p.number + 2 * p.rpcs
+        f.arrive_ns = now_ns + message_ns(B, p.source, row.node, p.ident, number)
+        f.finish_ns = f.arrive_ns + message_ns(B, row.node, p.source, p.ident, number + 1)
+    count_query(B, p, p.source, row.node)
     p.rounds = max(p.rounds, wave)
-    if not answers(B, source, row.node):
-        return now_ns + B.constants[0].rpc_timeout_ns, 0
-    row.arrive_ns = now_ns + message_ns(B, source, row.node, ident, number)
-    return row.arrive_ns + message_ns(B, row.node, source, ident, number + 1), 1
+
+
+@inlined
+def is_searching(p: Any) -> bool:
+    """Return whether a path sends further requests."""
+    return bool(p.outcome != FOUND or p.purpose & WRITE != 0)
 
 
 @inlined
@@ -112,83 +120,66 @@ def settle(B: Any, heard: int, distance: Any, status: int) -> None:
 
 
 @inlined
-def on_response(
-    B: Any, heard: int, source: int, y: int, key: Any, outer: int, t_ns: int, path: int, depth: int
-) -> int:
-    """Add the contacts in y's response to the shortlist, and return the shortlist's length."""
+def on_response(B: Any, heard: int, f: Any) -> int:
+    """Take the record and the contacts from a response, and return the shortlist's length."""
     c = B.constants[0]
-    lies = c.malicious != 0 and behaviour_of(B, y) == POISON
+    p = B.path[0]
+    lies = c.malicious != 0 and behaviour_of(B, f.node) == POISON
+    if p.outcome != FOUND:
+        if lies:
+            p.outcome = POISONED
+        elif not 0 < c.deadline_ns < f.arrive_ns and is_replica(B, p, f.node):
+            p.outcome = FOUND
+            p.owner = f.node
+            p.depth = f.depth
+            p.delay_ns = f.arrive_ns
     if lies:
-        count = colluders(B, key, c.k)
+        count = colluders(B, p.key, c.k)
     else:
-        count = list_nearest(B, y, key, outer, t_ns, c.k)
-    count_answer(B, source, y, count)
+        count = list_nearest(B, f.node, p.key, p.ring, p.t_ns, c.k)
+    count_answer(B, p.source, f.node, count)
     place = 0
     for i in range(count):
         row = B.liars[i] if lies else B.known[i]
         node = row.node
-        if node == source or (c.disjoint_paths > 1 and on_other_path(B, node, path)):
+        if node == p.source or (c.disjoint_paths > 1 and on_other_path(B, node, p.path)):
             continue
-        heard, place = add_to_shortlist(B, heard, place, row.distance, node, depth)
+        heard, place = add_to_shortlist(B, heard, place, row.distance, node, f.depth + 1)
     return heard
 
 
 @noinline
-def run_ring(
-    B: Any,
-    source: int,
-    key: Any,
-    outer: int,
-    t_ns: int,
-    ident: int,
-    number: int,
-    path: int,
-    heard: int,
-) -> int:
-    """Query nodes in the rings up to `outer` until the k closest known ones have answered.
+def run_ring(B: Any, heard: int) -> int:
+    """Query nodes in the rings up to the path's own, until it ends or the k closest have answered.
 
     Returns the shortlist's length, and sets the path's `back_ns` to the time at which this ends.
+    Requests that are still in flight then are only counted.
     """
     p = B.path[0]
     c = B.constants[0]
-    now_ns = p.back_ns
     wave = p.rounds + 1
     flying = 0
     while True:
-        while flying < c.alpha:
+        while flying < c.alpha and is_searching(p):
             place = next_unasked(B, heard)
             if place < 0:
                 break
-            f = B.flights[flying]
-            row = B.heard[place]
-            f.number = p.rpcs
-            f.node = row.node
-            f.depth = row.depth
-            f.wave = wave
-            if c.disjoint_paths > 1:
-                mark(B, row.node, path)
-            f.finish_ns, f.alive = send_request(B, source, place, now_ns, wave, ident, number)
+            send_request(B, B.flights[flying], B.heard[place], p.back_ns, wave)
             flying += 1
-        if flying == 0 or (c.deadline_ns > 0 and now_ns > c.deadline_ns):
-            break
+        if flying == 0 or 0 < c.deadline_ns < p.back_ns:
+            return heard
         first = earliest(B, flying)
         f = B.flights[first]
-        now_ns = f.finish_ns
+        if is_searching(p):
+            p.back_ns = f.finish_ns
         wave = f.wave + 1
-        node = f.node
-        depth = f.depth
-        alive = f.alive
+        settle(B, heard, B.node[f.node].ident ^ p.key, ANSWERED if f.alive else SILENT)
+        if f.alive:
+            heard = on_response(B, heard, f)
+        else:
+            p.timeouts += 1
         flying -= 1
         B.flights[first] = B.flights[flying]
-        distance = B.node[node].ident ^ key
-        if alive == 1:
-            settle(B, heard, distance, ANSWERED)
-            heard = on_response(B, heard, source, node, key, outer, t_ns, path, depth + 1)
-        else:
-            settle(B, heard, distance, SILENT)
-            p.timeouts += 1
-    p.back_ns = now_ns
-    return heard
 
 
 @noinline
@@ -220,58 +211,15 @@ def begin_ring(B: Any, source: int, key: Any, outer: int, t_ns: int, path: int, 
 
 
 @noinline
-def run_path(
-    B: Any, source: int, key: Any, goal: int, t_ns: int, ident: int, attempt: int, path: int
-) -> None:
-    """Run one path from `source` to the ring of kind `goal`; leave its result in `B.path[0]`."""
+def run_path(B: Any) -> None:
+    """Run the path that has begun in `B.path[0]` to its end, from the innermost ring outwards."""
     p = B.path[0]
-    c = B.constants[0]
-    number = first_number(attempt, path)
-    outer = c.inner
     heard = 0
-    while True:
-        heard = begin_ring(B, source, key, outer, t_ns, path, heard)
-        heard = run_ring(B, source, key, outer, t_ns, ident, number, path, heard)
-        if outer == goal or (c.deadline_ns > 0 and p.back_ns > c.deadline_ns):
-            break
-        outer -= 1
-    p.ring = outer
-    set_outcome(B, source, key, heard)
-    cut_short = c.deadline_ns > 0 and p.back_ns > c.deadline_ns
-    if cut_short and (p.outcome != FOUND or p.delay_ns > c.deadline_ns or outer != goal):
-        p.outcome = TIMED_OUT
-
-
-@noinline
-def set_outcome(B: Any, source: int, key: Any, heard: int) -> None:
-    """Set the path's owner, the closest honest node that answered, and its outcome.
-
-    The outcome is FOUND if the owner holds the record. A closer malicious node withholds its
-    record, so without an honest holder the lookup is POISONED. The asker itself can be the owner.
-    With several paths that requires that no live node is closer, because no single path sees all
-    the nodes that answered.
-    """
-    p = B.path[0]
-    c = B.constants[0]
-    own = B.node[source].ident ^ key
-    counts = c.disjoint_paths == 1 or closer_alive(B, p.ring, source, key, 1) == 0
-    lied = False
-    p.owner = source
-    p.depth = 0
-    p.delay_ns = 0
-    for i in range(heard):
-        row = B.heard[i]
-        if row.status != ANSWERED:
-            continue
-        if counts and row.distance > own:
-            break
-        if c.malicious != 0 and behaviour_of(B, row.node) != HONEST:
-            lied = True
-            continue
-        p.owner = row.node
-        p.depth = row.depth
-        p.delay_ns = row.arrive_ns
-        break
-    p.outcome = POISONED if lied else NOT_FOUND
-    if (counts or p.owner != source) and holds(B, p.ring, p.owner, key):
-        p.outcome = FOUND
+    while is_searching(p):
+        heard = run_ring(B, begin_ring(B, p.source, p.key, p.ring, p.t_ns, p.path, heard))
+        is_late = 0 < B.constants[0].deadline_ns < p.back_ns
+        if is_late and p.outcome != FOUND:
+            p.outcome = TIMED_OUT
+        if is_late or p.ring == WORLD or not is_searching(p):
+            return
+        p.ring -= 1

@@ -18,39 +18,38 @@ from sim.world.routing.kernels.iterative import run_path as run_iterative
 from sim.world.routing.kernels.recursive import begin_path
 from sim.world.routing.kernels.recursive import run_path as run_recursive
 from sim.world.routing.kernels.tables import closest
-from sim.world.routing.nodes import AGENT_KEY, CAPABILITY_KEY, LANES, REQUEST, Bundle
-from sim.world.routing.parameters import FOUND, POISONED, REGION, TIMED_OUT, WORLD
+from sim.world.routing.nodes import (
+    AGENT_KEY,
+    CAPABILITY_KEY,
+    LANES,
+    LOOKUP,
+    LOOKUP_FIELDS,
+    REQUEST,
+    Bundle,
+)
+from sim.world.routing.parameters import FOUND, POISONED, TIMED_OUT
 
 __all__ = ["agent_key", "capability_key", "closest", "route", "route_all", "route_many", "set_up"]
 
 
-@compiled
 def route(
     B: Any, source: int, key: Any, home_region: int, t_ns: int, ident: int, attempt: int, out: Any
 ) -> None:
     """Look up `key` from node `source` at `t_ns`, and fill the LOOKUP record `out`.
 
-    `home_region` is the region of the record's home gateway, or -1 if the record is only in the
-    global ring. `ident` and `attempt` key the random delays, so equal values repeat a lookup.
-    `sim/world/routing/README.md` defines the fields of `out`.
+    `home_region` is the region of the record's home gateway, or -1 if it has none. `ident` and
+    `attempt` key the random delays, so equal values repeat a lookup. The record counts as just
+    published. A REQUEST for `route_all` can name a stored `record` and a `purpose` instead.
     """
-    c = B.constants[0]
-    B.running[0].lookups += 1
-    B.running[0].aimed = len(B.aims) > 0 and is_aimed(B, key)
-    goal = goal_of(B, source, home_region)
-    clear(out)
-    for path in range(c.disjoint_paths):
-        clear(B.path[0])
-        if c.iterative != 0:
-            run_iterative(B, source, key, goal, t_ns, ident, attempt, path)
-        else:
-            run_recursive(B, source, key, goal, t_ns, ident, attempt, path)
-        combine(out, B.path[0], path == 0)
-    name_host(B, out)
+    request = np.array([(key, source, home_region, t_ns, ident, attempt, -1, 0)], dtype=REQUEST)
+    found = records(np.zeros(1, dtype=LOOKUP))
+    route_all(B, records(request), found)
+    for name in LOOKUP_FIELDS:
+        out[name] = found[name][0]
 
 
 def route_all(B: Bundle, requests: Any, out: Any) -> None:
-    """Fill a LOOKUP record of `out` for each REQUEST record, exactly as `route` would."""
+    """Fill a LOOKUP record of `out` for each REQUEST record."""
     routing_kernel(B)(B, requests, out)
 
 
@@ -61,15 +60,21 @@ def routing_kernel(B: Bundle) -> Any:
 
 
 def route_many(
-    B: Bundle, sources: Any, keys: Any, homes: Any, t_ns: int, first_ident: int, out: Any
-) -> None:
-    """Look up many keys at `t_ns`, and fill one LOOKUP record of `out` for each."""
+    B: Bundle, sources: Any, keys: Any, homes: Any, t_ns: int, first_ident: int, out: Any,
+    *, stored: Any = -1, purpose: int = 0,
+) -> None:  # fmt: skip
+    """Look up many keys at `t_ns`, and fill one LOOKUP record of `out` for each.
+
+    `stored` are the keys' rows in `B.record`. Without them, the records count as just published.
+    """
     requests = np.zeros(len(sources), dtype=REQUEST)
     requests["source"] = sources
     requests["key"] = keys
     requests["home_region"] = homes
     requests["t_ns"] = t_ns
     requests["ident"] = first_ident + np.arange(len(sources))
+    requests["record"] = stored
+    requests["purpose"] = purpose
     route_all(B, records(requests), out)
 
 
@@ -77,8 +82,18 @@ def route_many(
 def route_in_turn(B: Any, requests: Any, out: Any) -> None:
     """Run lookups of any kind, one after another."""
     for i in range(len(requests)):
-        r = requests[i]
-        route(B, r.source, r.key, r.home_region, r.t_ns, r.ident, r.attempt, out[i])
+        B.running[0].lookups += 1
+        B.running[0].aimed = len(B.aims) > 0 and is_aimed(B, requests[i].key)
+        clear(out[i])
+        for path in range(B.constants[0].disjoint_paths):
+            clear(B.path[0])
+            begin_path(B, B.path[0], requests[i], path)
+            if B.constants[0].iterative != 0:
+                run_iterative(B)
+            else:
+                run_recursive(B)
+            combine(out[i], B.path[0], path == 0)
+        name_host(B, out[i])
 
 
 @compiled
@@ -87,26 +102,20 @@ def route_interleaved(B: Any, requests: Any, out: Any) -> None:
     for first in range(0, len(requests), LANES):
         count = min(LANES, len(requests) - first)
         for lane in range(count):
-            prefetch(B.node, requests[first + lane].source)
+            r = requests[first + lane]
+            prefetch(B.node, r.source)
+            prefetch(B.replicas, r.record * B.constants[0].slots)
         for lane in range(count):
             r = requests[first + lane]
             p = B.path[lane]
             clear(p)
-            goal = goal_of(B, r.source, r.home_region)
-            begin_path(B, p, r.source, r.key, goal, r.t_ns, r.ident, r.attempt, 0)
+            begin_path(B, p, r, 0)
             p.aimed = len(B.aims) > 0 and is_aimed(B, r.key)
         run_paths(B, count)
         for lane in range(count):
             clear(out[first + lane])
             combine(out[first + lane], B.path[lane], True)
             name_host(B, out[first + lane])
-
-
-@inlined
-def goal_of(B: Any, source: int, home_region: int) -> Any:
-    """Return the kind of the ring in which a lookup from `source` finds the record."""
-    at_home = home_region == np.int64(B.node[source].region)
-    return REGION if B.constants[0].inner != WORLD and at_home else WORLD
 
 
 @inlined

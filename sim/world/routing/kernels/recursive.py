@@ -1,9 +1,9 @@
 """One path of a recursive lookup: each node forwards to the closest contact that acknowledges.
 
-A silent contact (dead, unreachable or dropping) costs a timeout at the node that tried it, which
-then tries the next closest. A poisoner acknowledges and forwards to the colluder closest to the
-key, which answers instead of the owner. If the poisoner is one of several holders of the record,
-the asker then begins again without it.
+The path ends at the first replica. A silent contact (dead, unreachable or dropping) costs one
+timeout, and the query then avoids it. A poisoner acknowledges and forwards to the colluder closest
+to the key, which answers instead of a replica. If the poisoner is one of several replicas, the
+asker then begins again without it.
 
 A hop has two steps, `choose_contact` and `forward`. Between them the path's state is kept in its
 lane of `B.path`, so that other paths can advance while the chosen node's row is fetched.
@@ -21,17 +21,17 @@ import numpy as np
 from sim.world.kernels.shared import cold, inlined, leading_zeros, noinline
 from sim.world.routing.kernels.byzantine import colluders
 from sim.world.routing.kernels.contacts import node_at
+from sim.world.routing.kernels.records import is_replica
 from sim.world.routing.kernels.tables import (
     bucket_contacts,
     digit_of,
-    holds,
     is_prefix_unique,
     nearest,
+    ring_number,
     seen_from,
     table_of,
 )
 from sim.world.routing.kernels.wire import (
-    NO_PATH,
     answers,
     behaviour_of,
     count_query,
@@ -43,7 +43,8 @@ from sim.world.routing.kernels.wire import (
     reaches,
     unmark,
 )
-from sim.world.routing.parameters import FOUND, HONEST, NOT_FOUND, POISON, POISONED, TIMED_OUT
+from sim.world.routing.nodes import MAX_AVOIDED
+from sim.world.routing.parameters import FOUND, NOT_FOUND, POISON, POISONED, TIMED_OUT, WORLD
 
 NOBODY = -1
 """What `try_contacts` returns if no contact answers."""
@@ -54,19 +55,19 @@ _TAKEN = np.uint64(0xFFFFFFFFFFFFFFFF)
 
 
 @inlined
-def begin_path(
-    B: Any, p: Any, source: int, key: Any, goal: int, t_ns: int, ident: int, attempt: int, path: int
-) -> None:
-    """Initialise the cleared record `p` as a path from `source` to the ring of kind `goal`."""
-    p.source = source
-    p.key = key
-    p.goal = goal
-    p.t_ns = t_ns
-    p.ident = ident
+def begin_path(B: Any, p: Any, request: Any, path: int) -> None:
+    """Initialise the cleared PATH `p` as one of the paths of a REQUEST."""
+    p.source = request.source
+    p.key = request.key
+    p.home_region = request.home_region
+    p.record = request.record
+    p.purpose = request.purpose
+    p.t_ns = request.t_ns
+    p.ident = request.ident
     p.path = path
-    p.number = first_number(attempt, path)
+    p.number = first_number(request.attempt, path)
     p.first = -1
-    p.shunned = 0
+    p.avoided = 0
     start_at_source(B, p)
 
 
@@ -74,37 +75,53 @@ def begin_path(
 def start_at_source(B: Any, p: Any) -> None:
     """Put a path's query at its source, in the innermost ring."""
     p.owner = p.source
-    p.ring = B.constants[0].inner
-    p.outcome = NOT_FOUND
+    p.ring = p.inner = B.constants[0].inner
+    p.outcome = FOUND if is_replica(B, p, p.source) else NOT_FOUND
     p.depth = 0
     p.level = 0
     p.step = 0
 
 
 @inlined
-def avoids(B: Any, p: Any, node: int) -> bool:
-    """Return whether a node belongs to another path, or has withheld the record from this one."""
-    return bool(
-        (B.constants[0].disjoint_paths > 1 or p.shunned > 0) and on_other_path(B, node, p.path)
-    )
+def avoids(B: Any, lane: int, node: int) -> bool:
+    """Return whether a node belongs to another path, or has already failed this one."""
+    p = B.path[lane]
+    for i in range(p.avoided):
+        if B.avoided[lane, i] == node:
+            return True
+    return bool(B.constants[0].disjoint_paths > 1 and on_other_path(B, node, p.path))
+
+
+@inlined
+def avoid(B: Any, lane: int, node: int) -> None:
+    """Note that a node has failed a path, so that no path of the lookup tries it again."""
+    p = B.path[lane]
+    if B.constants[0].disjoint_paths > 1:
+        mark(B, node, p.path)
+    if p.avoided < MAX_AVOIDED:
+        B.avoided[lane, p.avoided] = node
+        p.avoided += 1
 
 
 @noinline
 def choose_contact(B: Any, lane: int) -> bool:
     """Choose the closest contact in the current node's next bucket that is closer to the key.
 
-    If a ring has no such bucket left, the next outer ring is searched. Returns False after the last
-    ring, and the path then ends at the current node.
+    If a ring has no such bucket left, the next outer ring is searched. Returns False at a replica
+    and after the last ring, and the path then ends at the current node.
     """
     p = B.path[lane]
-    b = B.constants[0].b
+    if p.outcome == FOUND:
+        return False
+    c = B.constants[0]
+    b = c.b
     x = p.owner
     key = p.key
     level = p.level
     step = p.step
     own = B.node[x].ident
     if own == key:
-        p.ring = p.goal
+        p.ring = WORLD
         return False
     table = table_of(B, x, p.t_ns)
     while True:
@@ -116,10 +133,12 @@ def choose_contact(B: Any, lane: int) -> bool:
             while step < mine ^ wanted:
                 digit = wanted ^ step
                 step += 1
-                count, ring = bucket_contacts(B, x, level, digit, p.ring, table)
+                count, kind = bucket_contacts(B, x, level, digit, p.inner, p.ring, table)
+                p.inner = kind if count > 0 else c.inner
                 if count > 0:
+                    ring = B.rings[ring_number(B.node[x], kind, c.regions)]
                     facing = seen_from(own, key, level, b, digit)
-                    p.chosen = nearest(B, B.rings[ring], count, facing, (level + 1) * b)
+                    p.chosen = nearest(B, ring, count, facing, (level + 1) * b)
                     p.level = level
                     p.step = step
                     p.contacts = count
@@ -130,7 +149,7 @@ def choose_contact(B: Any, lane: int) -> bool:
             step = 0
             if not is_prefix_unique(B.node[x], level * b, p.ring):
                 continue
-        if p.ring == p.goal:
+        if p.ring == WORLD:
             return False
         p.ring -= 1
         level = 0
@@ -141,14 +160,17 @@ def forward(B: Any, lane: int) -> bool:
     """Forward the query to the chosen contact or, if that is silent, to another in its bucket.
 
     Returns whether the path continues. If the whole bucket is silent, it continues at the same
-    node.
+    node, with that bucket's contacts in the next outer ring or else with the next bucket.
     """
     p = B.path[lane]
     c = B.constants[0]
     node = node_at(B, p.chosen)
-    if avoids(B, p, node) or not answers(B, p.owner, node):
+    if avoids(B, lane, node) or not answers(B, p.owner, node):
         node = try_contacts(B, lane)
     if node == NOBODY:
+        has_backup = p.inner > p.ring
+        p.step -= np.int64(has_backup)
+        p.inner = p.inner - 1 if has_backup else c.inner
         return True
     if node != LATE:
         move(B, p, node)
@@ -162,10 +184,12 @@ def forward(B: Any, lane: int) -> bool:
     p.owner = node
     p.level = 0
     p.step = 0
+    p.inner = c.inner
     if c.malicious != 0 and behaviour_of(B, node) == POISON:
         deceive(B, p)
-        return False
-    return True
+    elif is_replica(B, p, node):
+        p.outcome = FOUND
+    return bool(p.outcome == NOT_FOUND)
 
 
 @inlined
@@ -190,11 +214,12 @@ def try_contacts(B: Any, lane: int) -> Any:
                 best = i
         B.distance[best] = _TAKEN
         node = node_at(B, B.bucket[lane, best])
-        if avoids(B, p, node):
+        if avoids(B, lane, node):
             continue
         if answers(B, p.owner, node):
             return node
         count_query(B, p, p.owner, node)
+        avoid(B, lane, node)
         p.timeouts += 1
         p.delay_ns += c.rpc_timeout_ns
         if is_late(B, p):
@@ -213,47 +238,38 @@ def deceive(B: Any, p: Any) -> None:
 
 
 @inlined
-def end_path(B: Any, p: Any) -> None:
-    """Set a finished path's outcome. It is FOUND if the last node holds the record."""
-    c = B.constants[0]
-    x = p.owner
+def end_path(B: Any, lane: int) -> None:
+    """Complete the result of a path that cannot be forwarded any further."""
+    p = B.path[lane]
+    if p.outcome == POISONED:
+        ask_other_replicas(B, lane)
     p.rounds = min(1, p.rpcs)
     p.back_ns = p.delay_ns
-    if p.outcome == NOT_FOUND:
-        # Other paths may end at the same node, unless it was this path's source or first hop.
-        if c.disjoint_paths > 1 and x != p.first and x != p.source:
-            unmark(B, x)
-        if c.malicious != 0 and x != p.source and behaviour_of(B, x) != HONEST:
-            p.outcome = POISONED
-        elif holds(B, p.ring, x, p.key):
-            p.outcome = FOUND
+    # Other paths may end at the same replica, unless it was this path's first hop.
+    if B.constants[0].disjoint_paths > 1 and p.outcome == FOUND and p.owner != p.first:
+        unmark(B, p.owner)
 
 
 @cold
-def ask_other_holders(B: Any, lane: int) -> None:
-    """Repeat a path that a holder has poisoned without that holder, while others are left."""
+def ask_other_replicas(B: Any, lane: int) -> None:
+    """Repeat a path that a replica has poisoned without that replica, while others may be left."""
     p = B.path[lane]
-    while p.outcome == POISONED and p.shunned + 1 < B.constants[0].holders:
-        if not holds(B, p.goal, p.owner, p.key):
-            return
-        mark(B, p.owner, NO_PATH)
-        p.shunned += 1
-        # Records are signed, so the asker knows the answer for false once it arrives.
+    for _ in range(B.constants[0].holders + B.constants[0].regional - 1):
+        if p.outcome != POISONED or not is_replica(B, p, p.owner):
+            break
+        avoid(B, lane, p.owner)
+        # Records are signed, so the asker recognises the false response once it arrives.
         move(B, p, p.source)
         start_at_source(B, p)
         while choose_contact(B, lane) and forward(B, lane):
             pass
-        end_path(B, p)
+    if p.outcome == NOT_FOUND:
+        p.outcome = POISONED
 
 
 @inlined
-def run_path(
-    B: Any, source: int, key: Any, goal: int, t_ns: int, ident: int, attempt: int, path: int
-) -> None:
-    """Run one path from `source` to the ring of kind `goal`; leave its result in `B.path[0]`."""
-    begin_path(B, B.path[0], source, key, goal, t_ns, ident, attempt, path)
+def run_path(B: Any) -> None:
+    """Run the path that has begun in `B.path[0]` to its end."""
     while choose_contact(B, 0) and forward(B, 0):
         pass
-    end_path(B, B.path[0])
-    if B.path[0].outcome == POISONED:
-        ask_other_holders(B, 0)
+    end_path(B, 0)

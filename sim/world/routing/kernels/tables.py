@@ -154,24 +154,25 @@ def contacts(B: Any, x: int, kind: int, bucket: int, first: int, end: int, table
 
 
 @inlined
-def bucket_contacts(B: Any, x: int, level: int, digit: int, outer: int, table: Any) -> Any:
-    """Write a bucket's contacts from the innermost ring that has any; return (count, ring).
+def bucket_contacts(
+    B: Any, x: int, level: int, digit: int, inner: int, outer: int, table: Any
+) -> Any:
+    """Write a bucket's contacts from the innermost ring that has any; return (count, its kind).
 
-    `outer` is the kind of the outermost ring that may be used.
+    Only the kinds of rings from `inner` to `outer` are used.
     """
     c = B.constants[0]
     node = B.node[x]
     value = with_digit(node.ident, level, c.b, digit)
     bits = min(64, (level + 1) * c.b)
-    kind = c.inner
+    kind = inner
     while kind >= outer:
         if not is_prefix_unique(node, level * c.b, kind):
-            number = ring_number(node, kind, c.regions)
-            first, end = span(B, B.rings[number], value, bits)
+            first, end = span(B, B.rings[ring_number(node, kind, c.regions)], value, bits)
             if end > first:
                 count = contacts(B, x, kind, (level << LEVEL_SHIFT) | digit, first, end, table)
                 if count > 0:
-                    return count, number
+                    return count, kind
         kind -= 1
     return 0, 0
 
@@ -258,13 +259,6 @@ def closer_alive(B: Any, kind: int, x: int, key: Any, limit: int) -> Any:
     return min(count, limit)
 
 
-@inlined
-def holds(B: Any, kind: int, x: int, key: Any) -> bool:
-    """Return whether the live node x holds the record of `key` in its ring of the given kind."""
-    holders = B.constants[0].holders
-    return bool(closer_alive(B, kind, x, key, holders) < holders)
-
-
 @compiled
 def closest(B: Any, ring: int, key: Any) -> Any:
     """Return the live node of a ring that is closest to `key`, or -1 if there is none."""
@@ -323,7 +317,7 @@ def add_known(
     B: Any, y: int, key: Any, level: int, digit: int, outer: int, table: Any, count: int
 ) -> int:
     """Append a bucket's contacts to `known`, sorted among themselves; return the new count."""
-    more, _ = bucket_contacts(B, y, level, digit, outer, table)
+    more, _ = bucket_contacts(B, y, level, digit, B.constants[0].inner, outer, table)
     start = count
     for i in range(more):
         position = B.found[i]

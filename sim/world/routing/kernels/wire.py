@@ -14,10 +14,6 @@ from sim.world.routing.parameters import AIMED, DROP, HONEST, MAX_PATHS
 ATTEMPT_SHIFT = 20
 PATH_SHIFT = 16
 
-NO_PATH = MAX_PATHS
-"""The path of a node that all paths of the running lookup avoid."""
-PATHS_A_LOOKUP = NO_PATH + 1
-
 
 @inner
 def behaviour_of(B: Any, node: int) -> Any:
@@ -90,13 +86,13 @@ def count_answer(B: Any, a: int, b: int, contacts: int) -> None:
 @inlined
 def mark(B: Any, node: int, path: int) -> None:
     """Note that a node belongs to a path of the running lookup."""
-    B.stamp[node] = B.running[0].lookups * PATHS_A_LOOKUP + path
+    B.stamp[node] = B.running[0].lookups * MAX_PATHS + path
 
 
 @inlined
 def is_marked(B: Any, node: int) -> bool:
     """Return whether a node belongs to any path of the running lookup."""
-    return B.stamp[node] >= B.running[0].lookups * PATHS_A_LOOKUP
+    return B.stamp[node] >= B.running[0].lookups * MAX_PATHS
 
 
 @inlined
@@ -108,7 +104,7 @@ def unmark(B: Any, node: int) -> None:
 @inlined
 def on_other_path(B: Any, node: int, path: int) -> bool:
     """Return whether a node belongs to another path of the running lookup."""
-    start = B.running[0].lookups * PATHS_A_LOOKUP
+    start = B.running[0].lookups * MAX_PATHS
     return B.stamp[node] >= start and B.stamp[node] != start + path
 
 

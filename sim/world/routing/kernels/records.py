@@ -1,0 +1,231 @@
+"""Replica placement: which nodes should store a record, and which ones do.
+
+A record has a *group* of replicas in the global ring and, in a hierarchical DHT, one in its home
+region's ring or in every region's. A group's *targets* are the ring's live nodes closest to the
+key. Its replicas are the nodes that the record has actually reached, which `B.replicas` lists.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+import numpy as np
+
+from sim.protocol.units import PPM, SECOND_NS
+from sim.world.kernels.shared import (
+    compiled,
+    inlined,
+    inner,
+    leading_zeros,
+    mix64,
+    noinline,
+    prefetch,
+    scaled64,
+)
+from sim.world.routing.kernels.contacts import alive_at, node_at
+from sim.world.routing.kernels.tables import closer_alive, insert, span
+from sim.world.routing.nodes import HANDOVER, PAST_DRAW
+from sim.world.routing.parameters import QUORUM, REGION, WORLD
+
+NOW = 1 << 62
+"""The time that stands for the nodes' current states."""
+_AHEAD = 8
+"""The prefetch distance, in records."""
+_ONE = np.uint64(1)
+_ALL = np.uint64(0xFFFFFFFFFFFFFFFF)
+
+
+@inlined
+def regional_slot(B: Any, home_region: int, region: int) -> Any:
+    """Return the first slot of a record's group in a region's ring, or -1 if it has none."""
+    c = B.constants[0]
+    if c.replicas_per_region > 0:
+        return c.holders + region * c.regional
+    return c.holders if c.regional > 0 and region == home_region else -1
+
+
+@inner
+def group_of(B: Any, record: int, group: int) -> Any:
+    """Return a group's ring, its first index in `B.replicas`, and its size. Group 0 is global."""
+    c = B.constants[0]
+    first = record * c.slots
+    if group == 0:
+        return 0, first, c.holders
+    region = group - 1 if c.replicas_per_region > 0 else np.int64(B.record[record].home_region)
+    return 1 + region, first + c.holders + (group - 1) * c.regional, c.regional * (region >= 0)
+
+
+@inlined
+def is_listed(B: Any, first: int, size: int, node: int) -> bool:
+    """Return whether a node is among `size` entries of `B.replicas`."""
+    found = False
+    for slot in range(first, first + size):
+        found |= B.replicas[slot] == node
+    return found
+
+
+@inlined
+def stores(B: Any, record: int, slot: int, node: int) -> bool:
+    """Return whether a node is in a record's global group, or in the regional one at `slot`."""
+    c = B.constants[0]
+    first = record * c.slots
+    return is_listed(B, first, c.holders, node) or (
+        slot >= 0 and is_listed(B, first + slot, c.regional, node)
+    )
+
+
+@inlined
+def is_replica(B: Any, p: Any, node: int) -> bool:
+    """Return whether the lookup path `p` may end at a node."""
+    c = B.constants[0]
+    region = np.int64(B.node[node].region)
+    slot = -1 if p.purpose & QUORUM else regional_slot(B, p.home_region, region)
+    if p.record >= 0:
+        return bool(stores(B, p.record, slot, node))
+    if B.node[node].up == 0:
+        return False
+    if slot >= 0 and closer_alive(B, REGION, node, p.key, c.regional) < c.regional:
+        return True
+    return bool(closer_alive(B, WORLD, node, p.key, c.holders) < c.holders)
+
+
+@inlined
+def was_up(B: Any, position: int, t_ns: int) -> bool:
+    """Return whether a node was up at `t_ns`. Before its last two states, that is sampled."""
+    if t_ns == NOW or B.constants[0].changed == 0:
+        return bool(B.states[position] & 1 == 1)
+    node = B.node[node_at(B, position)]
+    if t_ns >= node.before_ns:
+        return bool(alive_at(node, t_ns))
+    return bool(scaled64(mix64(B.draw[PAST_DRAW], node.ident, 0), PPM) < B.constants[0].online_ppm)
+
+
+@noinline
+def list_targets(B: Any, ring: int, key: Any, size: int, t_ns: int) -> int:
+    """Write a ring's `size` closest nodes that are up at `t_ns` to `targets`; return how many."""
+    row = B.rings[ring]
+    members = np.uint64(row.last - row.first)
+    bits = max(0, leading_zeros(np.uint64(size)) - leading_zeros(members) - 1)
+    count = 0
+    while count < size and bits >= 0:
+        count = 0
+        first, end = span(B, row, key, bits)
+        for position in range(first, end):
+            if was_up(B, position, t_ns):
+                node = node_at(B, position)
+                count = insert(B.targets, 0, count, size, B.ids[position] ^ key, node)
+        bits -= 1
+    return count
+
+
+@inner
+def is_target(B: Any, count: int, node: int) -> bool:
+    """Return whether a node is among the first `count` of `B.targets`."""
+    found = False
+    for i in range(count):
+        found |= B.targets[i].node == node
+    return found
+
+
+@inner
+def spare_slot(B: Any, first: int, size: int, count: int) -> int:
+    """Return the slot of a group that a new target takes: an empty or dead one if there is any."""
+    spare = -1
+    for slot in range(first, first + size):
+        if live_replica(B, slot, 1) < 0:
+            return slot
+        if not is_target(B, count, B.replicas[slot]):
+            spare = slot
+    return spare
+
+
+@inlined
+def live_replica(B: Any, first: int, size: int) -> Any:
+    """Return the first live node among `size` entries of `B.replicas`, or -1."""
+    for slot in range(first, first + size):
+        node = np.int64(B.replicas[slot])
+        if node >= 0 and B.states[node] & 1 == 1:
+            return node
+    return -1
+
+
+@inner
+def count_copies(B: Any, record: int) -> None:
+    """Update a record's `copies`. A node that is in two of its groups stores it once."""
+    c = B.constants[0]
+    first = record * c.slots
+    copies = 0
+    for slot in range(c.slots):
+        node = B.replicas[first + slot]
+        copies += node >= 0 and (slot < c.holders or not is_listed(B, first, c.holders, node))
+    B.record[record].copies = copies
+
+
+@compiled
+def place_records(B: Any) -> None:
+    """Place each record as its last republish before the start, and handovers since, left it."""
+    c = B.constants[0]
+    for i in range(len(B.by_key)):
+        later = np.int64(B.by_key[min(i + _AHEAD, len(B.by_key) - 1)])
+        prefetch(B.record, later)
+        prefetch(B.replicas, later * c.slots)
+        record = np.int64(B.by_key[i])
+        published_ns = (B.record[record].republish_s - c.republish_s) * SECOND_NS
+        fill_groups(B, record, published_ns, -NOW)
+        if c.changed != 0 and live_replica(B, record * c.slots, c.slots) >= 0:
+            fill_groups(B, record, NOW, published_ns + 1)
+        count_copies(B, record)
+
+
+@noinline
+def fill_groups(B: Any, record: int, t_ns: int, joined_ns: int) -> None:
+    """Set each group to its targets at `t_ns`, if any of them changed state from `joined_ns` on."""
+    for group in range(B.constants[0].groups):
+        ring, first, size = group_of(B, record, group)
+        count = list_targets(B, ring, B.record[record].key, size, t_ns)
+        is_due = False
+        for i in range(count):
+            is_due = is_due or B.node[B.targets[i].node].since_ns >= joined_ns
+        for i in range(count if is_due else 0):
+            B.replicas[first + i] = B.targets[i].node
+        for i in range(count, size if is_due else 0):
+            B.replicas[first + i] = -1
+
+
+@compiled
+def note_joins(B: Any, start_ns: int, end_ns: int) -> None:
+    """Make a handover due for each record with a target that joined in [start_ns, end_ns)."""
+    c = B.constants[0]
+    for x in range(c.nodes if c.changed != 0 else 0):
+        if start_ns <= B.node[x].since_ns < end_ns and B.node[x].up == 1:
+            for kind in range(1 + (c.regional > 0)):
+                note_join(B, x, kind, c.regional if kind == REGION else c.holders)
+
+
+@noinline
+def note_join(B: Any, x: int, kind: int, size: int) -> None:
+    """Make a handover due for the records whose target x is in its ring of the given kind."""
+    ident = B.node[x].ident
+    region = np.int64(B.region[x])
+    # A key that leaves x's prefix towards a subtree with `size` live nodes has all targets there.
+    bits = 0
+    while (
+        bits < 63 and closer_alive(B, kind, x, ident ^ _ONE << np.uint64(63 - bits), size) == size
+    ):
+        bits += 1
+    rest = _ALL >> np.uint64(bits)
+    low = 0
+    high = len(B.by_key)
+    while low < high:
+        middle = (low + high) >> 1
+        if B.record[B.by_key[middle]].key < ident & ~rest:
+            low = middle + 1
+        else:
+            high = middle
+    for i in range(low, len(B.by_key)):
+        row = B.record[B.by_key[i]]
+        if row.key > ident | rest:
+            return
+        has_group = kind == WORLD or regional_slot(B, row.home_region, region) >= 0
+        if has_group and row.due == 0 and closer_alive(B, kind, x, row.key, size) < size:
+            row.due = HANDOVER

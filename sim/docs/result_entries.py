@@ -15,6 +15,8 @@ _MERGED = {"key": "", "sum": "summed", "min": "minimum", "max": "maximum"}
 _TYPES = {"int": "integer", "uint": "unsigned integer", "id": "id", "label": "text", "enum": "enum"}
 _UNITS = {"ns": "nanoseconds", "ppm": "parts per million"}
 _NEEDS = {
+    "lookup_hops": "a DHT",
+    "dht_records": "a DHT",
     "batches": "`record.batches`",
     "rollouts": "a `rollout` fault",
     "audit": "`compliance`",

@@ -89,11 +89,12 @@ def test_the_fork():
 @pytest.mark.slow
 def test_finding_agents():
     book = run_cells("finding_agents")
-    flat, one_replica, three_replicas, local = book["fast"]["within_10_ms_percent"]
-    assert flat < one_replica == three_replicas < local == 100
-    for row in book["eclipses"].iter_rows(named=True):
-        expected_percent = 1 if row["nodes"] >= row["replicas"] else 0
-        assert row["poisoned_percent"] == pytest.approx(expected_percent, rel=0.25)
+    flat, hierarchical, per_region = book["fast"]["within_10_ms_percent"]
+    assert flat < hierarchical < per_region == 100
+    assert book["price"]["write_mb_per_s"].is_sorted()
+    assert not book["eclipses"].filter(nodes=2)["failed_percent"].sum()
+    flat, hierarchical, per_region = book["eclipses"].filter(nodes=3)["failed_percent"]
+    assert flat > 90 > hierarchical > per_region
 
 
 def test_the_retry_storm():

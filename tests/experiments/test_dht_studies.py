@@ -171,13 +171,13 @@ def test_sessions_timeouts_and_alpha_act_on_the_churn_study(monkeypatch) -> None
     monkeypatch.setattr(dht, "REFRESH_MINUTES", (60,))
 
     def iterative(**settings) -> dict[str, int]:
-        sizes = {"nodes": 2_000, "lookups": 100, "replicates": 1}
+        sizes = {"nodes": 2_000, "lookups": 100, "replicates": 1, "replicas": 1}
         data = dht.measure_dht("churn", online="3 h", offline="1 h", shape=1, **sizes, **settings)
         return data.filter(style=ITERATIVE).to_dicts()[0]
 
     usual = iterative()
     assert usual["alive"] == pytest.approx(1_500, abs=80)
-    assert iterative(alpha=1)["rpcs"] < usual["rpcs"]
+    assert iterative(alpha=1)["rounds"] > usual["rounds"]
     assert iterative(timeout="5 s")["delay_ns"] > usual["delay_ns"]
     assert iterative(deadline="1 ms")["timed_out"] > 90 > usual["timed_out"]
 

@@ -22,6 +22,7 @@ CORRECTED = {
 _WIDENED = (
     ("minimum 1,", "minimum 0,"),
     ("maximum 2,", "maximum 9,"),
+    ("maximum 16,", "maximum 64,"),
     ("minItems 2, maxItems 2, ", ""),
 )
 
@@ -36,7 +37,8 @@ def promised(part: str, found: Facts) -> Facts:
     """Return the stored facts of a part, except for changes that break nothing.
 
     What was required may now have a default, and a minimum of 1 may have fallen to 0. There
-    may be ten quorum levels instead of three, and so thresholds of any length.
+    may be ten quorum levels instead of three, and so thresholds of any length, and 64 replicas
+    instead of 16.
     """
     stored = read(STORED_INTERFACE / f"{part}.json")
     for name, value in stored.items():

@@ -11,7 +11,7 @@ from typing import Any
 from sim.answers.errors import OutOfTime, SearchInterrupted
 from sim.answers.stored import StoredAnswer
 from sim.answers.work import RESUMED, Callbacks, Workers
-from sim.api.results import open_run
+from sim.api.results import Result, open_run
 from sim.api.running import Interrupted, ScenarioLike
 from sim.api.scenarios import load_scenario
 from sim.experiments.fewest_losses import lose_groups
@@ -93,11 +93,15 @@ def resilience(
             return work.give_up(f"{baseline.name}: not all losses have been simulated")
         except SearchInterrupted:
             raise Interrupted(open_run(work.path)) from None
-        if study.state != "complete":
-            causes = (t for each in study.results if each.state == "failed" for t in each.evidence)
-            cause = next((f": {text}" for text in causes), "")
-            raise RunError(f"the study of the losses in {study.path} did not finish{cause}")
+        _check_complete(study)
         followed = work.starmap(lose_groups, found.jobs())
         if not work.is_complete:
             return work.give_up(f"{baseline.name}: not all losses have been followed to their end")
         return work.finish(found.with_results(study.results, work.path).with_survivals(followed))
+
+
+def _check_complete(study: Result) -> None:
+    if study.state != "complete":
+        causes = (t for each in study.results if each.state == "failed" for t in each.evidence)
+        cause = next((f": {text}" for text in causes), "")
+        raise RunError(f"the study of the losses in {study.path} did not finish{cause}")

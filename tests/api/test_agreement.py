@@ -59,9 +59,18 @@ def test_each_operation_on_a_result_is_a_method_and_a_function() -> None:
     public = {name: getattr(sim, name) for name in sim.__all__}
     functions = {n for n, f in public.items() if inspect.isfunction(f) and takes_a_result(f)}
     methods = {n for n, f in vars(sim.Result).items() if inspect.isfunction(f) and n[0] != "_"}
-    # Four functions make an answer, four methods serve its display, and `sim.plots` is a module.
+    # Some functions make an answer or a scenario, some methods serve its display, and
+    # `sim.plots` is a module.
     others = {"validator_names", "point_names", "card", "values", "frames", "plots"}
-    assert functions - {"open_run", "resume_study", "resume", "targets"} == methods - others
+    makers = {
+        "open_run",
+        "resume_study",
+        "resume",
+        "targets",
+        "notebook_result",
+        "notebook_scenario",
+    }
+    assert functions - makers == methods - others
     assert {"report", "cost", "compare", "timeline", "diagnosis", "view"} <= functions
 
 

@@ -15,6 +15,7 @@ from sim.scenario.loading.inputs import input_files
 from sim.scenario.loading.load import load_scenario
 from sim.scenario.loading.own import own_parts
 from sim.scenario.model import Scenario
+from sim.settings.input_files import has_digest
 from sim.settings.user_code.own import COPIES, OwnKind
 
 log = logging.getLogger("creto-sim")
@@ -27,17 +28,26 @@ def recorded_scenario(run: Run) -> Scenario:
     """
     if damaged := "; ".join(damaged_copies(run.path, run.manifest)):
         raise RunError(f"{damaged}: get an undamaged copy of the run, or run the scenario again")
-    return checked_scenario(run)
+    _check_digest(run, scenario := checked_scenario(run))
+    return scenario
 
 
 def checked_scenario(run: Run) -> Scenario:
-    """Return the scenario in a run's folder. Raises RunError if it is not that of the manifest."""
+    """Return the scenario in a run's folder. Raises RunError if its file has been changed.
+
+    Runs of earlier releases have no digest of that file, and are not checked.
+    """
     if not (file := run.path / "scenario.yaml").is_file():
         raise RunError(f"{file}: this file is missing; the run has been moved or damaged")
     scenario = load_scenario(file, run_code=False)
+    if (stated := run.manifest.get("scenario_sha256")) and not has_digest(file, stated):
+        _check_digest(run, scenario)
+    return scenario
+
+
+def _check_digest(run: Run, scenario: Scenario) -> None:
     if scenario.digest != run.manifest["scenario"]["digest"]:
         raise RunError(f"{run.path.name}: scenario.yaml is not the scenario of the manifest")
-    return scenario
 
 
 @dataclass(frozen=True, slots=True)

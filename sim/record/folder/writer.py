@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import hashlib
 import shutil
 import time
 from collections.abc import Mapping, Sequence
@@ -98,6 +99,7 @@ class RunWriter:
             "schema": SCHEMA,
             "state": "running",
             "scenario": {"name": name, "digest": scenario_digest},
+            "scenario_sha256": hashlib.sha256(scenario_text.encode()).hexdigest(),
             "seed": seed,
             "detail": detail,
             "points": points,

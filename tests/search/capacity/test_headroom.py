@@ -156,6 +156,6 @@ def test_a_network_holds_at_90_percent_of_its_headroom_and_not_at_120(tmp_path, 
         return is_served and not beyond_limits(account, direct)
 
     searched = sim.capacity(scenario, out=tmp_path, **QUIET).values()["held"]
-    extrapolated = served(run_of(scenario, tmp_path)).margin
+    extrapolated = served(run_of(scenario.set({"duration": "30 s"}), tmp_path)).margin
     assert holds(0.9 * max(searched, extrapolated))
     assert not holds(1.2 * min(searched, extrapolated))

@@ -47,6 +47,7 @@ IN_TIME = (
     "agent_availability",
     "worst_region_availability",
 )
+_LEASES = "leases"
 _OF_LEASES = (
     *(f"{group}_refused{share}" for group in GROUPS for share in ("", "_share")),
     *("messages_dropped", "delivery_share", "commit_share"),
@@ -69,6 +70,9 @@ class _Drift(NamedTuple):
 def why_unsettled(scenario: Scenario, ended_ns: int, check: MetricCheck, measure: Measure) -> str:
     """Return why a longer run may miss an expectation that this one meets, or an empty string."""
     for drift, share in _drifts(scenario, ended_ns, check):
+        # A count that grows already is bounded for this run's length, and not for a lease's.
+        if drift.what == _LEASES and isinstance(check, CountCheck) and measure(check):
+            continue
         if not _has_room(check, share, measure):
             return str(drift)
     return ""
@@ -184,4 +188,4 @@ def _leases(scenario: Scenario, agents: Agents) -> _Drift | None:
     lapsed = (1 - online_share(agents)) * np.minimum(1, _absences_ns(agents) / lease_ns).mean()
     lapsed += 1 / max(1, renewals) + _SETTLING * renewals * exp(-renewals)
     share = 1 - max(0, 1 - lapsed) ** 2
-    return _Drift("leases", _SETTLING * lease_ns, dict.fromkeys(_OF_LEASES, share))
+    return _Drift(_LEASES, _SETTLING * lease_ns, dict.fromkeys(_OF_LEASES, share))

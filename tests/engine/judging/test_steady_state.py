@@ -86,3 +86,8 @@ def test_a_short_run_does_not_pass_the_latency_that_a_longer_one_misses(tmp_path
     assert "needs a run of 50 min" in untested_warnings(short)[0]
     with pytest.raises(ValueError, match="steady state"):
         sim.capacity(short, out=tmp_path, workers=0, progress=False)
+
+
+@pytest.mark.integration
+def test_a_bound_on_the_drops_of_a_storm_does_not_wait_for_the_leases(tmp_path):
+    assert sim.run("threats/reconnect_storm", tmp_path, progress=False).verdict == "met"

@@ -50,8 +50,9 @@ agents:
 
 expect:
   - safety: held
-  # The registry has one replica, so a lookup has to reach the very closest node.
-  - {metric: lookup_success, at_least: 96 %}
+  # The registry has one replica, which leaves with its node until the hourly republish.
+  - {metric: lookup_success, at_least: 78 %, at_most: 86 %}
+  - {metric: records_unreachable, at_least: 1000}
   - {metric: lookup_timeouts, at_least: 1000}
   - {metric: directory_latency_p99, at_most: 10 s}
   - {metric: lost_messages, at_most: 0}

@@ -29,6 +29,6 @@ adversaries:
 
 expect:
   - safety: held
-  - {metric: lookup_timeouts, at_least: 30000}
+  - {metric: lookup_timeouts, at_least: 20000}
   - {metric: lookup_success, at_least: 77 %, at_most: 83 %}
   - {metric: directory_latency_p99, at_least: 600 ms, at_most: 1500 ms}

@@ -90,8 +90,7 @@ def build(
 
     `host_site` is each validator's row in the network's tables. `host_zone` is each validator's
     zone, numbered across all regions. Without it, the sites serve as zones if they name any, and
-    otherwise there are no zone rings. `ids` gives each member a left-aligned id instead of a random
-    one.
+    otherwise there are no zone rings. `ids` are left-aligned ids to use instead of random ones.
 
     Raises ValueError if the ids are too short for this many members, or are not distinct.
     """
@@ -135,10 +134,7 @@ def build(
         node_of=node_of,
         member_of=order.astype(np.int32),
         record=aligned_rows(RECORD_ROW, 0),
-        replicas=np.zeros(0, dtype=np.int32),
-        by_key=np.zeros(0, dtype=np.int32),
-        bad=np.zeros(0, dtype=np.int32),
-        planted=np.zeros(0, dtype=np.int32),
+        **{name: np.zeros(0, dtype=np.int32) for name in ("replicas", "by_key", "bad", "planted")},
         aims=np.zeros(0, dtype=np.uint64),
         cut=np.zeros((len(host_site), len(host_site)), dtype=np.uint8),
         cut_ns=np.zeros((len(host_site), len(host_site)), dtype=np.int64),

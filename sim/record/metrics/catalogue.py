@@ -585,11 +585,6 @@ METRICS: tuple[RunMetric, ...] = (
     ),
     *_metrics(
         "lookup_hops",
-        lookup_hops_per_1000=(
-            "hops per 1,000 DHT lookups",
-            "mean hop count of the directory queries that reached a replica, times 1,000",
-            TableFigure("lookup_hops", 1_000 * pl.col("hops").dot("count") // pl.sum("count")),
-        ),
         lookup_hops_p50=(
             "median hops of a DHT lookup",
             "median hop count of the directory queries that reached a replica",

@@ -134,7 +134,6 @@ def test_the_hop_counts_add_up_to_the_lookups(tmp_path):
     lookups = run.frame("lookups")
     assert (len(hops), hops.sum()) == (lookups["lookups"].sum(), lookups["depth"].sum())
     metrics = run.frame().row(0, named=True)
-    assert metrics["lookup_hops_per_1000"] == 1000 * hops.sum() // len(hops)
     assert metrics["lookup_hops_p50"] == hops.quantile(0.5, "lower") < metrics["lookup_hops_p99"]
 
 

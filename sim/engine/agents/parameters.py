@@ -62,8 +62,7 @@ def agent_parameters(
 
     `strangers` are the nodes that get no batches, unless they are gateways.
     """
-    agents = scenario.agents
-    if agents is None:
+    if (agents := scenario.agents) is None:
         return None
     gateways = _gateway_nodes(scenario, agents, census)
     network = scenario.network

@@ -120,6 +120,7 @@ def build(
     node["unique_bits"] = sum(unique_bits[row] << 8 * kind for kind, row in enumerate(places))
     node_of = np.empty(count, dtype=np.int32)
     node_of[order] = np.arange(count, dtype=np.int32)
+    empty: Any = np.zeros(0, dtype=np.int32)
     return Bundle(
         constants=_kernel_constants(parameters, count, regions, zones, members.agents),
         draw=draw,
@@ -134,7 +135,7 @@ def build(
         node_of=node_of,
         member_of=order.astype(np.int32),
         record=aligned_rows(RECORD_ROW, 0),
-        **{name: np.zeros(0, dtype=np.int32) for name in ("replicas", "by_key", "bad", "planted")},
+        **dict.fromkeys(("replicas", "by_key", "bad", "planted"), empty),
         aims=np.zeros(0, dtype=np.uint64),
         cut=np.zeros((len(host_site), len(host_site)), dtype=np.uint8),
         cut_ns=np.zeros((len(host_site), len(host_site)), dtype=np.int64),

@@ -34,7 +34,7 @@ faults:
 
 adversaries:
   - {kind: double_vote, nodes: {ids: [3, 61, 104]}, start: 10 s}
-  - {kind: delay_proposals, nodes: {ids: [12, 48, 77]}, amount: 600 ms, start: 16 s}
+  - {kind: delay_proposals, nodes: {ids: [12, 48, 77]}, amount: 600 ms, start: 2 s}
   - {kind: selective_send, nodes: {ids: [21, 55, 88, 109]}, reach: 50 %, start: 18 s, end: 45 s}
   - kind: invalid_signature_flood
     nodes: {ids: [33]}

@@ -210,7 +210,7 @@ def test_under_fire_all_is_met_unless_no_late_proposer_gets_a_turn() -> None:
     scenario = sim.load_scenario("designs/as_coded_under_fire")
     run = shared_run("designs/as_coded_under_fire")
     is_of_attacker = pl.col("proposer").is_in([12, 48, 77])
-    is_during_attack = pl.col("proposed_ns") >= 16 * 10**9
+    is_during_attack = pl.col("proposed_ns") >= 2 * 10**9
     late = run.table("blocks").filter(is_of_attacker, is_during_attack).collect()
     assert run.verdict == ("not tested" if late.is_empty() else "met")
     metrics = run.results[0].metrics

@@ -226,6 +226,9 @@ def changed_settings(a: Scenario, b: Scenario, side: str = "B") -> str:
 def _changed_settings(path: str, a: object, b: object) -> Iterator[tuple[str, object, object]]:
     """Yield the key and both values of each setting that differs. An absent one is None."""
     if isinstance(a, list) and isinstance(b, list) and len(a) == len(b):
+        # Points are paired by value, so the order of a grid's values is no change.
+        if path.startswith(".sweep.grid") and {*map(by_value, a)} == {*map(by_value, b)}:
+            return
         a, b = dict(enumerate(a)), dict(enumerate(b))
     if isinstance(a, dict) and isinstance(b, dict):
         for key in a | b:

@@ -212,8 +212,10 @@ def brief(texts: Sequence[str]) -> list[str]:
     """Shorten the values of a setting to names: `{kind: edit, at: 10 s}` to `edit`.
 
     A map keeps the entries in which it differs from the others, or all if one would keep none.
-    Users' classes are shortened to their names.
+    Users' classes are shortened to their names, and the absence of a class is `built-in`.
     """
+    if any(".py:" in text for text in texts):
+        texts = ["built-in" if text == "null" else text for text in texts]
     entries = [_entries(text) for text in class_names(texts)]
     shared = set(entries[0]).intersection(*entries) if entries else set()
     kept = [[entry for entry in each if entry not in shared] for each in entries]

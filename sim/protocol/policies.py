@@ -87,9 +87,10 @@ class ForkRule(Policy):
     def score(self, branch: Branch) -> Any:
         """Return a number or a tuple of numbers. The branch with the highest score wins.
 
-        A branch has its `blocks` since the fork, and the total `weight` of their certificates, of
-        which all members together have about 10^9 per block. Only branches that end in the same
-        epoch are compared, and the lowest block id breaks a tie.
+        `branch.blocks` is a tuple of the blocks since the fork, so `len(branch.blocks)` is the
+        branch's length. `branch.weight` is the total weight of their certificates, where all
+        members together have about 10^9 per block. Only branches that end in the same epoch are
+        compared, and the lowest block id breaks a tie.
         """
         raise NotImplementedError
 

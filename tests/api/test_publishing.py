@@ -175,3 +175,16 @@ def test_the_values_of_a_grid_have_names(tmp_path):
 def test_points_without_names_are_described_by_their_changes():
     names = sim.open_run(sim.experiments.example("halt_repairs")).point_names()
     assert names[:3] == ["baseline", "adaptive: off", "leader reputation: on"]
+
+
+def test_a_violation_does_not_hide_a_stall(tmp_path):
+    down = {"kind": "crash", "nodes": {"ids": [0, 1]}, "at": "300 ms"}
+    changes = {"duration": "4 s", "consensus.timer_base": "150 ms", "faults": [down]}
+    table = sweep(tmp_path, changes, {"quorum.levels": [["60 %"], ["70 %"]]}).to_markdown()
+    assert "invariant violated in 1 of 1, halted in 1 of 1" in table
+
+
+def test_the_order_of_a_grid_is_no_change(tmp_path):
+    orders = ["20 ms", "50 ms"], ["0.05 s", "20000 us"]
+    a, b = (sweep(tmp_path, {}, {"network.delays.delay": each}) for each in orders)
+    assert "sweep.grid" not in repr(a.compare(b))

@@ -153,6 +153,20 @@ def test_a_restart_after_the_offence_is_no_excuse(findings):
     assert flagged(findings(TINY | trouble), level="proven") == {1}
 
 
+def test_a_restart_long_before_the_offence_is_no_excuse(findings):
+    trouble = {
+        "adversaries": [on("double_vote", 1, start="2 s")],
+        "faults": [on("crash", 1, at="500 ms", until="1 s")],
+    }
+    assert flagged(findings(TINY | trouble), level="proven") == {1}
+
+
+def test_a_detector_may_find_nobody_but_not_invent_a_level(book):
+    assert book["verdicts"](pl.DataFrame({"validator": [], "level": [], "query": []})).is_empty()
+    with pytest.raises(pl.exceptions.InvalidOperationError, match="suspect"):
+        book["verdicts"](pl.DataFrame({"validator": [1], "level": ["suspect"], "query": ["mine"]}))
+
+
 @pytest.mark.parametrize(
     "fault",
     [

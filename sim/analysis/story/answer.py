@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 
+from sim.analysis.diagnosis.account import FailureKind
 from sim.analysis.diagnosis.account_text import views_text
 from sim.analysis.diagnosis.causes import fault_text
 from sim.analysis.diagnosis.wording import INHERENT, Incident, instant_text
@@ -101,6 +102,9 @@ def _how(incident: Incident, names: Names) -> list[str]:
     if incident.account is None:
         return []
     if incident.causes:
+        absences = incident.account.absences if incident.account.without_quorum else ()
+        if any(each.failure is FailureKind.CUT_OFF for each in absences):
+            return ["no side of the partition had a quorum"]
         is_by_views = incident.kind == "pause" and not incident.account.without_quorum
         return [views_text(incident.account, names, with_entries=False)] if is_by_views else []
     return [text.removesuffix(".") for text in incident.how]

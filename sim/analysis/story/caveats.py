@@ -25,7 +25,7 @@ def forked_runs(run: Run) -> set[tuple[int, int]]:
 def point_caveats(run: Run, *, only_grave: bool = False) -> list[str]:
     """Return a text for each point, such as `halted in 1 of 4`, which is empty if all went well.
 
-    A replicate counts under its worst caveat. An expected fork or halt counts too.
+    A replicate can count under both a violation and a stall. An expected fork or halt counts too.
     """
     results = results_of(run)
     forked = forked_runs(run)
@@ -33,8 +33,9 @@ def point_caveats(run: Run, *, only_grave: bool = False) -> list[str]:
     for point in range(len(run.settings)):
         replicates = results.of_point(point)
         counts = Counter(
-            FORKED if (point, number) in forked else _caveat(result)
+            caveat
             for number, result in replicates.items()
+            for caveat in _caveats(result, has_forked=(point, number) in forked)
         )
         others = () if only_grave else sorted(counts.keys() - {*GRAVE, "met"})
         shown = (each for each in (*GRAVE, *others) if counts[each])
@@ -42,8 +43,8 @@ def point_caveats(run: Run, *, only_grave: bool = False) -> list[str]:
     return texts
 
 
-def _caveat(result: ReplicateResult) -> str:
-    for state in ("halted", "stalled") if result.verdict != "violated" else ():
-        if result.metrics.get(f"{state}_since_ns") is not None:
-            return state
-    return _OF_VERDICTS.get(result.verdict, result.verdict)
+def _caveats(result: ReplicateResult, *, has_forked: bool) -> list[str]:
+    states = ("halted", "stalled")
+    stops = [each for each in states if result.metrics.get(f"{each}_since_ns") is not None][:1]
+    verdict = FORKED if has_forked else _OF_VERDICTS.get(result.verdict, result.verdict)
+    return [verdict, *stops] if verdict in GRAVE else stops or [verdict]

@@ -48,6 +48,8 @@ def means_table(run: Run, metrics: Sequence[str], confidence: float) -> TextTabl
     title = str(run.manifest["scenario"]["name"]) if scenario is None else title_of(scenario)
     notes = [*mean_notes(run, chosen, rows, confidence), f"seed {run.manifest['seed']}"]
     notes += ["the means include the runs with caveats"] if any(caveats) else []
+    if any(metric.name.endswith("_latency_mean_ns") for metric in chosen):
+        notes.append("mean latencies leave out what had not completed when the run ended")
     return TextTable(head_row, cells, labels, notes, title)
 
 

@@ -137,11 +137,13 @@ def test_twins_do_not_join_two_sides_without_a_quorum(
         "consensus": {"timer_base": "300 ms", "min_block_interval": "200 ms", **peers},
         "adversaries": [{"kind": "twins", "nodes": {"ids": [0]}, "start": "1 s", "end": "3 s"}],
     }
-    account = worst(sim.run(settings, tmp_path)).account
+    run = sim.run(settings, tmp_path)
+    account = worst(run).account
     assert account.without_quorum == ((10**9, 3 * 10**9),)
     assert [(each.failure, len(each.validators)) for each in account.absences] == [
         (FailureKind.CUT_OFF, 3)
     ]
+    assert "No side of the partition had a quorum" in run.card().answer
 
 
 def test_the_text_and_the_viewer_give_each_view_its_own_reason(tmp_path: Path) -> None:

@@ -367,6 +367,8 @@ def grave_points(side: str, run: Run) -> Iterator[str]:
     """Yield a sentence for each of the first points at which the chain did not work."""
     caveats = point_caveats(run, only_grave=True)
     marked = [(point, text) for point, text in zip(run.settings, caveats, strict=True) if text]
+    if len(run.settings) == 1 and run.verdict != "violated":
+        return  # `_caveats` counts the halts and stalls.
     labels = point_labels(run) if marked else {}
     for point, text in marked[:_NAMED_CHANGES]:
         yield f"{side}{f' at {labels[point]}' if point else ''}: {text}"

@@ -15,8 +15,9 @@ PACKAGE = Path(sim.__file__).parent
 def test_the_source_digest_covers_all_data_files_of_the_simulation():
     layers = ("protocol", "settings", "world", "scenario", "record", "monitor", "engine")
     files = {path for layer in layers for path in (PACKAGE / layer).rglob("*.*")}
+    files = {path for path in files if "__pycache__" not in path.parts}
     left_out = {path.suffix for path in files - {PACKAGE / name for name in source_names(PACKAGE)}}
-    assert left_out <= {".md", ".pyc", ".code"}
+    assert left_out <= {".md"}
 
 
 def test_a_wheel_has_the_source_files_of_a_checkout(tmp_path):

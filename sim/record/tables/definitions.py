@@ -81,8 +81,9 @@ class TableDefinition:
     def schema(self) -> dict[str, Any]:
         return {column.name: column.storage for column in self.columns}
 
-    def kept_at(self, *details: str | None) -> bool:
-        """Return True if one of these levels of detail keeps the table."""
+    def kept_at(self, detail: str, window_detail: str | None = None) -> bool:
+        """Return True if a run keeps the table. A window keeps only rows that have exact times."""
+        details = (detail, window_detail if set(self.span) <= set(self.names) else None)
         return any(DETAILS.index(self.detail) <= DETAILS.index(each) for each in details if each)
 
 

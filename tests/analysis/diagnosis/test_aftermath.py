@@ -36,9 +36,9 @@ def second_worst(folder, **sections):
 def test_a_harmless_fault_is_no_tested_cause_of_an_aftermath(tmp_path):
     harmless = {"kind": "slow_disk", "nodes": {"ids": [2]}, "write": "5 ms", "at": "2 s"}
     cut = {"kind": "provider_outage", "providers": ["az"], "cut_off": True}
-    faults = [harmless, cut | {"at": "3 s", "until": "7 s"}]
+    faults = [harmless, cut | {"at": "3 s", "until": "7800 ms"}]
     pause = second_worst(tmp_path, duration="18 s", agents=AGENTS, faults=faults)
-    assert pause.from_ns > 7 * 10**9
+    assert pause.from_ns > 7_800 * 10**6
     assert not pause.causes
     assert "provider_outage" in [each.kind for each in pause.suspects]
     assert pause.reason.endswith("--causes` tests them")

@@ -126,7 +126,7 @@ def test_a_table_whose_file_is_gone_is_an_error_and_one_without_rows_is_empty() 
     assert open_run(STORED / "split").table("levels").collect().is_empty()
     told = call("timeline", STORED / "split")
     assert told.exit_code == 2
-    assert re.search(r"table 'faults' had \d+ rows", told.stderr)
+    assert "faults.parquet: this file is missing" in told.stderr
 
 
 @pytest.mark.integration

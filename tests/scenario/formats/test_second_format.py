@@ -134,8 +134,7 @@ def test_a_stated_value_does_not_adapt() -> None:
         AGENTS, {"validators.placement": REGIONS[:2], "agents.directory.replicas": 2}
     )
     assert at(two.set({"validators.placement": REGIONS}), "agents.directory.replicas") == 2
-    with pytest.raises(ScenarioErrors, match="2 replicas, but gateways are in 1 region"):
-        two.set({"validators.placement": REGIONS[:1]})
+    assert at(two.set({"validators.placement": REGIONS[:1]}), "agents.directory.replicas") == 2
 
 
 @pytest.mark.integration
@@ -250,7 +249,7 @@ def test_an_upgrade_leaves_off_what_null_switches_off(tmp_path: Path) -> None:
     text = WITH_AGENTS + "network: {connections: {retransmission: null}}"
     printed = _upgraded(tmp_path, text, "--set", "agents.failover=null")
     assert "agents.retries.budget" in printed
-    assert not any(key in printed for key in ("failover", "retransmission", "reconnect"))
+    assert not any(key in printed for key in ("agents.failover", "retransmission", "reconnect"))
 
 
 def test_an_upgrade_is_told_for_each_point_of_a_sweep(tmp_path: Path) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import json
 import shutil
 from pathlib import Path
 from typing import Any
@@ -127,9 +128,13 @@ def test_a_run_without_the_stations_of_batches_names_no_bottleneck(
     """The runs of earlier releases are like that: an idle consensus link is not their limit."""
     done, asked = calm
     older = shutil.copytree(done.outcome.path, tmp_path / "older")
+    manifest = json.loads((older / "manifest.json").read_bytes())
     for name in ("stations", "traffic"):
         (file,) = older.glob(f"*/{name}.parquet")
-        pl.read_parquet(file).filter(pl.col("lane") != "batches").write_parquet(file)
+        rows = pl.read_parquet(file).filter(pl.col("lane") != "batches")
+        rows.write_parquet(file)
+        manifest["digests"][0]["tables"][name]["rows"] = rows.height
+    (older / "manifest.json").write_text(json.dumps(manifest))
     assert RunLimits.of(open_run(older), asked, done.outcome.results[0]).busiest is None
     for draw in (figures.stations, figures.traffic):
         figure = draw(RunData(open_run(older), asked))

@@ -228,6 +228,8 @@ class Eclipse(AgentAttack):
     only delay lookups, unless their timeouts exceed the deadline or a quorum needs them. If the
     nodes are agents, the victim is a replica of its own record, so even a bucket full of identities
     poisons only a part of the lookups. The attackers answer all other lookups honestly.
+    A gateway's own node never lies to it. In a DHT of few nodes, the eclipse is therefore weaker,
+    because the gateways that host the attackers still read the record.
 
     Source: Singh et al., "Eclipse Attacks on Overlay Networks: Threats and Defenses", INFOCOM 2006.
     """

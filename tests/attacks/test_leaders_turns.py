@@ -101,8 +101,8 @@ def test_they_would_gain_if_leaders_were_drawn_by_the_newest_weights(
 ) -> None:
     pin = ledger._derive_epoch
 
-    def by_newest_weights(state: Any, beacon: bytes) -> Any:
-        return pin(replace(state, books=replace(state.books, draw_weights=None)), beacon)
+    def by_newest_weights(state: Any, *rest: Any) -> Any:
+        return pin(replace(state, books=replace(state.books, draw_weights=None)), *rest)
 
     monkeypatch.setattr(ledger, "_derive_epoch", by_newest_weights)
     moved, unmoved = turns_after_moving_stakes()

@@ -524,7 +524,7 @@ METRICS: tuple[RunMetric, ...] = (
         ),
         **_latencies(
             "directory_latency",
-            "time from a gateway's directory query until its answer",
+            "time from a gateway's directory read or write until its answer",
         ),
         directory_region_latency_p99_ns=(
             "99th percentile directory latency within a region",

@@ -78,11 +78,12 @@ def derived_values(
         elif (basis := _basis(name)) in stored:
             place = run.path, result.point, result.replicate, result.digest
             try:
-                value = stored[basis] and _from_tables(*place, name, stored.get("halted_since_ns"))
+                halted_ns = stored.get("halted_since_ns")
+                value = _from_tables(*place, name, halted_ns) if stored[basis] else None
             except RunError:
                 continue  # The run lacks a table, so the metric shows as not recorded.
             is_open = name in _MEANS and isinstance(stored[basis], AtLeast)
-            found[name] = AtLeast(int(range_of(value)[0])) if value and is_open else value or None
+            found[name] = AtLeast(int(range_of(value)[0])) if value and is_open else value
     return found
 
 

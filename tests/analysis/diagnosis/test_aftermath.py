@@ -39,9 +39,7 @@ def test_a_harmless_fault_is_no_tested_cause_of_an_aftermath(tmp_path):
     faults = [harmless, cut | {"at": "3 s", "until": "7800 ms"}]
     pause = second_worst(tmp_path, duration="18 s", agents=AGENTS, faults=faults)
     assert pause.from_ns > 7_800 * 10**6
-    assert not pause.causes
-    assert "provider_outage" in [each.kind for each in pause.suspects]
-    assert pause.reason.endswith("--causes` tests them")
+    assert [each.kind for each in pause.causes] == ["provider_outage"]
 
 
 @pytest.mark.replay

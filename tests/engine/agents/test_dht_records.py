@@ -51,6 +51,7 @@ def test_every_lookup_is_local_if_every_node_is_a_replica(replicas, tmp_path):
     run = sim.run(scenario({"replicas": replicas}, validators=5), tmp_path)
     assert run.frame("lookup_latency")["latency_to_s"].max() < 0.001
     assert run.frame("lookup_hops")["hops"].unique().to_list() == [0]
+    assert run.frame()["lookup_hops"].item() == 0
     assert run.frame()["replicas_bytes"].item() == 300 * 5 * RECORD_BYTES
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import json
 import shutil
 from pathlib import Path
 from typing import Any

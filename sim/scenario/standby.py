@@ -68,6 +68,12 @@ def slow_streams(scenario: Scenario) -> list[StandbyStream]:
     return [stream for stream in standby_streams(scenario) if stream.used > 1]
 
 
+def _likely_sites(scenario: Scenario, region: str) -> list[str]:
+    """Return where an unnamed standby may be: in another region, of another provider if any."""
+    others = [each for each in dict.fromkeys(scenario.validators.regions()) if each != region]
+    return [each for each in others if provider_of(each) != provider_of(region)] or others
+
+
 def _limits(scenario: Scenario, region: str, site: str) -> list[tuple[int, str]]:
     """Return each limit on a stream's rate, with the setting behind it."""
     assert scenario.clouds is not None
@@ -79,9 +85,11 @@ def _limits(scenario: Scenario, region: str, site: str) -> list[tuple[int, str]]
         (sender.bandwidth_bits_per_s * share_ppm // PPM, "the sender's uplink for consensus"),
         (network.flow_limit_bits_per_s, "`network.flow_limit`"),
     ]
-    if site and network.connections is not None:
-        tables = network_tables(network, (region, site))
-        limits.append((network.connections.bits_per_s(tables, 0, 1), "`network.connections`"))
+    sites = [site] if site else _likely_sites(scenario, region)
+    if sites and (tcp := network.connections) is not None:
+        tables = network_tables(network, (region, *sites))
+        nearest = max(tcp.bits_per_s(tables, 0, there + 1) for there in range(len(sites)))
+        limits.append((nearest, "`network.connections`"))
     if site and scenario.clouds.tunnels and provider_of(region) != provider_of(site):
         limits.append((scenario.clouds.tunnels.bandwidth_bits_per_s, "`clouds.tunnels`"))
     return limits

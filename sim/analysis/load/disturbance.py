@@ -26,6 +26,7 @@ from sim.record.metrics.service import TOLERATED, recorded_service
 from sim.record.metrics.unfinished import CommitWaits, commits_ns
 from sim.scenario.model import Scenario
 from sim.scenario.sections.checks import Check
+from sim.settings.fields import Derived
 from sim.world.agents.settings import Agents
 from sim.world.chance import I64
 
@@ -95,7 +96,10 @@ def after_loss(
         first = max(ends)
     has_settled = first <= latest
     first = min(first, latest)
-    judgement = judge_load(RunLimits(account, first), margin=margin, checks=checks)
+    # The default bound on a pause is the scenario's duration, which is not a service level.
+    stated = () if isinstance(checks, Derived) else checks
+    judgement = judge_load(RunLimits(account, first), margin=margin, checks=stated)
+    judgement = _without_bursts(judgement, account.ended_ns - first * SECOND_NS)
     if not has_settled:
         judgement = _mark_doubtful(judgement, account.ended_ns)
     later = max(1, int(offered[first:].sum()))
@@ -178,6 +182,19 @@ def _lacks_capacity(judgement: LoadJudgement) -> bool:
     """Return whether a backlog grows at a saturated resource, which no further time will mend."""
     grows = any(each.reason in ("backlog", "queue") for each in judgement.findings)
     return grows and judgement.resource is not None
+
+
+def _without_bursts(judgement: LoadJudgement, period_ns: int) -> LoadJudgement:
+    """Drop a machine's brief overload, as when it catches up after a pause of the chain.
+
+    A machine that lacks capacity is still found, as a `full` resource or a growing queue.
+    """
+    lasting = (
+        each
+        for each in judgement.findings
+        if each.reason != "machine" or _PARTS * (each.to_ns - each.from_ns) > period_ns
+    )
+    return replace(judgement, findings=tuple(lasting))
 
 
 def _mark_doubtful(judgement: LoadJudgement, end_ns: int) -> LoadJudgement:

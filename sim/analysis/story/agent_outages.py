@@ -84,6 +84,10 @@ def availability_text(run: Run, scenario: Scenario, result: ReplicateResult) -> 
         outage = f"up to {cut_off:,} were cut off, and {outage}"
     if moves := metrics["agents_failed_over"]:
         outage += f"; {moves:,} failed over to another gateway"
+    if moves := metrics.get("agents_re_homed"):
+        outage += f"; {moves:,} switched to their secondary gateway"
+    if scenario.agents and scenario.agents.directory.replicas == 1 and metrics["agents_cut_off"]:
+        outage += "; each record has one replica, so see `agents.directory.replicas`"
     # The metric is rounded up to whole minutes, so without the tables it is only a bound.
     lost_ns = sum(each.lost_ns for each in regions.values())
     share_ppm = metrics["agent_availability_ppm"] or 0

@@ -18,7 +18,13 @@ from sim.analysis.story.agent_outages import limit_on_failover
 from sim.analysis.story.headlines import Headlines
 from sim.analysis.story.peaks import missed_peak
 from sim.analysis.story.poor_service import poorly_served, reservation_of
-from sim.analysis.story.requests import expired_text, in_time_shares, share_text
+from sim.analysis.story.requests import (
+    expired_text,
+    in_time_shares,
+    of_honest_users,
+    share_text,
+    unregistered_text,
+)
 from sim.analysis.story.victims import targeted_agents, targeted_validators
 from sim.monitor.verdict import OUTCOMES
 from sim.record.folder.runs import Run, RunError, StoredResult
@@ -190,8 +196,8 @@ def _users(lines: Headlines) -> str:
     text += worst if is_far_below else ""
     if lines.confirms_on_rival_branch:
         text += ", but that includes confirmations on a rival branch of the fork"
-    expired = expired_text(metrics)
-    return f"{text}, not counting that {expired}" if expired else text
+    excluded = join(unregistered_text(of_honest_users(metrics)), expired_text(metrics), by=", and ")
+    return f"{text}, not counting that {excluded}" if excluded else text
 
 
 def _pause(pause: Incident, pauses: int) -> str:

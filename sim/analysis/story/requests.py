@@ -29,6 +29,7 @@ SERVED = {
 """For each group of requests: the verb for a served request, and its latency metric."""
 _TELLING_PPM = 1_000
 """From this share on, the refused requests that a latency leaves out are named beside it."""
+_MANY_REFUSED_PPM = 10_000
 
 
 def of_honest_users(metrics: Metrics) -> dict[str, int | None]:
@@ -131,6 +132,16 @@ def expired_text(metrics: Metrics) -> str:
     if not offered or expired * PPM < _TELLING_PPM * offered:
         return ""
     return f"{share_text(expired * PPM // offered)} of the messages expired while they were held"
+
+
+def unregistered_text(metrics: Metrics) -> str:
+    """Return a clause on refused messages that the share served in time leaves out, if many."""
+    refused_ppm = metrics.get("messages_refused_share_ppm") or 0
+    in_time_ppm = metrics.get("messages_served_in_time_ppm")
+    if in_time_ppm is None or refused_ppm - (PPM - in_time_ppm) < _MANY_REFUSED_PPM:
+        return ""
+    share = share_text(refused_ppm)
+    return f"{share} of the messages were refused, as when an agent's registration has lapsed"
 
 
 def _rate_text(metrics: Metrics, group: str, duration_ns: int) -> str:

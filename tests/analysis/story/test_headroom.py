@@ -5,7 +5,7 @@ import pytest
 import sim
 from sim.analysis.formatting import time_text
 from sim.analysis.story.answer import answer
-from sim.analysis.story.requests import expired_text
+from sim.analysis.story.requests import expired_text, share_text
 
 FLAT = {
     "duration": "6 s",
@@ -57,3 +57,16 @@ def test_messages_that_expired_are_named_beside_the_share_in_time():
     metrics = {"messages_expired": 18, "messages_offered": 100}
     assert expired_text(metrics) == "18 % of the messages expired while they were held"
     assert expired_text(metrics | {"messages_offered": 100_000}) == ""
+
+
+@pytest.mark.integration
+def test_messages_that_lapsed_leases_refuse_are_named_beside_the_share_in_time(tmp_path):
+    agents = {
+        "count": 100,
+        "workload": {"messages": {"arrivals": {"kind": "poisson", "rate": "2 /s"}}},
+        "directory": {"lease": "1 s"},
+    }
+    run = sim.run(FLAT | {"consensus": {"min_block_interval": "1 s"}, "agents": agents}, tmp_path)
+    refused = run.results[0].metrics["messages_refused_share_ppm"]
+    assert refused > 800_000
+    assert f"{share_text(refused)} of the messages were refused" in " ".join(answer(run))

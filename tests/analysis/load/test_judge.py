@@ -94,6 +94,24 @@ def test_failures_from_cached_addresses_may_fade_even_without_retries():
     assert (after.judgement.reason, after.may_improve) == ("failures", True)
 
 
+@pytest.mark.integration
+@pytest.mark.parametrize(("disk", "reasons"), [("130 kB", []), ("80 kB", ["full"])])
+def test_catching_up_after_a_pause_is_no_lasting_overload(disk, reasons):
+    """The chain writes 100 kB/s. The failed leader keeps its turns, and each pauses it for 3 s."""
+    changes = {
+        "duration": "60 s",
+        "agents.count": 20,
+        "agents.workload": {"transactions": poisson(1) | {"size": "5 kB"}},
+        "validators.disk": {"write_per_second": disk},
+        "consensus.timer_base": "3 s",
+        "consensus.leader_reputation": None,
+        "faults": [{"kind": "crash", "nodes": {"ids": [1]}, "at": "1 s"}],
+    }
+    account = account_of(changes)
+    assert account.overloads
+    assert [each.reason for each in after_loss(account, SECOND, ()).judgement.findings] == reasons
+
+
 def judged_whole(changes):
     network = {"validators": {"count": 4, "placement": REGIONS[:1]}, "duration": "40 s"}
     return judge_load(RunLimits(account_of(network | changes)), margin=0)

@@ -65,6 +65,7 @@ def test_messages_that_lapsed_leases_refuse_are_named_beside_the_share_in_time(t
         "count": 100,
         "workload": {"messages": {"arrivals": {"kind": "poisson", "rate": "2 /s"}}},
         "directory": {"lease": "1 s"},
+        "sessions": {"kind": "weibull", "renew_within": "1 s"},
     }
     run = sim.run(FLAT | {"consensus": {"min_block_interval": "1 s"}, "agents": agents}, tmp_path)
     refused = run.results[0].metrics["messages_refused_share_ppm"]

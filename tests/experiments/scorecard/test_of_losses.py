@@ -11,8 +11,6 @@ from sim.experiments.scorecard.of_losses import SCOPES, loss_figures
 from sim.experiments.scorecard.verdicts import judge_all
 from tests.analysis.load.networks import REGIONS, four_regions
 
-FAST = [{"at": "0 s", "rate": "2 Gbit/s"}]
-
 
 def topology(name="dr_five_regions_warm", **changes):
     """Return a shipped topology with 20 equal validators and a fixed quorum."""
@@ -132,8 +130,8 @@ def test_the_base_of_a_sweep_does_not_stand_for_its_points():
         ({}, ""),
         ({"clouds.recovery.stream": "1 Mbit/s"}, "clouds.recovery.stream"),
         ({"clouds.recovery.stream": "1 Mbit/s", "clouds.recovery.sites": {}}, "recovery.stream"),
-        ({"clouds.recovery.records": FAST}, "network.connections"),
-        ({"clouds.recovery": {"standby": "warm", "records": FAST}}, "network.connections"),
+        ({"clouds.recovery.records": [{"at": "0 s", "rate": "2 Gbit/s"}]}, "network.connections"),
+        ({"clouds.recovery.sites": {}, "clients.size": "1 MB"}, "network.connections"),
         ({"clouds.tunnels": {"bandwidth": "5 Mbit/s"}}, "clouds.tunnels"),
     ],
 )

@@ -163,7 +163,7 @@ def test_a_spent_budget_claims_nothing_and_resuming_gives_the_whole_answer(name,
     resumed = sim.resume(printed["path"], budget="1 h", workers=pool, progress=lines.append)
     assert lines
     assert all(isinstance(line, str) for line in lines)
-    assert str(resumed.path) == printed["path"]
+    assert resumed.path == Path(printed["path"]).resolve()
     assert json.loads(resumed.to_json())["frames"] == whole["frames"]
     assert read_search(resumed.path)["state"] == "complete"
 

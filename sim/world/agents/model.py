@@ -38,7 +38,7 @@ from sim.world.agents.payload import PayloadBook
 from sim.world.agents.population import draw_population
 from sim.world.agents.room import GrowingState
 from sim.world.agents.service.fine_latencies import FineCounts, SingleLatencies, fine_latencies
-from sim.world.agents.service.setbacks import SetbackJudge
+from sim.world.agents.service.setbacks import SetbackJudge, merge_rows
 from sim.world.agents.service.victims import VictimOutcomes, VictimRequests, victim_groups
 from sim.world.agents.state.model import AgentModelState, build_state, bytes_of, with_dht
 from sim.world.agents.tables import SETBACKS, Counters, DrainedTables
@@ -324,8 +324,8 @@ class AgentModel:
         """Return the columns of `tables.SETBACKS` for the requests that the run leaves open."""
         state = self._joined_state()
         unfinished = self._rows.unfinished_requests(state)
-        columns = [self._judge.unfinished(state, each, self.now_ns) for each in unfinished]
-        return dict(zip(SETBACKS, np.hstack(columns), strict=True))
+        waiting, *stored = (self._judge.unfinished(state, each, self.now_ns) for each in unfinished)
+        return dict(zip(SETBACKS, np.hstack([waiting, merge_rows(stored)]), strict=True))
 
     def victim_outcomes(self) -> list[VictimOutcomes]:
         """Return the outcomes of the requests to victims, for each attack that names any."""

@@ -11,6 +11,7 @@ import pytest
 
 from sim.analysis.story.headlines import headlines
 from sim.engine.build import Replicate
+from sim.engine.probe import Probe
 from sim.engine.run import ReplicateIndex, StopRequest, replicate
 from sim.export.report.page import render
 from sim.record.metrics.outcomes import GROUPS, OUTCOMES, Outcomes, outcome_of
@@ -174,6 +175,16 @@ def test_held_messages_are_no_backlog_and_their_expiry_is_foretold(tmp_path: Pat
     assert "overloaded" not in lines
     page = render(short.run)
     assert page.index("held for offline agents</th>") < page.index(f'<td class="n">{held} (')
+
+
+def test_stored_messages_give_the_same_results_in_any_number_of_chunks(tmp_path, monkeypatch):
+    away = agents({"messages": flow("3 /s")}, sessions=AWAY, store={"ttl": "2 s"})
+    asked = scenario(tmp_path, duration="4 s", agents=away, faults=[crash([1], "1 s", None)])
+    whole = Probe(asked).run()
+    assert whole.metrics["messages_held"] > whole.metrics["messages_expiring"] > 7
+    monkeypatch.setattr("sim.world.agents.parts.results._STORED_AT_ONCE", 7)
+    chunked = Probe(asked).run()
+    assert (chunked.digest, chunked.metrics) == (whole.digest, whole.metrics)
 
 
 def test_lookups_that_fail_are_late(tmp_path: Path) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
@@ -25,6 +26,8 @@ from sim.world.kernels.slots import in_use
 
 _MOST_OVER_QUOTA = 5
 """The most agents that are reported for exceeding their quota, which bounds the alerts."""
+_STORED_AT_ONCE = 1 << 18
+"""Stored messages are evaluated in chunks, because copies of millions would set the peak memory."""
 
 
 class Totals(NamedTuple):
@@ -100,15 +103,14 @@ class RowCollector:
 
     def victim_outcomes(self, state: AgentModelState, now_ns: int) -> list[VictimOutcomes]:
         """Return the outcomes of the requests to each attack's victims, if the run ends now."""
-        unfinished = self.unfinished_requests(state)
-        return [each.outcomes(state, unfinished, now_ns) for each in self.victims]
+        return [v.outcomes(state, self.unfinished_requests(state), now_ns) for v in self.victims]
 
-    def unfinished_requests(self, state: AgentModelState) -> list[Requests]:
-        """Return the honest requests that wait, and the honest messages that are stored."""
+    def unfinished_requests(self, state: AgentModelState) -> Iterator[Requests]:
+        """Yield the honest requests that wait, and then the honest stored messages in chunks."""
         rows, of_flood = self.waiting_rows(state)
-        stored = _stored_rows(state)
-        honest = stored[~is_flooded(state, stored["ident"])]
-        return [rows[~of_flood], stored_requests(state, honest)]
+        yield rows[~of_flood]
+        for stored in _stored_rows(state):
+            yield stored_requests(state, stored[~is_flooded(state, stored["ident"])])
 
     def waiting_rows(self, state: AgentModelState) -> tuple[Any, Any]:
         """Return the row of each waiting request, and whether it belongs to a flood."""
@@ -121,9 +123,11 @@ class RowCollector:
         return np.asarray(rows), is_flooded(state, rows["ident"])
 
 
-def _stored_rows(state: AgentModelState) -> Any:
-    """Return the row of each message that is stored for an offline agent."""
-    return np.asarray(state.offline_store.row)[np.flatnonzero(in_use(state.offline_store))]
+def _stored_rows(state: AgentModelState) -> Iterator[Any]:
+    """Yield the rows of the messages that are stored for offline agents, in at least one chunk."""
+    rows, used = np.asarray(state.offline_store.row), in_use(state.offline_store)
+    for first in range(0, len(used), _STORED_AT_ONCE):
+        yield rows[first + np.flatnonzero(used[first : first + _STORED_AT_ONCE])]
 
 
 def count_expiring(state: AgentModelState, ttl_ns: int) -> int:
@@ -132,9 +136,11 @@ def count_expiring(state: AgentModelState, ttl_ns: int) -> int:
     Each offline agent's return time has already been drawn. A gateway that is down is taken to
     stay down, so all its messages count.
     """
-    rows = _stored_rows(state)
-    session = state.population["session"][rows["target"]]
-    is_offline = session & 1 == 0
-    returns_too_late = (session >> 1) - rows["stored_ns"] > ttl_ns
-    is_stranded = state.down[rows["station"]] != 0
-    return int(np.count_nonzero(is_offline & returns_too_late | is_stranded)) if ttl_ns else 0
+    expiring = 0
+    for rows in _stored_rows(state) if ttl_ns else ():
+        session = state.population["session"][rows["target"]]
+        is_offline = session & 1 == 0
+        returns_too_late = (session >> 1) - rows["stored_ns"] > ttl_ns
+        is_stranded = state.down[rows["station"]] != 0
+        expiring += int(np.count_nonzero(is_offline & returns_too_late | is_stranded))
+    return expiring

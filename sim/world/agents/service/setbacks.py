@@ -147,6 +147,13 @@ def stored_requests(state: AgentModelState, stored: NDArray[Any]) -> Requests:
     return requests
 
 
+def merge_rows(parts: list[I64]) -> I64:
+    """Concatenate rows of `tables.SETBACKS`, and add up those that differ only in their count."""
+    rows = np.hstack(parts)
+    keys, place = np.unique(rows[:-1], axis=1, return_inverse=True)
+    return np.vstack([keys, np.bincount(place.ravel(), rows[-1]).astype(np.int64)])
+
+
 def _is_failover(requests: Requests) -> Mask:
     has_mark = requests["ident"] & kinds.FAILOVER_ID_BIT != 0
     return np.asarray((requests["kind"] == kinds.REGISTRATION) & has_mark)

@@ -7,6 +7,7 @@ before they reach a table.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -95,7 +96,7 @@ class VictimRequests:
         self._in_time += int(honest) - missed - _count_outcomes(outcomes, tables.EXCUSED)
 
     def outcomes(
-        self, state: AgentModelState, unfinished: list[Requests], now_ns: int
+        self, state: AgentModelState, unfinished: Iterable[Requests], now_ns: int
     ) -> VictimOutcomes:
         """Return the outcomes of a run that ends now, given the honest requests still open."""
         addressed = map(self._requests_to_victims, unfinished)

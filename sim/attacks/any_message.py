@@ -90,25 +90,24 @@ _LENGTHS = (3, 17, 65, 129, 2_001)
 
 @dataclass(kw_only=True)
 class AnyMessage(ValidatorAttack):
-    """Attackers send arbitrary well-typed messages, in order to find unforeseen bugs.
+    """Attackers send arbitrary well-typed messages to uncover unforeseen bugs.
 
-    They run the protocol, but mutate a quarter of their messages and every answer to a request for
-    blocks. A mutation replaces a field, a signer, a view or a nested part. In between, they replay
+    They run the protocol, but mutate a quarter of their messages and every response to a block
+    request. A mutation replaces a field, a signer, a view or a nested part. In between, they replay
     old messages and build new ones from parts that they received. A tenth of these are large,
-    deeply nested, expensive to verify or repeated in a burst, to test the limits on messages and
-    peers.
+    deeply nested, expensive to verify or repeated in a burst, to test the message and peer limits.
 
-    The attackers' own statements carry valid signatures, statements of others are copied, and all
+    The attackers' own statements carry valid signatures, others' statements are copied, and all
     other signatures are invalid. Honest validators reject most of these messages and convict
     attackers that contradict themselves. The attack costs the views in which an attacker leads or
-    collects the votes. It is meant for use with `creto-sim fuzz`.
+    collects the votes. It is intended for `creto-sim fuzz`.
     """
 
     kind: Literal["any_message"]
     decides = EVERYTHING
     signs_twice = True
     every_ns: Annotated[int, duration("1 ms", "1 h")]
-    """Time between two additional messages that each attacker makes up."""
+    """Interval between the extra messages that each attacker fabricates."""
 
     def prepare(self) -> None:
         self._seen = ReceivedParts()

@@ -206,18 +206,18 @@ class ValidatorAttack:
 
     __pydantic_config__ = STRICT
     nodes: Attackers
-    """The validators that the attacker controls, or identities of its own, such as
-    `{stake: 5 %, identities: 90}`."""
+    """The validators that the attacker controls, or Sybil identities, such as `{stake: 5 %,
+    identities: 90}`."""
     start_ns: Instant = 0
     """Time at which the attack starts. Until then, its validators behave honestly."""
     end_ns: Instant | None = None
     """Time at which the attack ends. Default: the end of the run."""
     when: When | None = None
-    """A trigger that must also hold for the attack to act. Default: the attack always acts between
-    `start` and `end`, but identities that register wait for the second epoch."""
+    """A trigger that must also hold for the attack to be active. Default: active from `start` to
+    `end`, but newly registering Sybil identities wait for the second epoch."""
     coalition_name: Annotated[str, ROLLOUT_NAME] | None = None
-    """The name of the attackers' coalition. They treat the attackers of other coalitions like
-    honest validators. Default: all attacks without a name are one coalition."""
+    """Name of the attackers' coalition. Attackers treat other coalitions as honest validators.
+    Default: all attacks without a name form one coalition."""
     kind: str
     """Selects the variant."""
 

@@ -16,16 +16,16 @@ from sim.protocol.state_sync.messages import Chunk, SnapshotOffer
 class FalseSnapshot(ValidatorAttack):
     """Attackers lie to validators that fetch a snapshot, and otherwise follow the protocol.
 
-    A validator believes an offer only if 2q - 1 of the weight makes it, where q is the quorum
-    share, and it checks every chunk against that offer. Attackers with less weight can therefore
-    only delay it. Offers and chunks are not signed, so no attacker is convicted.
+    A validator trusts a snapshot offer only if it comes from 2q - 1 of the weight, where q is the
+    quorum share, and it checks every chunk against that offer. Attackers with less weight can
+    therefore only delay the sync. Offers and chunks are not signed, so no attacker is convicted.
     """
 
     kind: Literal["false_snapshot"]
     lie: Literal["chunks", "offers", "silence"] = "chunks"
-    """`chunks`: they make true offers and send false chunks, which costs the victim one chunk per
-    attacker. `offers`: they all offer the same false epochs and checkpoints, which are newer than
-    the true ones. `silence`: they make true offers and send no chunks, so that the victim waits."""
+    """`chunks`: attackers make valid offers but send corrupt chunks, which costs the victim one
+    chunk per attacker. `offers`: they all offer the same fake epochs and checkpoints, newer than
+    the real ones. `silence`: they make valid offers but send no chunks, so the victim waits."""
 
     def change(self, me: int, effect: Edited, now_ns: int) -> Iterable[Edited]:
         if not isinstance(effect, Send) or self.coalition.owns(effect.to):

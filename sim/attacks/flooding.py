@@ -32,22 +32,22 @@ _IDLE_NONCE = 1 << 33
 class InvalidSignatureFlood(ValidatorAttack):
     """Attackers flood their victims with forged votes, which the victims must verify.
 
-    The victims take turns to receive `signatures` forged votes, in as few messages as the limit on
-    their size allows. A receiver verifies a message before it rejects it (reason
-    `invalid_signature`), so the flood takes CPU time and downlink bandwidth away from consensus.
-    One worker verifies a few thousand ML-DSA-87 signatures per second. Each attacker gets at most
-    `consensus.peer_share` of a victim's CPU time, and its other messages are dropped (reason
-    `over_share`). Several attackers together can make views time out until the flood ends. A forged
-    vote never counts. The sender is known, but has signed nothing that could convict it.
+    Each victim in turn receives `signatures` forged votes, in as few messages as the size limit
+    allows. A receiver verifies a message before it rejects it (reason `invalid_signature`), so the
+    flood takes CPU time and downlink bandwidth away from consensus. One worker verifies a few
+    thousand ML-DSA-87 signatures per second. Each attacker gets at most `consensus.peer_share` of a
+    victim's CPU time, and its other messages are dropped (reason `over_share`). Several attackers
+    together can make views time out until the flood ends. Forged votes never count, and although
+    the sender is known, it has signed nothing that could convict it.
     """
 
     kind: Literal["invalid_signature_flood"]
     every_ns: Annotated[int, duration("10 us", "1 h")]
-    """Time between two volleys of each attacker."""
+    """Interval between each attacker's bursts."""
     signatures: Annotated[int, Count(1, 10_000)] = 1
-    """Number of forged signatures in each volley."""
+    """Number of forged signatures in each burst."""
     victims: End
-    """The validators that are flooded. They receive the messages in turn."""
+    """The validators to flood, one after another."""
 
     def prepare(self) -> None:
         self._victims = self.coalition.select(self.victims)
@@ -80,23 +80,23 @@ class InvalidSignatureFlood(ValidatorAttack):
 
 @dataclass(kw_only=True)
 class PeerFlood(ValidatorAttack):
-    """Attackers flood the coming leaders, or chosen victims, with costly messages.
+    """Attackers flood upcoming leaders, or chosen victims, with expensive messages.
 
-    The leader schedule is public, so a few identities can keep every leader busy in its turn. They
-    need bandwidth but no stake, and sign nothing that could convict them. Without
+    The leader schedule is public, so a few identities can keep every leader busy during its turn.
+    They need bandwidth but no stake, and sign nothing that could convict them. Without
     `consensus.fair_queueing`, views time out until the flood ends. `consensus.shut_out` stops only
-    the forged votes. The attackers' own votes wait behind the flood in their uplinks.
+    the forged votes. The attackers' own votes wait behind the flood on their uplinks.
     """
 
     kind: Literal["peer_flood"]
     what: Literal["forged_votes", "valid_votes", "requests", "blocks"]
-    """The message. One vote per validator, forged or all the attacker's own, takes the victim's CPU
-    time. A request for the blocks of the epoch takes its uplink. These blocks, sent unasked, take
-    its downlink."""
+    """The type of flood. A message with one vote per validator, forged or all the attacker's own,
+    consumes the victim's CPU time. Requests for the epoch's blocks consume its uplink, and
+    unsolicited copies of those blocks its downlink."""
     every_ns: Annotated[int, duration("10 us", "1 h")]
-    """Time between two volleys of each attacker. A volley has one message for each victim."""
+    """Interval between each attacker's bursts of one message per victim."""
     victims: End | None = None
-    """The validators that are flooded. Default: the leaders of this view and the next two."""
+    """The validators to flood. Default: the leaders of this view and the next two."""
 
     def prepare(self) -> None:
         self._votes: dict[int, LateVotes] = {}
@@ -136,23 +136,23 @@ class TimeoutSpam(ValidatorAttack):
     `ahead` views later. Honest validators join in once the timeouts weigh more than the total
     weight minus the quorum. Below that weight, the attack costs only bandwidth and CPU time.
 
-    Above it, with `ahead: 0`, each view gets a timeout certificate as well as its quorum
+    Above that weight, with `ahead: 0`, each view gets a timeout certificate as well as its quorum
     certificate. The votes have already been sent, so the chain keeps its pace. No attacker is
-    convicted, because its timeouts name its highest certificate.
+    convicted, because its timeouts report its highest certificate.
 
     With `ahead` of 1 or more, honest validators leave views before they vote, unless the proposal
     arrives before the timeouts, and the chain nearly stalls. An attacker whose later vote builds on
-    a higher certificate than its timeout named is guilty of `stale_timeout`. Safety is never
-    affected.
+    a higher certificate than its timeout reported commits the offence `stale_timeout`. Safety is
+    never affected.
     """
 
     kind: Literal["timeout_spam"]
     decides = ("timeouts",)
     repeats: Annotated[int, Count(1, 1_000)] = 1
-    """Number of times that each timeout is sent."""
+    """Number of times each timeout is sent."""
     ahead: Annotated[int, Count(0, 64)] = 0
-    """Number of views between the view of the vote and the view of the timeout. With 1 or more, an
-    attacker can be convicted."""
+    """How many views ahead of the vote the timeout is. With 1 or more, an attacker can be
+    convicted."""
 
     def prepare(self) -> None:
         self._last_votes: dict[int, Vote] = {}
@@ -173,14 +173,14 @@ class TimeoutSpam(ValidatorAttack):
 
 @dataclass(kw_only=True)
 class FloodBlocks(ValidatorAttack):
-    """Attacking leaders propose thousands of blocks in one view, to fill the others' block trees.
+    """Byzantine leaders propose thousands of blocks in one view to fill their peers' block trees.
 
-    The blocks differ in an operation that has no effect. Each is signed, and is valid wherever a
-    block may hold an operation. Honest validators vote for the first block, keep four per leader
-    and view, reject the rest (`too_many_twins`), and convict the leader with the first two. Blocks
-    of other leaders are never displaced. The remaining cost is the downlink and CPU time needed to
-    receive the blocks and to verify them, up to `consensus.peer_share`. It can make views time out,
-    and ends when the leader is jailed.
+    The blocks differ in a no-op. Each is signed, and is valid wherever a block may hold an
+    operation. Honest validators vote for the first block, keep four per leader and view, reject the
+    rest (`too_many_twins`), and convict the leader using the first two. Blocks of other leaders are
+    never displaced. The remaining cost is the downlink and CPU time needed to receive and verify
+    the blocks, up to `consensus.peer_share`. This load can make views time out, and ends when the
+    leader is jailed.
     """
 
     kind: Literal["flood_blocks"]

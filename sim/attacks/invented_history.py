@@ -29,12 +29,12 @@ _Certify: TypeAlias = Callable[[Block], QC]
 
 @dataclass(kw_only=True)
 class InventedHistory(ValidatorAttack):
-    """Attackers answer requests for blocks with a forged chain that only they have certified.
+    """Attackers answer block requests with a forged chain that only they have certified.
 
     The chain extends a block that the requester holds. Its certificates carry the attackers' real
-    votes but lack a quorum, so an honest requester rejects it (`below_quorum`). It asks another
-    peer the next time that it learns of a missing block. The attack costs a lagging validator the
-    time of one request. Attackers with the weight of a quorum would control the chain anyway.
+    votes but lack a quorum, so an honest requester rejects it (`below_quorum`). The requester asks
+    another peer the next time it learns of a missing block. The attack costs a lagging validator
+    one request's worth of time. Attackers that held a quorum would control the chain anyway.
     """
 
     kind: Literal["invented_history"]
@@ -59,14 +59,14 @@ class InventedHistory(ValidatorAttack):
 class ForgeCertificate(ValidatorAttack):
     """Attackers use certificates without a quorum to try to replace a final block.
 
-    As leaders, they propose a rival of the last final block. They justify it alternately with a
-    quorum certificate that has no signers and with a timeout certificate that holds only their own
-    timeout. They answer requests for blocks with a chain whose certificates have no signers. With
-    each vote, an attacker also broadcasts a timeout certificate signed by itself alone, in order to
+    As leaders, they propose a block that conflicts with the last final block, justified alternately
+    with a quorum certificate that has no signers and with a timeout certificate that holds only
+    their own timeout. They answer block requests with a chain whose certificates have no signers.
+    With each vote, an attacker also broadcasts a timeout certificate that only it has signed, to
     end the view.
 
     No signature is forged, so only the rule that a certificate needs a quorum stops the attack
-    (`below_quorum`). It costs the views that attackers lead, and no attacker is convicted.
+    (`below_quorum`). The attack costs the views that attackers lead, and no attacker is convicted.
     """
 
     kind: Literal["forge_certificate"]

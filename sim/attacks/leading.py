@@ -30,12 +30,12 @@ _FAR_NONCE = 1 << 32
 
 @dataclass(kw_only=True)
 class Equivocate(ValidatorAttack):
-    """Attacking leaders propose one block to some validators and a conflicting block to the rest.
+    """Byzantine leaders propose one block to some validators and a conflicting block to the rest.
 
     Fellow attackers receive the original block. If it lacks a quorum, neither block is certified
     and no honest validator sees both: the view is lost and the leader is not convicted. If fewer
-    are misled, the original block is certified. The misled validators then fetch it, hold two
-    signed proposals of one view, and convict the leader.
+    validators are misled, the original block is certified. The misled validators then fetch it,
+    hold two signed proposals for one view, and convict the leader.
 
     The second block is the original without its payload, attendance and operations. A block that
     has none of these is sent unchanged.
@@ -45,7 +45,7 @@ class Equivocate(ValidatorAttack):
     decides = ("proposals",)
     signs_twice = True
     twin_share_ppm: Annotated[int, share()] = 500_000
-    """Share of the non-attacking validators that receive the second block, rounded down."""
+    """Share of the non-attackers that receive the second block, rounded down."""
 
     def change(self, me: int, effect: Edited, now_ns: int) -> list[Edited]:
         if not isinstance(effect, Broadcast) or not (block := proposed_block(effect.message)):
@@ -113,27 +113,27 @@ class CautiousDelay:
 
 @dataclass(kw_only=True)
 class DelayProposals(ValidatorAttack):
-    """Attacking leaders propose late, just before the other validators' timers expire.
+    """Byzantine leaders propose late, just before the other validators' timers expire.
 
     With `amount`, each proposal is delayed by a fixed time. Without it, the attackers estimate the
-    others' deadline from the time at which they themselves entered the view, and propose a safety
-    margin before it. The margin doubles when such a view times out, and shrinks by an eighth when
-    it succeeds. This makes the chain about as slow as it can be without timeouts.
+    others' deadline from when they entered the view, and propose a safety margin before it. This
+    margin doubles when such a view times out, and shrinks by an eighth when it succeeds. This makes
+    the chain about as slow as it can be without timeouts.
 
     With `consensus.leader_reputation`, the others can enter a view without its leader, and then
     start new timers. Without `amount`, the attackers therefore first ignore the votes for an honest
-    block until that has happened. A failed turn would cost them the next ones, so their margin
+    block until that has happened. A failed turn would cost them their next turns, so their margin
     never shrinks.
 
     The attack raises latency only in the views that attackers lead. It never affects safety, and no
-    attacker is convicted, because everything that they sign is valid.
+    attacker is convicted, because everything they sign is valid.
     """
 
     kind: Literal["delay_proposals"]
     decides = ("proposals",)
     amount_ns: Annotated[int, duration("1 ms", "10 min")] | None = None
-    """Time by which each proposal is delayed. Default: as long as the other validators' timers
-    allow, which the attackers learn during the run."""
+    """Delay of each proposal. Default: as long as the other validators' timers allow, which the
+    attackers learn during the run."""
 
     def prepare(self) -> None:
         self._margin_ns = 0
@@ -184,13 +184,13 @@ class DelayProposals(ValidatorAttack):
 class StakeGrinding(ValidatorAttack):
     """An attacker that proposes an epoch's last block grinds its id to lead more of the next epoch.
 
-    By default, the id of that block seeds the next leader schedule. By adding an operation that has
-    no effect, the attacker can produce as many ids as it likes. It scores each id by the number of
-    views that attackers would lead. The closing view counts as much as all others together, because
-    its leader can grind again. The attackers thus get the best of `tries` schedules, at the cost of
-    one operation in a block, and are not convicted. Under `round_robin` they can choose the offset
-    of the rotation; under `weighted` the id affects every view. With `consensus.leader_seed: vrf`,
-    no block affects the seed, and the attack gains nothing.
+    By default, the id of that block seeds the next leader schedule. By adding a no-op, the attacker
+    can produce as many ids as it likes. It scores each id by the number of views that attackers
+    would lead. The closing view counts as much as all others combined, because its leader can grind
+    again. The attackers thus get the best of `tries` schedules, at the cost of one operation in a
+    block, and are not convicted. Under `round_robin` they can choose the offset of the rotation;
+    under `weighted` the id affects every view. With `consensus.leader_seed: vrf`, no block affects
+    the seed, and the attack gains nothing.
     """
 
     kind: Literal["stake_grinding"]
@@ -240,7 +240,7 @@ class StakeGrinding(ValidatorAttack):
 
 @dataclass(kw_only=True)
 class Forking(ValidatorAttack):
-    """Attacking HotStuff leaders extend the locked block and so discard the blocks above it.
+    """Byzantine HotStuff leaders extend the locked block, orphaning the blocks above it.
 
     An honest leader would extend the highest certificate. Honest replicas still vote for the
     attacker's block, because it extends their lock, so no signed message breaks a rule and the
@@ -275,13 +275,13 @@ class Forking(ValidatorAttack):
 
 @dataclass(kw_only=True)
 class HideCertificate(ValidatorAttack):
-    """After a timeout, attacking leaders extend an older certificate than the timeouts name.
+    """After a timeout, Byzantine leaders extend an older certificate than the timeouts report.
 
-    The proposal carries the real timeout certificate, but extends the parent of the highest
-    certified block. It would fork off that block, which may already be committed. The voting rule
-    exists to prevent exactly this: honest validators reject the proposal
-    (`justification_below_tc`), the view is lost, and any validator that votes for it is convicted.
-    The attack does nothing in a view that follows a quorum certificate.
+    The proposal carries the real timeout certificate but extends the parent of the highest
+    certified block, which would orphan a block that may already be committed. The voting rule
+    prevents this: honest validators reject the proposal (`justification_below_tc`), the view is
+    lost, and any validator that votes for it is convicted. The attack does nothing in a view that
+    follows a quorum certificate.
     """
 
     kind: Literal["hide_certificate"]

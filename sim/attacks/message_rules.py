@@ -306,22 +306,22 @@ class RuleAttack(ValidatorAttack):
 
 @dataclass(kw_only=True)
 class MessageRules(RuleAttack):
-    """Attackers follow the protocol, but drop, delay, repeat or replay messages as rules say.
+    """Attackers follow the protocol, but drop, delay, repeat or replay messages according to rules.
 
-    For each message and peer, the first rule that applies decides. All of an attacker's traffic
-    with its peers passes the rules, also batches and what it relays. They work for every protocol
-    and for programs, and `creto-sim worst` searches them. The metric `mean_honest_wait` shows
+    For each message and peer, the first matching rule applies. The rules cover all of an attacker's
+    peer traffic, including batches and relayed messages. They work with every protocol and with
+    external programs, and `creto-sim worst` searches over them. The metric `mean_honest_wait` shows
     what the attack costs honest users. Attackers sign nothing false, so none is convicted.
     """
 
     kind: Literal["message_rules"]
     rules: tuple[MessageRule, ...]
-    """The rules, in the order in which they are tried."""
+    """The rules, in order of precedence."""
     spare: Spared | None = None
-    """The peers to which no rule applies: all `attackers`, only the attacker `itself`, which sends
-    some messages to itself, or `nobody`. Default: `attackers`."""
+    """Peers that are exempt from the rules: all `attackers`, only the attacker `itself` (for
+    messages that it sends to itself), or `nobody`. Default: `attackers`."""
     stall_after_ns: Annotated[int, duration("1 ms", "1 h")] | None = None
-    """The time without a commit after which the phase `stall` begins. Default: half of
+    """Time without a commit after which the phase `stall` begins. Default: half of
     `consensus.timer_base`."""
 
     def findings(self) -> Iterator[Finding]:

@@ -23,17 +23,17 @@ from sim.settings.selection import AgentIds, End
 
 @dataclass(kw_only=True)
 class Censor(ValidatorAttack):
-    """Attacking leaders omit transactions of some agents or gateways, or validators' operations.
+    """Byzantine leaders omit transactions of some agents or gateways, or validators' operations.
 
     This alone delays a victim only until the next honest leader. If attackers lead a share b of the
     views, an operation takes 1 / (1 - b) views on average. No attacker is convicted.
 
-    With `refuse_votes`, attackers also do not vote for blocks that serve a victim. If they hold
+    With `refuse_votes`, attackers also refuse to vote for blocks that serve a victim. If they hold
     more than 1 - q of the weight, where q is the quorum share, such a block is never certified. The
-    victim is then shut out, and every view in which an honest leader serves it is lost.
+    victim is then fully censored, and every view with such a proposal is lost.
 
-    A block can only take or leave a whole batch, and a gateway's batches commit in order. Censoring
-    one agent therefore holds up every later transaction that enters at the same gateway.
+    Blocks include only whole batches, and a gateway's batches commit in order. Censoring one agent
+    therefore holds up every later transaction that enters at the same gateway.
     """
 
     kind: Literal["censor"]
@@ -44,7 +44,7 @@ class Censor(ValidatorAttack):
     validators: End | None = None
     """The validators whose stake operations are left out of blocks."""
     refuse_votes: Annotated[bool, Flag()] = False
-    """Whether attackers also refuse to vote for blocks that hold a victim's transactions or
+    """Whether attackers also refuse to vote for blocks that include a victim's transactions or
     operations."""
 
     def findings(self) -> Iterator[Finding]:
@@ -91,7 +91,7 @@ class EvidenceSuppression(ValidatorAttack):
     """Attackers neither broadcast nor propose evidence against the protected validators.
 
     An offence that only an attacking vote collector saw stays hidden. Evidence that any honest
-    validator holds is proposed by the next honest leader. The attack therefore delays punishment by
+    validator holds is proposed by the next honest leader. The attack therefore delays slashing by
     the views that attackers lead, and prevents it only if all collectors and leaders are attackers.
     An offender could withdraw its stake during the delay, which is why unbonding takes several
     epochs.
@@ -123,11 +123,11 @@ class EvidenceSuppression(ValidatorAttack):
 
 @dataclass(kw_only=True)
 class AttendanceTheft(ValidatorAttack):
-    """Attackers deny their victims the attendance credit for their votes, and credit each other.
+    """Attackers deny their victims attendance credit, and credit each other.
 
     As a vote collector, an attacker ignores the victims' votes if the other validators can form a
-    quorum, and does not forward their late votes. As a leader, it credits no late vote of a victim
-    and every known vote of an attacker. The victims' attendance falls by the share of blocks whose
+    quorum, and does not forward their late votes. As a leader, it credits every known attacker vote
+    but none of the victims' late votes. The victims' attendance falls by the share of blocks whose
     votes attackers collect, and their uptime, reputation and weight fall with it. Votes that an
     honest collector counted keep their credit. Credit requires a signed vote, so a validator that
     did not vote cannot be credited. No attacker is convicted.

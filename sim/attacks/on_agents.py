@@ -88,9 +88,8 @@ class AgentAttack:
     end_ns: Instant | None = None
     """Time at which the attack ends. Default: the end of the run."""
     when: PublicWhen | None = None
-    """A trigger that must also hold for the attack to act. It is evaluated every 100 ms on the
-    state of the first running validator. Default: the attack always acts between `start` and
-    `end`."""
+    """A trigger that must also hold for the attack to be active, evaluated every 100 ms on the
+    state of the first running validator. Default: active from `start` to `end`."""
     kind: str
     """Selects the variant."""
 
@@ -104,10 +103,10 @@ class AgentSpam(AgentAttack):
     """Malicious agents send extra traffic on top of their normal workload.
 
     Each gateway admits traffic through a token bucket and then an ingress queue, which reject the
-    excess (`rate_limited`, `ingress_full`). They also reject honest agents of the same gateway,
-    which then retry at their secondary gateway. Spam aimed at a few receivers fills the egress
-    queues and offline stores of the receivers' gateways. The attacker needs one identity per
-    sender, and cannot send more than the token buckets of its gateways admit.
+    excess (`rate_limited`, `ingress_full`). Honest agents on the same gateway are rejected too, and
+    then retry at their secondary gateway. Spam aimed at a few receivers fills the egress queues and
+    offline stores of the receivers' gateways. The attacker needs one identity per sender, and
+    cannot send more than its gateways' token buckets admit.
     """
 
     strikes = "agents"
@@ -143,13 +142,13 @@ class AgentSpam(AgentAttack):
 
 @settings
 class RegistrationFlood(AgentAttack):
-    """Malicious identities register over and over, as in a Sybil attack with free identities.
+    """Malicious identities register repeatedly, as in a Sybil attack with free identities.
 
-    Without rate limits, the flood fills the queues of the registry's hosts. With limits, it uses up
-    the tokens that honest newcomers need, and they give up after their retries. A limit per gateway
-    confines the harm to the gateways that the flood passes; a global limit spreads it to all
-    agents. If all identities lie in one shard, that shard's host becomes the bottleneck. The
-    attacker cannot register identities that it does not control.
+    Without rate limits, the flood fills the registry hosts' queues. With limits, it uses up the
+    tokens that honest newcomers need, and they give up after their retries. A per-gateway limit
+    confines the damage to the flooded gateways, whereas a global limit spreads it to all agents. If
+    all identities fall in one shard, that shard's host becomes the bottleneck. The attacker cannot
+    register identities that it does not control.
     """
 
     strikes = "registry"
@@ -162,8 +161,8 @@ class RegistrationFlood(AgentAttack):
     """Size of each registration. Default: the size in `workload.registrations`, which defaults to
     7,552 B."""
     shard: Annotated[int, Count(0, MAX_VALIDATORS - 1)] | None = None
-    """Use only the identities whose record lies in this shard, as an attacker that generates its
-    own identities could. This applies to the `one_hop` directory. Default: all its identities."""
+    """Use only identities whose records fall in this shard, as if the attacker had generated them
+    to do so. Applies to the `one_hop` directory. Default: all its identities."""
 
     def parameters(self, context: AgentContext) -> Flood:
         return Flood(
@@ -181,7 +180,7 @@ class LookupDrop(AgentAttack):
 
     Each query to such a node costs the requester one timeout, as a dead node would, so lookups
     become slower before they fail. A lookup fails if all replicas of the record are malicious, or
-    if the timeouts add up to `agents.directory.timeout`. A silent node cannot be told apart from
+    if the timeouts add up to `agents.directory.timeout`. A silent node is indistinguishable from
     one that has left.
     """
 
@@ -198,13 +197,13 @@ class LookupDrop(AgentAttack):
 
 @settings
 class LookupMisroute(AgentAttack):
-    """Malicious DHT nodes answer queries by referring to other malicious nodes.
+    """Malicious DHT nodes answer queries with referrals to other malicious nodes.
 
-    A recursive lookup is lost at the first malicious node on its way. If a share f of the nodes is
+    A recursive lookup is lost at the first malicious node on its path. If a share f of the nodes is
     malicious, (1 - f)^h of the lookups with h hops succeed. An iterative lookup ranks all contacts
-    that it learns of, so it survives until malicious nodes fill its shortlist. Disjoint paths
-    improve the chances of both. Either needs an honest replica of the record. Records are signed,
-    so a false result is detected, counted with the outcome `poisoned`, and retried.
+    that it learns of, so it survives until malicious nodes fill its shortlist. Disjoint paths help
+    both styles, but a lookup always needs an honest replica of the record. Records are signed, so a
+    false result is detected, counted with the outcome `poisoned`, and retried.
     """
 
     kind: Literal["lookup_misroute"]
@@ -222,14 +221,14 @@ class LookupMisroute(AgentAttack):
 class Eclipse(AgentAttack):
     """Malicious DHT nodes take the ids next to their victims' keys and lie only about those keys.
 
-    Nodes choose their own ids. If the nodes are gateways or routers, as many identities as
-    `agents.directory.replicas` take every replica of a victim's record in the global ring. A
+    Nodes choose their own ids. If the nodes are gateways or routers, `agents.directory.replicas`
+    Sybil identities are enough to capture every replica of a victim's record in the global ring. A
     regional ring keeps honest replicas until enough identities are in that region. Fewer identities
     only delay lookups, unless their timeouts exceed the deadline or a quorum needs them. If the
     nodes are agents, the victim is a replica of its own record, so even a bucket full of identities
-    poisons only a part of the lookups. The attackers answer all other lookups honestly.
-    A gateway's own node never lies to it. In a DHT of few nodes, the eclipse is therefore weaker,
-    because the gateways that host the attackers still read the record.
+    poisons only a part of the lookups. The attackers answer all other lookups honestly. A gateway's
+    own node never lies to it, so the eclipse is weaker in a small DHT, where the gateways that host
+    the attackers can still read the record.
 
     Source: Singh et al., "Eclipse Attacks on Overlay Networks: Threats and Defenses", INFOCOM 2006.
     """
@@ -239,10 +238,10 @@ class Eclipse(AgentAttack):
     """The DHT nodes that the attacker controls. They hold their chosen ids from the start of the
     run."""
     victims: AgentSelection
-    """The agents whose records are hidden. The malicious nodes are assigned to them in turn."""
+    """The agents whose records are hidden. The malicious nodes are assigned to them round-robin."""
     then: Lying = "misroute"
     """How malicious nodes treat a query about a victim: `drop` leaves it unanswered, and `misroute`
-    refers to other malicious nodes, which answer in place of the record's owner."""
+    refers it to other malicious nodes, which answer in place of the record's owner."""
 
     def parameters(self, context: AgentContext) -> DhtAttack:
         return DhtAttack(
@@ -258,9 +257,9 @@ class TablePoisoning(AgentAttack):
     """Malicious DHT nodes replace honest contacts in other nodes' routing tables.
 
     Normally a share f of the nodes makes up a share f of the contacts. Here the attacker chooses
-    its share of the contacts, so a few nodes achieve what `lookup_misroute` needs many for. Buckets
-    for nearby ids contain no malicious node and stay clean, so the attack affects the first hops of
-    a lookup but not the last ones.
+    its share of the contacts, so a few nodes do as much damage as many would with
+    `lookup_misroute`. Buckets for nearby ids contain no malicious node and stay clean, so the
+    attack affects the first hops of a lookup but not the last ones.
     """
 
     kind: Literal["table_poisoning"]
@@ -269,7 +268,7 @@ class TablePoisoning(AgentAttack):
     contacts_ppm: Annotated[int, share("0.0001 %", "100 %")]
     """Share of the contacts that are replaced, in every bucket that a malicious node fits into."""
     then: Lying = "misroute"
-    """How malicious nodes treat a query: `drop` leaves it unanswered, and `misroute` refers to
+    """How malicious nodes treat a query: `drop` leaves it unanswered, and `misroute` refers it to
     other malicious nodes."""
 
     def parameters(self, context: AgentContext) -> DhtAttack:
@@ -288,7 +287,7 @@ class LyingHost(AgentAttack):
     contradicts it: an agent appears at its old location, or appears unregistered (`unknown_target`,
     which retries do not fix). A quorum read returns the newest version that an honest replica
     holds, so the attack fails while fewer than half of a shard's replicas are malicious. Every
-    false answer is counted as stale, and an agent's lookup that gets one fails as `false_answer`.
+    false answer is counted as stale, and fails an agent's lookup with `false_answer`.
     """
 
     strikes = "registry"
@@ -296,8 +295,8 @@ class LyingHost(AgentAttack):
     hosts: Selection
     """The validators whose registry hosts the attacker controls."""
     lie: Literal["stale", "deny"]
-    """The false answer: `stale` returns the version before the newest, and `deny` claims that there
-    is no record."""
+    """The false response: `stale` returns the previous version, and `deny` claims there is no
+    record."""
 
     def parameters(self, context: AgentContext) -> Lies:
         return Lies(
@@ -307,19 +306,19 @@ class LyingHost(AgentAttack):
 
 @settings
 class WithholdBatches(AgentAttack):
-    """Malicious relays accept transaction batches and pass none on.
+    """Malicious relays accept transaction batches but never forward them.
 
-    They do not answer pulls for those batches either, but they send their own batches and vote as
-    usual. With `agents.transaction_relays`, a gateway notices the missing acknowledgements, sends
-    the batch to another relay (traffic of the kind `resent_batch`) and avoids the attacker. With
+    They also ignore requests to pull those batches, but send their own batches and vote as usual.
+    With `agents.transaction_relays`, a gateway notices the missing acknowledgements, sends the
+    batch to another relay (traffic kind `resent_batch`) and avoids the attacker. With
     `agents.transaction_fanout`, the validators below the attacker pull the batch. Either way the
-    attack costs time and bytes, and loses no transaction.
+    attack costs time and bandwidth but loses no transaction.
     """
 
     strikes = "agents"
     kind: Literal["withhold_batches"]
     relays: Selection
-    """The validators whose forwarding of batches the attacker controls."""
+    """The validators whose batch forwarding the attacker controls."""
 
     def parameters(self, context: AgentContext) -> Withholding:
         return Withholding(nodes=context.select(self.relays))

@@ -27,16 +27,16 @@ class Sleeper(ValidatorAttack):
     """Attackers behave honestly until they reach a reputation or a height, and then attack.
 
     Set `until_reputation`, `until_height` or both. All attackers wake together, as soon as one of
-    them meets a condition, and stay awake. Waiting gains them voting weight: by default 40 % of the
-    weight follows reputation, so attackers with the highest reputation weigh more than their stake
-    if the others are still at the initial value. That share and the weight cap limit the gain, and
-    one proven offence halves an attacker's reputation.
+    them meets a condition, and stay awake. Waiting increases their voting weight: by default 40 %
+    of the weight depends on reputation, so attackers with the highest reputation weigh more than
+    their stake if the others are still at the initial value. That share and the weight cap limit
+    the gain, and one proven offence halves an attacker's reputation.
     """
 
     kind: Literal["sleeper"]
     decides = EVERYTHING
     then: Literal["silent", "double_vote", "equivocate"]
-    """The attack that starts when the attackers wake. It uses its default settings."""
+    """The attack that starts when the attackers wake, with its default settings."""
     until_reputation_ppm: Annotated[int, share()] | None = None
     """The attackers wake when the reputation of one of them reaches this value."""
     until_height: Annotated[int, Count(1, 2**53)] | None = None
@@ -92,22 +92,22 @@ class Sleeper(ValidatorAttack):
 
 @dataclass(kw_only=True)
 class LevelThenSilence(ValidatorAttack):
-    """Some attackers vote twice to drive the quorum level up; then the others fall silent.
+    """Some attackers double-vote to drive the quorum level up, and the rest then fall silent.
 
     A higher quorum buys safety at the cost of liveness. At a quorum of 82 %, the chain halts when
     more than 18 % of the weight is silent, whereas at 67 % it tolerates 33 %. A halted chain cannot
     commit a lower level, so it stays halted.
 
     The liveness guard sees only the convicted and absent weight of past epochs. It stops the attack
-    if the provokers alone exceed 1 - q - margin, where q is the quorum share. It cannot stop it if
-    a few provokers suffice, because the silence begins after the level has risen. The attack costs
-    the provokers stake and their membership.
+    if the provokers alone exceed 1 - q - margin, where q is the quorum share. It cannot help if a
+    few provokers are enough, because the silence begins after the level has risen. The attack costs
+    the provokers their membership and some stake.
     """
 
     kind: Literal["level_then_silence"]
     decides = EVERYTHING
     provokers: Annotated[int, Count(1, MAX_VALIDATORS)]
-    """Number of attackers that vote twice. They are the attackers with the lowest ids."""
+    """Number of attackers that double-vote, starting from the lowest id."""
     level: Annotated[int, Count(1, MOST_LEVELS - 1)] = 2
     """The quorum level at which the remaining attackers fall silent."""
 
@@ -150,11 +150,11 @@ class AdaptiveCorruption(ValidatorAttack):
     over and moves on. Otherwise `budget` is the total for the run.
 
     The leaders of an epoch are known when it starts. A mobile attacker that corrupts as fast as
-    views pass therefore silences every leader, and halts the chain with a budget of 1. A slower one
-    costs the chain a share of about budget / (delay / view duration + 1) of its views. It costs
-    none if a corruption takes longer than an epoch, because the next epoch's leaders are not yet
-    known. A released validator behaves honestly again, but the monitors no longer treat it as
-    honest.
+    views advance therefore silences every leader, and halts the chain with a budget of 1. A slower
+    one costs the chain a share of about budget / (delay / view duration + 1) of its views. The
+    attack has no effect if a corruption takes longer than an epoch, because the next epoch's
+    leaders are not yet known. A released validator behaves honestly again, but the monitors no
+    longer treat it as honest.
     """
 
     kind: Literal["adaptive_corruption"]
@@ -163,7 +163,7 @@ class AdaptiveCorruption(ValidatorAttack):
     budget: Annotated[int, Count(1, MAX_VALIDATORS)]
     """Maximum number of `nodes` that the attacker controls at a time."""
     delay_ns: Annotated[int, duration("0 s", "1 d")] = 0
-    """Time that it takes to corrupt a validator."""
+    """Time needed to corrupt a validator."""
     mobile: Annotated[bool, Flag()] = True
     """Whether the attacker releases a leader whose view is over, in order to corrupt another."""
 

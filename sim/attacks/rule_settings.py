@@ -16,31 +16,31 @@ from sim.settings.selection import AnyEnd
 
 @settings
 class PeersByWeight:
-    """The honest validators with the lowest ids that hold at most a share of the weight."""
+    """The lowest-numbered honest validators, up to a given share of the weight."""
 
     weight_ppm: Annotated[int, share()]
     """Share of all voting weight at genesis. At least one validator is selected, and `100 %`
     selects all."""
     distinct: Annotated[bool, Flag()] | None = None
-    """Whether each attacker has its own set, which begins where that of the previous attacker
-    ends. Default: all have the same."""
+    """Whether each attacker has its own set, starting where the previous attacker's ends. Default:
+    all attackers use the same set."""
     others: Annotated[bool, Flag()] | None = None
     """Whether to select all other honest validators instead. Default: `false`."""
 
 
 @settings
 class DrawnPeers:
-    """Honest validators that are drawn anew for each view, the same for all attackers."""
+    """A random set of honest validators, resampled for each view and shared by all attackers."""
 
     share_ppm: Annotated[int, share()]
-    """Share of the number of honest validators, rounded down."""
+    """Share of the honest validators by count, rounded down."""
     others: Annotated[bool, Flag()] | None = None
     """Whether to select all other honest validators instead. Default: `false`."""
 
 
 @settings
 class LeadingPeers:
-    """The leader of a view. A round of a DAG may have several leaders, or none."""
+    """The leader of a view. A DAG round may have several leaders, or none."""
 
     leader: Literal["current", "next"]
     """The leader of the message's own view, or of the view after it."""
@@ -54,40 +54,38 @@ Peers: TypeAlias = Annotated[AnyPeers, ByKey("a selection of peers")]
 
 @settings
 class MessageRule:
-    """What attackers do with the messages that meet all of its conditions."""
+    """An action that attackers apply to the messages that match all of the rule's conditions."""
 
     action: Literal["drop", "delay", "repeat", "replay", "pass"]
-    """`drop` loses the message, and `delay` holds it for `amount`. `repeat` sends further `copies`
-    at once. `replay` lets it pass, and sends it again after each `amount`, even if it is another
-    validator's. Replays end with the attack, and with the rule's `phase`. `pass` keeps later rules
-    from the message."""
+    """`drop` discards the message, and `delay` holds it for `amount`. `repeat` immediately sends
+    extra `copies`. `replay` lets the message through and resends it at intervals of `amount`, even
+    if it is another validator's; replays stop when the attack or the rule's `phase` ends. `pass`
+    exempts the message from later rules."""
     message: Annotated[str, Text(80, what="the name of a kind of message")] | None = None
-    """A kind of message as the table `traffic` names it, such as `proposal`. Every protocol also
-    has `proposals`, `votes`, `timeouts`, `ballots`, `consensus`, `relayed`, `transactions`,
-    `batch`, `pull`, `pulled_batch`, `acknowledgement` and `batch_certificate`. Default: all traffic
-    with peers."""
+    """A message kind as named in the `traffic` table, such as `proposal`. Every protocol also has
+    `proposals`, `votes`, `timeouts`, `ballots`, `consensus`, `relayed`, `transactions`, `batch`,
+    `pull`, `pulled_batch`, `acknowledgement` and `batch_certificate`. Default: all peer traffic."""
     source: Peers | None = None
-    """Makes the rule apply to what an attacker receives from these peers. `{weight: 100 %}` selects
-    all. Default: it applies to what an attacker sends."""
+    """Applies the rule to messages that an attacker receives from these peers. `{weight: 100 %}`
+    selects all. Default: outgoing messages."""
     target: Peers | None = None
-    """The peers to which the message is sent. With `from`, those to which it is replayed. Default:
-    all."""
+    """The message's recipients or, with `from`, the peers to which it is replayed. Default: all."""
     amount_ns: Annotated[int, duration("0 s", "10 min")] | None = None
-    """The delay, or the time between two replays. Only `delay` and `replay` have one, and need
-    it."""
+    """The delay, or the interval between replays. Required for `delay` and `replay`, and not used
+    by other actions."""
     copies: Annotated[int, Count(1, 10_000)] | None = None
-    """The number of further copies that `repeat` or `replay` sends. Default: 1."""
+    """Number of extra copies that `repeat` or `replay` sends. Default: 1."""
     probability_ppm: Annotated[int, share()] | None = None
-    """Probability that the rule applies, drawn for each message and peer. Default: 100 %."""
+    """Probability that the rule applies, sampled for each message and peer. Default: 100 %."""
     role: Literal["leader", "next_leader", "follower"] | None = None
-    """The rule applies only if the attacker leads the message's view, leads the view after it, or
-    does not lead its view. Default: in any role."""
+    """Restricts the rule to attackers that lead the message's view, lead the next view, or do not
+    lead the message's view. Default: any role."""
     phase: Literal["progress", "stall"] | None = None
-    """The rule applies only while the chain commits, or only once no attacker has seen a commit
-    for `stall_after`. Default: in both phases."""
+    """Restricts the rule to periods when the chain is committing, or to stalls, in which no
+    attacker has seen a commit for `stall_after`. Default: both phases."""
     once: Annotated[bool, Flag()] | None = None
-    """Whether the rule applies only to the first such message between an attacker and each peer
-    since the last commit. A `replay` then keeps sending that old message, and no newer one.
+    """Whether the rule applies only to the first matching message between an attacker and each peer
+    since the last commit. A `replay` then keeps resending that message rather than newer ones.
     Default: `false`."""
 
     @property

@@ -55,15 +55,15 @@ def without_messages(effects: list[Edited]) -> list[Edited]:
 class Withhold(RuleAttack):
     """Attackers withhold their votes, proposals or timeouts from some validators.
 
-    Votes go to the next leader, so a victim lacks the attackers' votes when it collects. It forms
-    its certificates later, or not at all if the attackers hold more than 1 - q of the weight, where
+    Votes go to the next leader, so a victim has to collect a quorum without the attackers. It forms
+    its certificates late, or not at all if the attackers hold more than 1 - q of the weight, where
     q is the quorum share. A victim that misses a proposal fetches the block when a later one
     extends it. Silence is not an offence, so no attacker is convicted. Safety is never affected.
     """
 
     kind: Literal["withhold"]
     what: tuple[Literal["votes", "proposals", "timeouts"], ...]
-    """The kinds of message that are withheld."""
+    """The message kinds to withhold."""
     victims: End | None = None
     """The validators from which the messages are withheld. Default: all others."""
 
@@ -93,11 +93,11 @@ class Withhold(RuleAttack):
 
 @dataclass(kw_only=True)
 class MuteLeader(RuleAttack):
-    """Attackers vote as everybody does, but as leaders they count no votes and propose nothing.
+    """Attackers vote normally, but as leaders they count no votes and propose nothing.
 
     Each of their turns costs two views: their own, and the one before, whose votes they discard.
     With `consensus.leader_reputation`, the main protocol saves the earlier view, and the attacker
-    loses its next turns. No attacker is convicted or looks absent, and safety is never affected.
+    loses its next turns. No attacker is convicted or appears absent, and safety is never affected.
     The attack applies to the main protocol and to HotStuff, where the next leader collects the
     votes.
     """
@@ -120,10 +120,10 @@ class MuteLeader(RuleAttack):
 class SelectiveSend(RuleAttack):
     """Attackers send their messages to only some validators, chosen at random for each view.
 
-    All of their messages in one view reach the same validators, and attackers always reach each
-    other. A leader that reaches less than a quorum loses its view. A leader that reaches just a
+    All of their messages in one view reach the same validators, and attackers always reach one
+    another. A leader that reaches less than a quorum loses its view. A leader that reaches a bare
     quorum forces the rest to fetch the block, and has to wait for its slowest voter. No attacker is
-    convicted, and safety is never affected. Attackers still relay the messages of others.
+    convicted, and safety is never affected. Attackers still relay other validators' messages.
     """
 
     kind: Literal["selective_send"]
@@ -138,19 +138,19 @@ class SelectiveSend(RuleAttack):
 
 @dataclass(kw_only=True)
 class BadChunks(ValidatorAttack):
-    """Attackers withhold the chunks that they should relay, or code their own blocks wrongly.
+    """Attackers withhold the chunks that they should relay, or mis-encode their own blocks.
 
-    It needs `consensus.dissemination: {kind: coded}`. Withheld chunks cost nothing while enough
-    others arrive, and otherwise a repair. Every receiver refuses an inconsistent block with the
-    reason `bad_coding`, so its view times out, unless the protocol fetches it whole. No attacker is
-    convicted, and safety is never affected.
+    The attack requires `consensus.dissemination: {kind: coded}`. Withheld chunks cost nothing as
+    long as enough others arrive, and otherwise force a repair. Every receiver rejects an
+    inconsistent block with the reason `bad_coding`, so the view times out unless the protocol
+    fetches the whole block. No attacker is convicted, and safety is never affected.
     """
 
     kind: Literal["bad_chunks"]
     decides = ("chunks",)
     how: Literal["withheld", "inconsistent"] = "withheld"
-    """With `withheld`, attackers relay no chunk and answer no request for a repair. With
-    `inconsistent`, their own chunks have valid proofs, but are not the code of a block."""
+    """With `withheld`, attackers relay no chunks and ignore repair requests. With `inconsistent`,
+    their own chunks have valid proofs but do not encode a block."""
 
     @property
     def miscodes(self) -> bool:

@@ -14,26 +14,26 @@ from sim.settings.selection import REGION_NAME, ROLLOUT_NAME, Ids, Named, Runnin
 
 @settings
 class Sybils:
-    """Identities of the attacker's own, among which it divides a share of the stake equally.
+    """Sybil identities, among which the attacker splits a share of the stake equally.
 
-    They register when the run starts, and are members from the second epoch on. Those with less
-    than `ledger.min_stake` get no seat, and attack at once. Attacks that state the same values
-    control the same identities.
+    They register when the run starts and become members in the second epoch. Those with less than
+    `ledger.min_stake` get no seat and attack immediately. Attacks with the same values control the
+    same identities.
     """
 
     identities: Some
-    """Number of identities. Newcomers are numbered after the validators and the candidates."""
+    """Number of identities. New identities are numbered after the validators and the candidates."""
     stake_ppm: Annotated[int, share()]
-    """Their share of all stake, the attackers' own included. Their total is rounded up to a whole
-    stake unit."""
+    """Their share of the total stake, which includes their own. Their total is rounded up to a
+    whole stake unit."""
     regions: tuple[Annotated[str, REGION_NAME], ...] | None = None
-    """Regions of the validators in which the identities run, in turn. Default: they are spread like
-    the genesis validators."""
+    """Validator regions to which the identities are assigned round-robin. Default: they are
+    distributed like the genesis validators."""
     seated: Annotated[bool, Flag()] | None = None
-    """With `true`, the identities do not register, but hold seats from the start. They replace as
-    many genesis validators, evenly from the smallest stake to the largest. Default: `false`."""
+    """With `true`, the identities hold seats from genesis instead of registering. They replace the
+    same number of genesis validators, picked evenly across the stake ranking. Default: `false`."""
     name: Annotated[str, ROLLOUT_NAME] | None = None
-    """A name that tells apart two groups with otherwise equal values. Default: none."""
+    """A name that distinguishes two groups with otherwise equal values. Default: none."""
 
 
 class Newcomers(Ids):

@@ -26,7 +26,7 @@ belongs."""
 
 @settings
 class Range:
-    """A range of integers that includes both ends."""
+    """An inclusive range of integers."""
 
     lowest: Number = 0
     """First number of the range."""
@@ -39,20 +39,20 @@ class Range:
 
 @settings
 class LevelRange:
-    """A range of quorum levels that includes both ends."""
+    """An inclusive range of quorum levels."""
 
     at_least: Annotated[int, Count(0, MOST_LEVELS - 1)] = 0
     """Lowest quorum level of the range."""
     at_most: Annotated[int, Count(0, MOST_LEVELS - 1)] = 2
-    """Highest quorum level of the range. State it if `quorum.levels` has more than three."""
+    """Highest quorum level of the range. Set it if `quorum.levels` has more than three entries."""
 
 
 @settings
 class ByProbability:
-    """The attack acts in a random share of the views, drawn once per view for all attackers."""
+    """The attack is active in a random share of views, sampled once per view for all attackers."""
 
     probability_ppm: Annotated[int, share()]
-    """Probability that the attack acts in a view."""
+    """Probability that the attack is active in a view."""
 
     def holds(self, key: int, validator: Validator, epoch: int, view: int) -> bool:
         return mix(key, epoch, view) % 1_000_000 < self.probability_ppm
@@ -60,10 +60,10 @@ class ByProbability:
 
 @settings
 class ByHeights:
-    """The attack acts while blocks at certain heights are being decided."""
+    """The attack is active while blocks at certain heights are being decided."""
 
     heights: Range
-    """The block heights at which the attack acts."""
+    """The block heights at which the attack is active."""
 
     def holds(self, key: int, validator: Validator, epoch: int, view: int) -> bool:
         return next_height(validator) in self.heights
@@ -71,10 +71,10 @@ class ByHeights:
 
 @settings
 class ByViews:
-    """The attack acts in certain views of every epoch."""
+    """The attack is active in certain views of every epoch."""
 
     views: Range
-    """The views in which the attack acts. Views are numbered from 1 in each epoch."""
+    """The views in which the attack is active. Views are numbered from 1 in each epoch."""
 
     def holds(self, key: int, validator: Validator, epoch: int, view: int) -> bool:
         return view in self.views
@@ -82,10 +82,10 @@ class ByViews:
 
 @settings
 class ByEpochs:
-    """The attack acts in certain epochs."""
+    """The attack is active in certain epochs."""
 
     epochs: Range
-    """The epochs in which the attack acts. The first epoch is number 1."""
+    """The epochs in which the attack is active. The first epoch is number 1."""
 
     def holds(self, key: int, validator: Validator, epoch: int, view: int) -> bool:
         return epoch in self.epochs
@@ -93,11 +93,11 @@ class ByEpochs:
 
 @settings
 class ByPhase:
-    """The attack acts in one phase of the protocol."""
+    """The attack is active in one phase of the protocol."""
 
     phase: Literal["epoch_start", "epoch_end", "view_change"]
-    """The phase in which the attack acts: the first three blocks of an epoch (`epoch_start`), its
-    last three blocks (`epoch_end`), or a view that follows a timeout (`view_change`)."""
+    """The phase in which the attack is active: the first three blocks of an epoch (`epoch_start`),
+    its last three blocks (`epoch_end`), or a view that follows a timeout (`view_change`)."""
 
     def holds(self, key: int, validator: Validator, epoch: int, view: int) -> bool:
         if self.phase == "view_change":
@@ -110,10 +110,10 @@ class ByPhase:
 
 @settings
 class ByLevel:
-    """The attack acts while the adaptive quorum is at certain levels."""
+    """The attack is active while the adaptive quorum is at certain levels."""
 
     level: LevelRange
-    """The quorum levels at which the attack acts."""
+    """The quorum levels at which the attack is active."""
 
     def holds(self, key: int, validator: Validator, epoch: int, view: int) -> bool:
         return self.level.at_least <= validator.chain.epoch.level <= self.level.at_most
@@ -121,10 +121,10 @@ class ByLevel:
 
 @settings
 class ByReputation:
-    """Each attacker acts while its own reputation is high enough."""
+    """Each attacker is active while its own reputation is high enough."""
 
     reputation_ppm: Annotated[int, share()]
-    """Minimum reputation at which an attacker acts."""
+    """Minimum reputation at which an attacker is active."""
 
     def holds(self, key: int, validator: Validator, epoch: int, view: int) -> bool:
         return reputation_ppm(validator) >= self.reputation_ppm

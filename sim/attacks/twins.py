@@ -207,20 +207,21 @@ def _content(message: Message) -> object:
 
 @dataclass(kw_only=True)
 class Twins(DoubledValidators):
-    """Each attacker runs as two copies, one on each side of a split network.
+    """Each attacker runs as two copies, one on each side of a network partition.
 
     The other validators are divided into two sides, and each side talks to one copy. Each copy
-    follows the protocol, but together they equivocate, vote twice and contradict their own
+    follows the protocol, but together they equivocate, double-vote and contradict their own
     timeouts. The attackers' weight counts on both sides. Two conflicting commits require attackers
     with 2q - 1 of the weight, where q is the quorum share, and they are all convicted once the
-    sides meet. With less weight, at most one side makes progress and the other catches up later.
-    The attackers propose the transactions of both sides, so the split does not censor anybody.
+    partition heals. With less weight, at most one side makes progress and the other catches up
+    later. The attackers propose the transactions of both sides, so the split does not censor
+    anyone.
 
     The second copy starts from the validator's current state, as if from a copy of its disk, so it
     contradicts nothing that the validator signed before the attack.
 
-    Several entries of one coalition split the network together. An entry that states nothing about
-    the sides takes those of an entry that acts at the same time.
+    Entries of the same coalition share one partition. One that specifies no sides uses those of
+    another active entry.
     """
 
     kind: Literal["twins"]
@@ -229,12 +230,12 @@ class Twins(DoubledValidators):
     """The validators on each of the two sides. Attackers are on both. Default: two random
     halves."""
     balanced: Annotated[bool, Flag()] | None = None
-    """With `true`, the attacker chooses two sides of nearly equal voting weight, which is the split
-    that needs the least weight of its own. Default: `false`."""
+    """With `true`, the attacker chooses two sides of nearly equal voting weight, which minimises
+    the weight that it needs itself. Default: `false`."""
     turn_ns: Annotated[int, duration("10 ms", "1 d")] | None = None
-    """Interval at which random sides are drawn again. Default: the sides never change."""
+    """Interval at which random sides are resampled. Default: the sides never change."""
     cut: Annotated[bool, Flag()] = True
-    """Whether the network is partitioned between the two sides while the attack acts."""
+    """Whether the network is partitioned between the two sides while the attack is active."""
 
     def findings(self) -> Iterator[Finding]:
         if self.balanced and (self.sides is not None or self.turn_ns is not None):
@@ -307,19 +308,19 @@ class Twins(DoubledValidators):
 
 @dataclass(kw_only=True)
 class LongRange(DoubledValidators):
-    """Attackers build an alternative history from genesis and present it to their victims.
+    """Attackers build a conflicting branch from genesis and present it to their victims.
 
-    When the attack starts, a second copy of each attacker begins at genesis, as if with old keys
+    When the attack starts, a second copy of each attacker begins at genesis, as if using old keys
     whose stake has long been withdrawn. The victims talk only to the second copies, and all other
     validators only to the first. If the attackers hold a quorum of the genesis weight, the second
     copies certify their own history at the normal block rate, with no stake left to slash.
 
-    A validator checks the proofs of its last four epochs. It ignores a conflict in an older epoch.
-    It halts at a conflict within those epochs, so unbonding has to take longer than that. A
+    A validator checks the proofs of its last four epochs. It halts on a conflict within those
+    epochs and ignores older conflicts, so unbonding has to take longer than four epochs. A
     validator that starts from genesis, because it is new or lost its state, cannot tell the
     histories apart and follows the one that it receives first. Only a recent checkpoint from a
-    trusted source helps. This is known as weak subjectivity (V. Buterin, "Proof of Stake: How I
-    Learned to Love Weak Subjectivity", 2014).
+    trusted source helps, a requirement known as weak subjectivity (V. Buterin, "Proof of Stake: How
+    I Learned to Love Weak Subjectivity", 2014).
     """
 
     kind: Literal["long_range"]
@@ -327,7 +328,7 @@ class LongRange(DoubledValidators):
     observed = ()
     starts_at_genesis = True
     victims: End
-    """The validators to which the alternative history is presented."""
+    """The validators that are shown the conflicting branch."""
 
     def prepare(self) -> None:
         super().prepare()

@@ -24,10 +24,10 @@ _VIEWS_KEPT = 64
 class DoubleVote(ValidatorAttack):
     """Attackers vote twice in each view: for the proposed block and for another one.
 
-    The other block is one that a fellow attacker voted for in that view, or else an invented id.
-    The vote collector receives both votes, which are evidence of an offence, so the attacker loses
-    stake and reputation. Attackers with less than 2q - 1 of the weight, where q is the quorum
-    share, cannot break safety.
+    The other block is one that a fellow attacker voted for in that view, or else a fabricated id.
+    The vote collector receives both votes, which prove the offence, so the attacker is slashed and
+    loses reputation. Attackers with less than 2q - 1 of the weight, where q is the quorum share,
+    cannot break safety.
     """
 
     kind: Literal["double_vote"]
@@ -58,7 +58,7 @@ class LazyVote(RuleAttack):
 
     If the quorum needs their votes, because they hold more than 1 - q of the weight (q is the
     quorum share), the delay raises block latency. Otherwise it costs the attackers their
-    attendance. Blind votes can make a block final although less than a quorum holds its
+    attendance. Blind votes can finalise a block even though less than a quorum holds its
     transactions, and the validators that lack them must then fetch them. No attacker is convicted,
     and agreement is not affected.
     """
@@ -66,9 +66,9 @@ class LazyVote(RuleAttack):
     kind: Literal["lazy_vote"]
     decides = ("votes",)
     amount_ns: Annotated[int, duration("0 s", "10 min")]
-    """Time by which each vote is delayed."""
+    """Delay of each vote."""
     blind: Annotated[bool, Flag()] = False
-    """Whether attackers vote without waiting until they hold the block's transactions."""
+    """Whether attackers vote without waiting for the block's transactions."""
 
     def spared(self) -> Spared:
         return "nobody"

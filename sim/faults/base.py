@@ -177,11 +177,10 @@ class TimedFault(Fault):
     """Name of the fault's random stream. A named fault keeps its random times and targets when
     other faults are added or removed. Default: the fault's position when sorted by `at`."""
     at_ns: Instant
-    """Time at which the fault starts. With `every`, the start of the period in which it can
-    occur. It may also be called `start`."""
+    """Time at which the fault starts. With `every`, the start of the period in which it can occur.
+    Alias: `start`."""
     until_ns: Instant | None = None
-    """Time at which the fault ends at the latest. It may also be called `end`. Default: the end of
-    the run."""
+    """Latest time at which the fault ends. Alias: `end`. Default: the end of the run."""
     every: Distribution | None = None
     """Distribution of the time from `at`, or from the end of one occurrence, to the start of the
     next. Default: the fault occurs once."""
@@ -217,7 +216,7 @@ class ValidatorFault(TimedFault):
     """The keys of every fault that affects validators."""
 
     nodes: Selection
-    """The affected validators. A random selection is drawn once per replicate."""
+    """The affected validators. A random selection is sampled once per replicate."""
     strikes: Strikes = "all"
     """How a recurring fault picks among `nodes`: `all` fail together, `each` fails at its own
     random times, or a random `one` fails each time."""

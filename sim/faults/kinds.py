@@ -89,14 +89,14 @@ __all__ = [
 
 @settings
 class Incidents(DatedFile, Fault):
-    """The incidents of a table happen: what failed, `from` when and `until` when, in calendar time.
+    """Replays a table of incidents: what failed, `from` when and `until` when, in calendar time.
 
-    A row names validators, a region, a zone, a provider or the value of a label. They crash, unless
-    the column `effect` says `cut_off` or `slow`. The result of a Prometheus range query for `up`
-    is such a table too.
+    Each row names validators, a region, a zone, a provider or a label value. The affected
+    validators crash, unless the `effect` column says `cut_off` or `slow`. The result of a
+    Prometheus range query for `up` is also accepted.
 
-    Shows in the results as the crashes, outages, partitions and slow validators that the rows stand
-    for.
+    Shows in the results as the crashes, outages, partitions and slow validators that the rows
+    describe.
     """
 
     kind: Literal["incidents"]
@@ -104,10 +104,10 @@ class Incidents(DatedFile, Fault):
     at_ns: ClassVar[int] = 0
     until_ns: ClassVar[None] = None
     names: tuple[Annotated[str, Text(200)], ...] | None = None
-    """What the table calls validators 0, 1, 2 and so on. Default: their numbers, or their names in
+    """The table's names for validators 0, 1, 2 and so on. Default: their numbers, or their names in
     `validators.file`."""
     unmatched: Literal["refuse", "skip"] | None = None
-    """What happens to an incident that affects no validator. Default: `refuse`."""
+    """How to handle an incident that affects no validator. Default: `refuse`."""
 
 
 AnyFault: TypeAlias = Annotated[

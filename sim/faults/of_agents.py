@@ -45,19 +45,18 @@ TrafficKind: TypeAlias = Literal[
 class MassDisconnect(TimedFault):
     """Many agents disconnect at once, and reconnect within a time window after the fault ends.
 
-    Shows in the results as messages stored for offline agents, registrations in the table
-    `traffic`, and `limited` in the table `registry`.
+    Shows in the results as messages stored for offline agents, registrations in the `traffic`
+    table, and `limited` in the `registry` table.
     """
 
     part: ClassVar[str] = "agents"
     must_end: ClassVar[str] = "the agents never reconnect: set `until` or `lasting`"
     kind: Literal["mass_disconnect"]
     within_ns: Annotated[int, duration("0 s", "1 d")] = 0
-    """Length of the window over which the agents reconnect, evenly spread. With `0 s`, all
-    reconnect at once."""
+    """Window over which the reconnections are evenly spread. With `0 s`, all agents reconnect at
+    once."""
     share_ppm: Annotated[int, share("0.0001 %", "100 %")] = 1_000_000
-    """Share of the online agents that disconnect. They are drawn at random when the fault
-    starts."""
+    """Share of the online agents that disconnect, chosen at random when the fault starts."""
     region: Annotated[str, REGION_NAME] | None = None
     """Restricts the fault to the agents of this region. Default: all regions."""
     gateways: Selection | None = None
@@ -85,11 +84,11 @@ class MassDisconnect(TimedFault):
 
 @settings
 class OverloadBurst(TimedFault):
-    """Agents send a multiple of their normal traffic, from the next multiple of 100 ms.
+    """Agents send a multiple of their normal traffic, starting at the next multiple of 100 ms.
 
     Overlapping bursts add up.
 
-    Shows in the results as offered and refused messages in the table `traffic`, and in `queue_max`
+    Shows in the results as offered and refused messages in the `traffic` table, and in `queue_max`
     of the gateways' stations.
     """
 
@@ -115,13 +114,13 @@ class OverloadBurst(TimedFault):
 
 @settings
 class ShardLoss(Fault):
-    """Registry hosts lose their copies of shards. Restoring them from other hosts starts at once.
+    """Registry hosts lose their shard replicas and immediately start restoring them from peers.
 
     Writes that an affected host had not yet replicated are lost. If all hosts of a shard are
     affected, the whole shard is lost and its agents must register again, which violates the
     invariant `no_lost_registration`.
 
-    Shows in the results as `lost_write` and `moved_in` in the table `registry`, and as messages
+    Shows in the results as `lost_write` and `moved_in` in the `registry` table, and as messages
     lost with the reasons `unknown_target` and `not_registered`.
     """
 
@@ -131,11 +130,11 @@ class ShardLoss(Fault):
     """Name of the fault's random stream. A named fault keeps its random targets when other faults
     are added or removed. Default: the fault's position when sorted by `at`."""
     at_ns: Instant
-    """Time at which the copies are lost."""
+    """Time at which the replicas are lost."""
     hosts: Selection | None = None
-    """The validators that lose their copies. Default: all validators."""
+    """The validators that lose their replicas. Default: all validators."""
     shards: tuple[Annotated[int, Count(0, MAX_VALIDATORS - 1)], ...] | None = None
-    """The shards that are lost. A shard has the number of its first host. Default: all shards."""
+    """The shards that are lost. A shard's id is that of its first host. Default: all shards."""
 
     def spans(self, stream: np.random.Generator, end_ns: int) -> Iterator[Span]:
         yield Span(self.at_ns, None)

@@ -179,7 +179,7 @@ class LinkDelay(LinkFault):
 
 @settings
 class LinkDuplication(LinkFault):
-    """Messages arrive twice. Gateways drop the second copy of agents' traffic.
+    """Messages arrive twice. Gateways drop duplicates of agent traffic.
 
     Shows in the results as more `consensus_messages`, and as duplicates that vote collectors
     reject.
@@ -201,7 +201,7 @@ class LinkReordering(LinkFault):
     verdict: ClassVar[str] = DELAY
     kind: Literal["link_reordering"]
     within_ns: Annotated[int, duration("1 us", "10 min")]
-    """Maximum extra delay. Each message's delay is drawn uniformly below it."""
+    """Maximum extra delay. Each message's delay is sampled uniformly up to this value."""
 
     def delays_ns(self) -> tuple[int, int]:
         return 0, self.within_ns
@@ -212,7 +212,7 @@ class LinkCorruption(LinkFault):
     """Messages arrive with invalid signatures.
 
     Receivers spend time decoding and verifying them before they reject them. Corrupted batches of
-    agents' traffic are lost.
+    agent traffic are lost.
 
     Shows in the results as rejections with the reason `invalid_signature`, and as timeouts caused
     by the missing votes.
@@ -234,12 +234,12 @@ class Partition(TimedFault):
     kind: Literal["partition"]
     groups: tuple[End, ...]
     """The groups of validators that stay connected internally. Validators that are in no group form
-    one more group."""
+    an additional group."""
     one_way: Annotated[bool, Flag()] = False
     """Whether only messages from an earlier group in the list to a later one are lost."""
     flap_ns: Annotated[int, duration("10 ms", "1 d")] | None = None
-    """Makes the partition flap: the network alternates between partitioned and healed for this long
-    each, until the fault ends. Default: no flapping."""
+    """Makes the partition flap: the network alternates between partitioned and healed at this
+    interval until the fault ends. Default: no flapping."""
 
     def link_rules(self, injection: Injection) -> tuple[LinkRule, ...]:
         sides = [NodeGroup(nodes=group) for group in injection.groups]

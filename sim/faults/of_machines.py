@@ -36,9 +36,9 @@ class Crash(ValidatorFault):
 class AmnesiaCrash(ValidatorFault):
     """Validators crash, and later restart without their persisted state. This can break safety.
 
-    This is a restart with an empty data folder. They start from genesis, must catch up, and may
-    unknowingly vote a second time in a view. Enough such validators break safety, as double voters
-    would.
+    This models a restart with an empty data directory. The validators start from genesis, must
+    catch up, and may unknowingly vote a second time in a view. Enough such validators break safety,
+    as double voters would.
 
     Shows in the results as heights that one validator commits twice.
     """
@@ -51,15 +51,15 @@ class AmnesiaCrash(ValidatorFault):
 
 @settings
 class Freeze(ValidatorFault):
-    """Validators freeze, and later continue with all that they had in memory.
+    """Validators freeze, and later resume with their in-memory state intact.
 
-    This is a long garbage collection or a paused virtual machine. A frozen validator handles
-    nothing and sends nothing new, but its connections stay open and its clock runs on. When it
-    continues, it handles its overdue timers and then the messages that have waited. A validator
-    that crashes while it is frozen loses those, and does not restart before the freeze ends.
+    This models a long garbage collection pause or a suspended virtual machine. A frozen validator
+    processes nothing and sends nothing new, but its connections stay open and its clock keeps
+    running. On resuming, it handles its overdue timers and then its queued messages. A validator
+    that crashes while it is frozen loses both, and does not restart before the freeze ends.
 
-    Shows in the results as missing commits of those validators, which they make up at the end. The
-    chain pauses if the remaining weight is below the quorum.
+    Shows in the results as missing commits of those validators, which they catch up on afterwards.
+    The chain pauses if the remaining weight is below the quorum.
     """
 
     kind: Literal["freeze"]
@@ -70,7 +70,7 @@ class Freeze(ValidatorFault):
 
 @settings
 class SlowNode(ValidatorFault):
-    """All CPU work of the validators takes longer, although they still pass health checks.
+    """The validators' CPUs slow down, although the validators still pass health checks.
 
     Shows in the results as higher block latency and as load on their `cpu` station (the queue of
     their CPU workers). Views time out only if such a validator is too slow as a leader.
@@ -106,8 +106,8 @@ class ClockSkew(ValidatorFault):
     """The validators' clocks jump, or run at the wrong rate.
 
     Timers are deadlines on the local clock, and the main protocol never compares two clocks. A jump
-    therefore affects only the timers and block pacing in progress, whereas a wrong rate has a
-    lasting effect. Overlapping skews add up.
+    therefore affects only running timers and block pacing, whereas a wrong rate has a persistent
+    effect. Overlapping skews add up.
 
     Shows in the results as timeouts of those validators (a fast clock can time out in every view),
     and in the time between the blocks that they lead.
@@ -154,10 +154,10 @@ class SlowDisk(ValidatorFault):
 
 @settings
 class FailingDisk(ValidatorFault):
-    """Writes of the validators' consensus state fail, so they cannot vote until one succeeds.
+    """The validators fail to persist consensus state, and cannot vote until a write succeeds.
 
     Their signed messages are held back until then, but they still follow the chain. After a
-    restart, a validator of the main protocol has the last state that was written successfully. The
+    restart, a validator of the main protocol recovers the last successfully written state. The
     other protocols write each signed message before they send it, and keep their whole state.
 
     Shows in the results as rejections with the reason `not_persisted`, lower attendance, and
@@ -177,7 +177,7 @@ class FailingDisk(ValidatorFault):
 class FullDisk(ValidatorFault):
     """The validators' disks are full, so they can store neither consensus state nor blocks.
 
-    They send no signed messages and stop following the chain. Proposals and blocks that arrive are
+    They send no signed messages and stop following the chain. Incoming proposals and blocks are
     lost.
 
     Shows in the results as rejections with the reasons `not_persisted` and `disk_full`. Those
@@ -211,7 +211,7 @@ class KmsOutage(ValidatorFault):
 
 @settings
 class KmsThrottle(ValidatorFault):
-    """The validators' key management service (KMS) limits the signing rate or answers slowly.
+    """The validators' key management service (KMS) limits the signing rate or responds slowly.
 
     Requests beyond the quota are queued. If the scenario's cloud settings already place keys in a
     service with its own quota and latency, the stricter limit applies.
@@ -230,7 +230,7 @@ class KmsThrottle(ValidatorFault):
     """Scope of the quota: each `validator` has its own, or the affected validators of a `region`
     share one, as in one cloud account."""
     delay_ns: Annotated[int, duration("0 s", "1 h")] = 0
-    """Time that the service takes to answer each request."""
+    """Latency of each signing request."""
 
     def problems(self) -> Iterator[str]:
         if self.quota_nhz is None and not self.delay_ns:

@@ -36,7 +36,7 @@ class Outage(TimedFault):
 
 @settings
 class ZoneOutage(Outage):
-    """Availability zones fail. A region's validators are assigned to its zones in turn.
+    """Availability zones fail. A region's validators are assigned to its zones round-robin.
 
     Shows in the results as missing commits of the validators in those zones. The chain continues if
     the other zones hold a quorum. Agents whose gateway was in a failed zone retry at another
@@ -45,7 +45,7 @@ class ZoneOutage(Outage):
 
     kind: Literal["zone_outage"]
     zones: tuple[Annotated[str, ZONE_NAME], ...]
-    """The zones that fail. A zone's name is its region's name, `/`, and a number from 1."""
+    """The zones that fail. A zone name consists of the region name, `/`, and a number from 1."""
 
 
 @settings

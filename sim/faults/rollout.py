@@ -26,7 +26,7 @@ class Rolling:
 
     kind: Literal["rolling"]
     wave: WaveSize = 1
-    """Number of validators that are restarted together."""
+    """Number of validators restarted per wave."""
     pause_ns: Annotated[int, duration("0 s", "30 d")] = 0
     """Time from the end of one wave to the start of the next."""
 
@@ -54,9 +54,9 @@ class Canary:
     share_ppm: Annotated[int, share("0.01 %", "50 %")]
     """Share of the validators that are updated first. Their number is rounded up."""
     bake_ns: Annotated[int, duration("1 ms", "30 d")]
-    """Time for which the canaries run before the other validators follow."""
+    """How long the canaries run before the other validators follow."""
     wave: WaveSize = 1
-    """Number of validators that are restarted together after the canaries."""
+    """Number of validators restarted per wave after the canaries."""
     pause_ns: Annotated[int, duration("0 s", "30 d")] = 0
     """Time from the end of one wave to the start of the next."""
 
@@ -68,7 +68,7 @@ class Canary:
 
 @settings
 class BadVersion:
-    """A defect of the new version: it is slow, or it does not start."""
+    """A defect in the new version: it is slow, or it does not start."""
 
     factor_micro: Annotated[int, decimal("1", "1000")] | None = None
     """Factor by which CPU work takes longer in the new version. Default: the new version does not
@@ -116,8 +116,8 @@ MONITORS_OF_ANY_PROTOCOL = (
 class AbortOn:
     """Conditions that abort a rollout. Any one of them is enough.
 
-    They are checked at every whole second from the start of the rollout, when alert rules are
-    evaluated. On an abort, the updated validators are restarted with the old version.
+    They are checked on every whole second once the rollout has started, together with the alert
+    rules. On an abort, the updated validators are restarted with the old version.
     """
 
     alerts: tuple[Annotated[str, RULE_NAME], ...] = ()
@@ -129,8 +129,8 @@ class AbortOn:
     reaction_ns: Annotated[int, duration("1 ms", "1 d")] = 1_000_000
     """Time from the detection of a condition to the abort."""
     watch_for_ns: Annotated[int, duration("1 s", "30 d")] | None = None
-    """Time for which the conditions are still checked after the last wave is up. Default: until the
-    end of the run."""
+    """How long the conditions are still checked after the last wave is up. Default: until the end
+    of the run."""
 
 
 class Wave(NamedTuple):
@@ -143,10 +143,10 @@ class Wave(NamedTuple):
 
 @settings
 class Rollout(Fault):
-    """Validators are restarted into a new software version, on the schedule of a strategy.
+    """Validators are restarted into a new software version, following a rollout strategy.
 
-    Each validator is down for `downtime` and restarts from its persisted state. A validator never
-    runs twice at the same time, so a blue-green switch is one wave with a short downtime.
+    Each validator is down for `downtime` and restarts from its persisted state. Two instances of a
+    validator never run at once, so a blue-green switch is one wave with a short downtime.
 
     Shows in the results in the commits of the restarted validators, the longest gap between
     commits, and `validators_reached`.
@@ -160,15 +160,15 @@ class Rollout(Fault):
     nodes: Selection
     """The validators to update. They are updated in the order of their ids."""
     at_ns: Instant
-    """Time at which the first wave stops."""
+    """Time at which the first wave of validators is stopped."""
     downtime_ns: Annotated[int, duration("1 ms", "1 d")]
-    """Time for which each validator is down."""
+    """How long each validator is down."""
     strategy: Annotated[Rolling | BlueGreen | Canary, ByKind()]
-    """The order and pace in which the validators are updated."""
+    """The order and pace of the update."""
     bad_version: BadVersion | None = None
-    """A defect of the new version. Default: it has none, unless an adversary controls it."""
+    """A defect in the new version. Default: none, unless an adversary controls the version."""
     abort_on: AbortOn | None = None
-    """Conditions that abort the rollout. Default: no observation aborts it."""
+    """Conditions that abort the rollout. Default: none."""
 
     def waves(self, nodes: Sequence[int]) -> list[Wave]:
         """Return the planned waves in order of time, taking the validators in the given order."""

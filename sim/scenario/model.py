@@ -60,29 +60,29 @@ class Scenario:
     """One question, and everything that a run needs to answer it."""
 
     schema_version: Literal["creto-sim/1", "creto-sim/2"] = FIRST_FORMAT
-    """Version of the file format. `creto-sim/2` differs only in having more realistic defaults. A
-    file that states none has the version of the file that it extends, or else `creto-sim/1`."""
+    """File format version. `creto-sim/2` differs only in having more realistic defaults. If
+    omitted, it is inherited from the extended file, or else is `creto-sim/1`."""
     name: Annotated[
         str, Text(60, r"[a-z0-9][a-z0-9_-]*", "a name of lower-case letters, digits, _ and -")
     ]
-    """Name of the scenario, which also names its folder of results. Default: the name of the file,
-    or `scenario` for a dict."""
+    """Name of the scenario, which also names its results directory. Default: the file name, or
+    `scenario` for a dict."""
     title: Annotated[str, Text(100)] = "Untitled scenario"
-    """Title in a few words, shown in lists and reports."""
+    """Short title, shown in lists and reports."""
     question: Annotated[str, Text(600)] = "Does the network stay safe and keep committing?"
     """The question that the run answers, shown in lists and reports."""
     seed: Annotated[int, Count(0, 2**63 - 1)] = 1
-    """Seed of all random numbers. The same scenario and seed always give the same results."""
+    """Random seed. The same scenario and seed always give the same results."""
     replicates: Annotated[int, Count(1, 10_000)] = 1
     """Number of runs with independent random numbers. In a sweep, each point gets this many."""
     until: Until | None = None
-    """Add replicates until a confidence interval is narrow enough. `replicates` is then the number
-    that always run. Default: a fixed number of replicates."""
+    """Add replicates until a confidence interval is narrow enough. `replicates` is then the
+    minimum. Default: a fixed number of replicates."""
     duration_ns: Annotated[int, duration("100 ms", "365 d")] = DURATION_NS
-    """Simulated time of a run."""
+    """Simulated duration of a run."""
     shortened_from_ns: Annotated[int, duration("100 ms", "365 d")] | None = None
-    """The duration that the scenario was written for. It is filled in when `--set duration=...`
-    ends the run before some of its events, and what depends on those events is reported as not
+    """The scenario's original duration. It is set automatically when `--set duration=...` ends the
+    run before some of its events, and anything that depends on those events is reported as not
     tested. Default: not shortened."""
     record: Record = STANDARD
     """How much detail the run records in its tables."""
@@ -93,7 +93,7 @@ class Scenario:
     consensus: Consensus = Consensus()
     """View timers, leaders, block sizes and how messages are disseminated."""
     protocol: Protocol = CRETO
-    """The consensus protocol: the main one (`creto`), a published one, or a class of your own."""
+    """The consensus protocol: the main one (`creto`), a published one, or a custom class."""
     weights: Weights = Weights()
     """How stake, reputation and uptime combine into voting weight."""
     quorum: Quorum = Quorum()
@@ -101,7 +101,7 @@ class Scenario:
     ledger: LedgerSettings = LedgerSettings()
     """Rules for staking, slashing, jail and reputation."""
     operations: tuple[OperationSettings, ...] = ()
-    """Changes of stake and membership that validators' operators submit during the run."""
+    """Stake and membership changes that validator operators submit during the run."""
     crypto: Crypto = Crypto()
     """Whether signatures are modelled or real, and how much CPU time they take."""
     signatures: Scheme | None = None
@@ -111,8 +111,8 @@ class Scenario:
     agents: Agents | None = None
     """Agents that use the network. Default: none."""
     request_deadline_ns: Annotated[int, duration("1 ms", "1 d")] | None = None
-    """Longest time that a request of an agent or a client may take and still count towards the
-    metric `served_in_time`. Default: 5 s."""
+    """Latency SLO for agent and client requests. Only requests served within it count towards the
+    `served_in_time` metric. Default: 5 s."""
     clouds: Clouds | None = None
     """Cloud services around the validators. By default every link is open, and deployment plans use
     default values."""
@@ -121,35 +121,34 @@ class Scenario:
     adversaries: tuple[Attack, ...] = ()
     """Attacks by Byzantine validators, agents or DHT nodes."""
     monitors: tuple[OwnMonitor, ...] | None = None
-    """Invariants of your own, in addition to the built-in ones. Default: none."""
+    """Custom invariants, in addition to the built-in ones. Default: none."""
     lockstep: Lockstep | None = None
     """Start the run in lockstep rounds. `creto-sim explore` writes this section for a
     counterexample. Default: none."""
     alerts: Alerts | None = None
-    """Changes to the built-in alert rules, and further rules. By default the built-in rules are
+    """Changes to the built-in alert rules, and custom rules. By default the built-in rules are
     evaluated."""
     storage: Literal["memory", "rocksdb"] | None = None
-    """Where stakes, reputations and the audit log are stored. With `rocksdb` they stay in the run's
-    folder, so that a later run can use `start_from`. Default: `memory`."""
+    """Where stakes, reputations and the audit log are stored. With `rocksdb` they stay in the run
+    directory, so that a later run can use `start_from`. Default: `memory`."""
     start_from: Annotated[str, Text(300, what="the path of a run")] | None = None
-    """Path of an earlier run that had `storage: rocksdb`, relative to the working folder or else to
-    the scenario file. Its final stakes and reputations are used at genesis, and its audit log is
+    """Path of an earlier run that had `storage: rocksdb`, relative to the working directory or else
+    to the scenario file. Its final stakes and reputations are used at genesis, and its audit log is
     continued. Default: none."""
     compliance: Compliance | None = None
-    """Audit log, access control and personal data. Default: none of it."""
+    """Audit log, access control and personal data. Default: none."""
     expect: tuple[Check, ...] = ()
     """Expectations. The verdict is `met` if all of them hold. If there are none, two are assumed:
     safety holds, and `longest_commit_gap` is at most ten times `consensus.timer_max` or the
-    duration, whichever is shorter. A chain that halts misses the second one, and one that ends in a
-    shorter stall leaves it not tested."""
+    duration, whichever is shorter. A halted chain fails the second expectation, and a run that ends
+    in a shorter stall leaves it untested."""
     sweep: Sweep | None = None
-    """Settings that take several values. Each combination that is run is a point of the sweep.
-    Default: no sweep."""
+    """Settings to vary. Each combination that is run is a point of the sweep. Default: no sweep."""
     defaulted: tuple[Annotated[str, Text(100, what="a key")], ...] | None = field(
         default=None, compare=False
     )
-    """The keys whose values are defaults of `creto-sim/2`. It is filled in when a file is loaded,
-    so that a sweep chooses these values anew for each point. Default: none."""
+    """The keys that took their values from the `creto-sim/2` defaults. It is set automatically on
+    loading, so that a sweep can recompute those values for each point. Default: none."""
 
     def __post_init__(self) -> None:
         if not self.expect or isinstance(self.expect, Derived):

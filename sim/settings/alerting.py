@@ -66,19 +66,19 @@ class Rule:
     enough."""
 
     name: Annotated[str, RULE_NAME]
-    """Name of the rule, as it appears in the table `alerts`."""
+    """Name of the rule, as it appears in the `alerts` table."""
     severity: Severity = "warning"
     """Severity of the rule's alerts."""
     metric: Annotated[str, OneOf(NAMES, "metric")]
     """The metric that the rule watches."""
     over: Literal["last", "max", "min", "increase"] = "last"
-    """How the samples in the window become one value: the `last`, `max` or `min` of a gauge, or the
+    """How the samples in the window are aggregated: the `last`, `max` or `min` of a gauge, or the
     `increase` of a counter."""
     window_ns: Annotated[int, duration("1 s", "1 h")] = 1_000_000_000
     """Length of the window, in whole seconds."""
     per: Annotated[str, OneOf(NAMES, "metric")] | None = None
-    """A second counter. The value is divided by its increase in the window, or by 1 if it did not
-    increase, and the threshold is then a share. Default: no division."""
+    """A second counter. The value is divided by this counter's increase over the window (or by 1 if
+    it did not increase), and the threshold is then a share. Default: no division."""
     when: Literal["above", "below"] = "above"
     """Whether the rule fires when the value is strictly `above` or strictly `below` the
     threshold."""
@@ -88,7 +88,7 @@ class Rule:
     """Values of the metric's label to watch, such as the kinds of fork. If the list is empty, all
     are watched."""
     reason: Annotated[str, Text(300)] = "no reason is stated"
-    """Why the threshold has this value. It becomes the summary of the exported Prometheus rule."""
+    """Rationale for the threshold. It becomes the summary of the exported Prometheus rule."""
     runbook: Annotated[str, Text(300)] = "no step is stated"
     """First step to take when an alert fires."""
 
@@ -98,7 +98,7 @@ class CountRule(Rule):
     """An alert rule whose threshold is a count."""
 
     threshold: Annotated[int, Count(0, 2**53)]
-    """The rule fires when the value is beyond this threshold, on the side that `when` gives."""
+    """The rule fires when the value crosses this threshold in the direction given by `when`."""
 
 
 @settings
@@ -106,7 +106,7 @@ class DurationRule(Rule):
     """An alert rule whose threshold is a duration."""
 
     threshold_ns: Annotated[int, duration("0 s", "365 d")]
-    """The rule fires when the value is beyond this threshold, on the side that `when` gives."""
+    """The rule fires when the value crosses this threshold in the direction given by `when`."""
 
 
 @settings
@@ -114,7 +114,7 @@ class ShareRule(Rule):
     """An alert rule whose threshold is a share, or the ratio of two counters."""
 
     threshold_ppm: Annotated[int, share("0 %", "100000 %")]
-    """The rule fires when the value is beyond this threshold, on the side that `when` gives."""
+    """The rule fires when the value crosses this threshold in the direction given by `when`."""
 
 
 def dimension_of(metric: Any, per: Any) -> Dimension:

@@ -23,16 +23,15 @@ Some: TypeAlias = Annotated[int, Count(1, MAX_VALIDATORS)]
 
 @settings
 class Ids:
-    """Validators given by their identity numbers."""
+    """Validators selected by id."""
 
     ids: tuple[ValidatorIndex, ...]
-    """Identity numbers of the validators, from 0. Candidates are numbered after the genesis
-    validators."""
+    """Validator ids, from 0. Candidates are numbered after the genesis validators."""
 
 
 @settings
 class Random:
-    """Genesis validators drawn at random in each replicate."""
+    """Genesis validators sampled in each replicate."""
 
     random: Some
     """Number of validators."""
@@ -40,7 +39,7 @@ class Random:
 
 @settings
 class ByCount:
-    """A number of genesis validators, drawn at random in each replicate, exactly like `random`."""
+    """A number of genesis validators, sampled in each replicate, exactly like `random`."""
 
     count: Some
     """Number of validators."""
@@ -48,16 +47,16 @@ class ByCount:
 
 @settings
 class CountShare:
-    """A share of the number of genesis validators, drawn at random in each replicate."""
+    """A share of the genesis validators by count, sampled in each replicate."""
 
     share_ppm: Annotated[int, share()]
-    """Share of the number of validators, rounded down. The selection `all` is short for
-    `{share: 100 %}`."""
+    """Share of the validators by count, rounded down. The selection `all` is short for `{share:
+    100 %}`."""
 
 
 @settings
 class StakeShare:
-    """Genesis validators, drawn at random in each replicate, that hold up to a share of stake."""
+    """Genesis validators, sampled in each replicate, that hold up to a given share of stake."""
 
     stake_ppm: Annotated[int, share()]
     """Share of all stake at genesis. Validators are taken in a random order, skipping each one that
@@ -66,7 +65,7 @@ class StakeShare:
 
 @settings
 class WeightShare:
-    """Genesis validators, drawn at random in each replicate, that hold up to a share of weight."""
+    """Genesis validators, sampled in each replicate, that hold up to a given share of weight."""
 
     weight_ppm: Annotated[int, share()]
     """Share of all voting weight at genesis. Validators are taken in a random order, skipping each
@@ -75,7 +74,7 @@ class WeightShare:
 
 @settings
 class ByStake:
-    """Genesis validators with the largest stakes. Ties go to the lower identity."""
+    """Genesis validators with the largest stakes. Ties go to the lower id."""
 
     by_stake: Some
     """Number of validators."""
@@ -83,8 +82,7 @@ class ByStake:
 
 @settings
 class ByWeight:
-    """Genesis validators with the largest voting weights at genesis. Ties go to the lower
-    identity."""
+    """Genesis validators with the largest voting weights at genesis. Ties go to the lower id."""
 
     by_weight: Some
     """Number of validators."""
@@ -92,7 +90,7 @@ class ByWeight:
 
 @settings
 class Heaviest:
-    """The heaviest genesis validators that together hold at most a share of the voting weight."""
+    """The heaviest genesis validators that together hold up to a given share of voting weight."""
 
     heaviest_ppm: Annotated[int, share()]
     """Share of all voting weight at genesis. Validators are added in order of weight until the next
@@ -101,11 +99,11 @@ class Heaviest:
 
 @settings
 class Lightest:
-    """The lightest genesis validators that together hold at most a share of the voting weight."""
+    """The lightest genesis validators that together hold up to a given share of voting weight."""
 
     lightest_ppm: Annotated[int, share()]
     """Share of all voting weight at genesis. Validators are added from the lightest up until the
-    next one would exceed it. Ties go to the lower identity."""
+    next one would exceed it. Ties go to the lower id."""
 
 
 @settings
@@ -118,8 +116,8 @@ class InRegion:
 
 @settings
 class InZone:
-    """Genesis validators of one zone. The validators of a region are assigned to its zones in
-    turn."""
+    """Genesis validators of one zone. The validators of a region are assigned to its zones
+    round-robin."""
 
     zone: Annotated[str, ZONE_NAME]
     """Name of the zone: the region's name, `/` and a number from 1."""
@@ -136,11 +134,11 @@ class OfProvider:
 
 @settings
 class WithLabel:
-    """Genesis validators by their labels, which are the further columns of `validators.file`."""
+    """Genesis validators selected by label. Labels are the extra columns of `validators.file`."""
 
     label: Labels
     """Labels and their values, such as `{hoster: OVH}`. A validator must match every label, and any
-    one of a list of values. Letter case makes no difference."""
+    one of a list of values. Matching is case-insensitive."""
 
 
 DrawnShare: TypeAlias = CountShare | StakeShare | WeightShare
@@ -184,10 +182,10 @@ class ProviderEnd:
 
 @settings
 class IdsEnd:
-    """Validators given by their identity numbers."""
+    """Validators selected by id."""
 
     ids: tuple[ValidatorIndex, ...]
-    """Identity numbers of the validators, from 0."""
+    """Validator ids, from 0."""
 
 
 AnyEnd: TypeAlias = RegionEnd | ZoneEnd | ProviderEnd | IdsEnd | WithLabel
@@ -198,15 +196,15 @@ SomeAgents: TypeAlias = Annotated[int, Count(1, 100_000_000)]
 
 @settings
 class AgentIds:
-    """Agents given by their numbers."""
+    """Agents selected by id."""
 
     ids: tuple[AgentNumber, ...]
-    """Numbers of agents, from 0. Agents are numbered region by region."""
+    """Agent ids, from 0. Agents are numbered region by region."""
 
 
 @settings
 class RandomAgents:
-    """Agents or DHT nodes drawn at random in each replicate."""
+    """Agents or DHT nodes sampled in each replicate."""
 
     random: SomeAgents
     """Number of agents or nodes."""
@@ -214,8 +212,8 @@ class RandomAgents:
 
 @settings
 class AgentShare:
-    """Share of all agents or DHT nodes, drawn at random in each replicate. A larger share contains
-    the smaller ones."""
+    """Share of all agents or DHT nodes, sampled in each replicate. A larger share contains the
+    smaller ones."""
 
     share_ppm: Annotated[int, share("0.0001 %", "100 %")]
     """Share of all agents, or of all DHT nodes."""
@@ -223,18 +221,18 @@ class AgentShare:
 
 @settings
 class AtGateways:
-    """The agents whose home is one of some gateways, or the DHT nodes that these gateways host."""
+    """The agents whose home gateway is listed, or the DHT nodes that those gateways host."""
 
     gateways: tuple[ValidatorIndex, ...]
-    """Identity numbers of the validators that are these gateways."""
+    """Validator ids of the gateways."""
 
 
 @settings
 class NearKey:
-    """DHT nodes nearest to an agent's key, without the agent's own node."""
+    """DHT nodes nearest to an agent's key, excluding the agent's own node."""
 
     near: AgentNumber
-    """The agent whose key it is, by its number from 0."""
+    """Id of the agent, counted from 0."""
     nodes: SomeAgents
     """Number of DHT nodes to select."""
 

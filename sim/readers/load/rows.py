@@ -55,18 +55,18 @@ class LoadFile(DatedFile):
     """The keys that say what the rows of a table of load mean."""
 
     unit: Literal["/s", "/min", "/h", "/d", "count", "counter", "request"] | None = None
-    """What a value is: a rate, the `count` of arrivals in its interval, or the reading of a
-    `counter` that only grows. With `request`, each row is one arrival. Default: what the cells, the
-    header or the format say. It is never guessed."""
+    """What each value represents: a rate, the `count` of arrivals in its interval, or the reading
+    of a monotonic `counter`. With `request`, each row is one arrival. Default: taken from the
+    cells, header or format, and never guessed."""
     repeated: Literal["sum", "mean"] | None = None
-    """How rows with the same time are combined. Default: they are refused."""
+    """How rows with the same timestamp are combined. Default: they are rejected."""
     interval_ns: Annotated[int, duration("1 ms", "366 d")] | None = None
-    """The time that a row stands for, or in which single requests are counted. Default: the usual
-    time between rows, or 1 s for requests."""
+    """The interval that each row covers, or the bin width for individual requests. Default: the
+    typical spacing of the rows, or 1 s for requests."""
     gaps: Literal["hold", "zero", "spread"] | None = None
-    """What happens where rows are missing: the rate before holds, there is no load, or the count
-    before is spread over the gap. Default: `zero` for CloudWatch and while other series have rows,
-    and else `hold`."""
+    """How to fill missing rows: hold the previous rate, assume no load, or spread the previous
+    count over the gap. Default: `zero` for CloudWatch and wherever other series have rows,
+    otherwise `hold`."""
 
 
 def is_cloudwatch(table: CellTable) -> bool:

@@ -24,16 +24,16 @@ _FOREVER_NS = 1 << 62
 
 @settings
 class LoadTable(LoadFile):
-    """Arrivals at the rates of a table with the columns `time` and `value`, or of an export from
-    Grafana, Prometheus, CloudWatch, Locust, JMeter or k6. A value is the load of all senders
-    together, and holds from its time to the next."""
+    """Arrival rates from a table with `time` and `value` columns, or from a Grafana, Prometheus,
+    CloudWatch, Locust, JMeter or k6 export. Each value is the total load of all senders, and
+    applies until the next timestamp."""
 
     kind: Literal["table"]
     end: Annotated[str, Text(60, what="a time")] | None = None
-    """The time in the table at which the window ends. A longer run repeats the window. Default: the
-    end of the table's last interval."""
+    """Timestamp in the table at which the window ends. A longer run repeats the window. Default:
+    the end of the table's last interval."""
     peak_nhz: Annotated[int, rate("0.001 /s", "10000000 /s")] | None = None
-    """Scales the window so that this is its highest rate. Default: the rates of the table."""
+    """Scales the window to this peak rate. Default: the table's own rates."""
     scale_micro: Annotated[int, decimal("0.000001", "1000000000")] | None = None
     """Factor by which all rates are multiplied, after `peak`. Default: 1."""
 

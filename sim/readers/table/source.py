@@ -12,31 +12,31 @@ from sim.text import CODE_PAGES
 
 @settings
 class TableFile:
-    """A table in a file. These keys are needed only where the file leaves a doubt."""
+    """A table in a file. These keys are needed only if the file is ambiguous."""
 
     file: Annotated[str, Text(300, what="the path of a table")]
     """Path of a CSV, TSV, JSON, Parquet or xlsx file, which may be gzipped. It is relative to the
-    working folder or else to the scenario file. In Python, it may be a data frame."""
+    working directory or else to the scenario file. In Python, it may be a data frame."""
     columns: dict[str, Annotated[str, Text(200)]] | None = None
-    """The header of the column for each role, or `none` if no column has it. Default: columns are
-    found by their usual names."""
+    """The column header for each role, or `none` if no column has that role. Default: columns are
+    recognised by their usual names."""
     units: dict[str, Annotated[str, Text(60, what="a unit")]] | None = None
     """The unit of a column, by its role or header, such as `{memory: GiB}`, or the meaning of a
-    word in the file, such as `{EUR: 1.08 USD}`. Default: what the cells and headers say."""
+    word in the file, such as `{EUR: 1.08 USD}`. Default: taken from the cells and headers."""
     where: Labels | None = None
     """Keeps the rows that have one of the given values in each named column. A value may also be
-    `not VALUE` or a comparison such as `"> 0"`, and `line` stands for a row's line. Default:
+    `not VALUE` or a comparison such as `"> 0"`, and `line` refers to a row's line number. Default:
     all rows."""
     totals: Literal["drop", "keep"] | None = None
-    """What happens to a row that may be either a total or data. Default: it is refused."""
+    """How to handle a row that could be either a total or data. Default: it is rejected."""
     partial: Annotated[bool, Flag()] | None = None
-    """Whether to accept a file that shows that it is only part of a longer list. Default: no."""
+    """Whether to accept a file that is evidently only part of a longer list. Default: no."""
     sheet: Annotated[str, Text(200)] | None = None
     """The sheet of a workbook, or the key of a JSON object, that holds the table. `a.b` is the key
     `b` inside `a`, and `a + b` joins two lists. Default: the only one with data."""
     decimal: Literal["point", "comma"] | None = None
-    """The decimal mark, for a file whose numbers all look like `1,234`. Default: the mark that the
-    numbers show."""
+    """The decimal mark, for a file whose numbers all look like `1,234`. Default: inferred from the
+    numbers."""
     encoding: Annotated[str, OneOf(tuple(CODE_PAGES), "code page")] | None = None
     """The code page of a file that is not Unicode text. Default: none."""
 

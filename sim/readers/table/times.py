@@ -52,15 +52,15 @@ class DatedFile(TableFile):
     """A table with time stamps, of which a run replays a window."""
 
     start: Annotated[str, Text(60, what="a time")] | None = None
-    """The time in the table at which the run starts, such as `2024-11-21 09:15`. Default: the first
-    time in the table."""
+    """Timestamp in the table at which the run starts, such as `2024-11-21 09:15`. Default: the
+    first timestamp."""
     speed_micro: Annotated[int, decimal("0.001", "1000000")] | None = None
-    """Seconds of the table that pass in one simulated second. Default: 1."""
+    """Seconds of table time per simulated second. Default: 1."""
     time_zone: Annotated[str, Text(60, what="a time zone")] | None = None
-    """Time zone of the times that name none, such as `Europe/Berlin` or `UTC+1`. Default: the zone
+    """Time zone of timestamps that have none, such as `Europe/Berlin` or `UTC+1`. Default: the zone
     in the header, or else UTC."""
     dates: Literal["day_first", "month_first"] | None = None
-    """How to read a date like `01/02/2024`. Default: as the other dates of the table show."""
+    """How to read a date like `01/02/2024`. Default: inferred from the table's other dates."""
 
     def simulated_ns(self, elapsed_ns: int) -> int:
         """Return the simulated time for a time in the table that is counted from `start`."""

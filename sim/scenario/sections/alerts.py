@@ -104,7 +104,7 @@ class Alerts:
     changes: tuple[AlertChange, ...] = ()
     """Changes to built-in rules."""
     rules: tuple[AlertRule, ...] = ()
-    """Rules of your own, in addition to the built-in ones."""
+    """Custom rules, in addition to the built-in ones."""
 
 
 def block_interval_ns(consensus: Consensus, protocol: Protocol) -> int:

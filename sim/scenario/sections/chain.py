@@ -56,7 +56,7 @@ Offence: TypeAlias = Literal[
 
 @settings
 class Coordinates:
-    """Location of a region that the scenario defines. Latencies are fitted from distances."""
+    """Location of a custom region. Its latencies are estimated from distance."""
 
     latitude_microdegrees: Annotated[int, decimal("-90", "90")]
     """Latitude in degrees north."""
@@ -71,14 +71,14 @@ class NetworkSettings:
     bandwidth_bits_per_s: Annotated[int, bandwidth("1 Mbit/s", "1 Tbit/s")] = 10 * 10**9
     """Bandwidth of each validator's uplink, and of its downlink."""
     flow_limit_bits_per_s: Annotated[int, bandwidth("1 Mbit/s", "1 Tbit/s")] = 5 * 10**9
-    """Largest bandwidth of one flow between two validators. The default is the limit of EC2 between
+    """Maximum bandwidth of a single flow between two validators. The default is EC2's limit between
     placement groups."""
     consensus_share_ppm: Annotated[int, share("1 %", "99 %")] = 500_000
-    """Share of each uplink and downlink that is reserved for consensus. Agents' traffic has the
+    """Share of each uplink and downlink that is reserved for consensus. Agent traffic gets the
     rest."""
     dissemination_share_ppm: Annotated[int, share("1 %", "99 %")] = 500_000
-    """Share of the agents' bandwidth that is reserved for transaction batches. Agents' messages
-    have the rest."""
+    """Share of the agents' bandwidth that is reserved for transaction batches. Agent messages get
+    the rest."""
     lanes: Literal["isolated", "shared"] = "isolated"
     """How the lanes (traffic classes) divide a link. With `isolated`, each has only its reserved
     share. With `shared`, each may also use bandwidth that the other left unused in the previous 100
@@ -86,20 +86,20 @@ class NetworkSettings:
     sending: Literal["at_once", "in_turn", "by_stake"] | None = None
     """How a validator sends to several peers. With `at_once`, its connections share the uplink
     fairly, as with TCP, so the copies of a broadcast finish together. With `in_turn`, it sends one
-    message at a time, to the peers in a random order. `by_stake` is `in_turn`, but a consensus
-    message for all validators goes to those with the most stake first. Default: `at_once`."""
+    message at a time, to the peers in a random order. `by_stake` is like `in_turn`, but consensus
+    broadcasts go to the validators with the most stake first. Default: `at_once`."""
     loss_ppb: Annotated[int, probability("0 %", "50 %")] = 10_000
-    """Probability that a packet of 1,460 bytes is lost (assumption: 1e-5 on cloud backbones). A
+    """Probability that a 1,460-byte packet is lost (assumption: 1e-5 on cloud backbones). A
     consensus message that loses a packet arrives at least one round trip later. An agent's message
-    between gateways counts as one packet, and is lost with it."""
+    between gateways counts as a single packet, so it is lost if that packet is."""
     connections: ConnectionSettings | None = None
-    """What TCP or QUIC does in trouble: retransmission, reconnecting, slow start and congestion
-    control. Default: none of these."""
+    """TCP or QUIC behaviour: retransmission, reconnection, slow start and congestion control.
+    Default: none of these."""
     rules: tuple[Rule, ...] = ()
-    """Rules that delay, drop or change messages on some links. Of these rules, the first that
-    matches decides; faults act on top of it."""
+    """Rules that delay, drop or change messages on some links. The first matching rule applies, and
+    faults act on top of it."""
     regions: dict[str, Coordinates] = field(default_factory=dict)
-    """Regions that the scenario defines in addition to the known cloud regions, by name."""
+    """Custom regions by name, in addition to the built-in cloud regions."""
     delays: Delays = REGIONAL
     """How the delay of a message between two nodes is modelled. The last mile between an agent and
     its gateway is `agents.access`."""
@@ -107,28 +107,28 @@ class NetworkSettings:
 
 @settings
 class LeaderReputation:
-    """A leader whose turn has failed loses its next turns, as in Aptos and HammerHead. The DAGs
-    skip those without recent blocks."""
+    """A leader whose turn has failed loses its next turns, as in Aptos and HammerHead. DAG
+    protocols skip leaders without recent blocks."""
 
     blocks: Annotated[int, Count(1, 1_000)] = 5
     """How long a failure is remembered. In the main protocol, the leader loses about 20 times this
-    many of its own turns. In a DAG protocol, a leader needs a final block in one of this many
-    rounds. The other baselines have no use for this key."""
+    many of its own turns. In a DAG protocol, a leader needs a final block within this many rounds.
+    The other baselines ignore this key."""
 
 
 @settings
 class FairQueueing:
-    """A busy validator gives each member a share of its CPU time and links. Half of a share follows
-    the member's stake, and the other half is the same for all."""
+    """A busy validator gives each member a share of its CPU time and links. Half of the capacity is
+    divided by stake, and the other half equally."""
 
     stakeless_ppm: Annotated[int, share("0.01 %", "50 %")] = 10_000
-    """The share of all peers together that are not members of the epoch."""
+    """Combined share of all peers that are not members in the current epoch."""
     members_first: Annotated[bool, Flag()] | None = None
     """Whether a validator sends a broadcast to the members first, and then to the other peers that
-    own `ledger.min_stake`. Peers that own less must ask for blocks. Default: `false`, so all peers
-    get it at once."""
+    hold at least `ledger.min_stake`. Peers with less must request blocks. Default: `false`, so all
+    peers get it at once."""
     small_stakes_last: bool | None = None
-    """The earlier name of `members_first`. Default: `false`."""
+    """Former name of `members_first`. Default: `false`."""
 
 
 @settings
@@ -152,12 +152,12 @@ class Consensus:
     """View timers, block sizes and dissemination."""
 
     timer_base_ns: Annotated[int, duration("1 ms", "1 h")] = _DEFAULTS.timer_base_ns
-    """How long validators wait for a view to make progress, if the previous view did."""
+    """View timeout after a view that made progress."""
     timer_backoff_ppm: Annotated[int, decimal("1", "10")] = _DEFAULTS.timer_backoff_ppm
     """Factor by which the view timer grows with each view without progress (a bare number:
     `1.5`)."""
     timer_max_ns: Annotated[int, duration("1 ms", "1 d")] | None = None
-    """Upper limit of the view timer. It must exceed the time that a view takes on the slowest links
+    """Upper bound on the view timer. It must exceed the time that a view takes on the slowest links
     in use. Default: 4 times `timer_base`."""
     min_block_interval_ns: Annotated[int, duration("0 s", "1 h")] = _DEFAULTS.min_block_interval_ns
     """Minimum time from when a leader receives a block until it proposes the next one. Blocks are
@@ -167,71 +167,72 @@ class Consensus:
     """Number of blocks in an epoch. Weights, membership and the quorum level change only between
     epochs."""
     leader: Literal["weighted", "round_robin", "shuffled"] = "weighted"
-    """How the leader of a view is chosen. `weighted` draws it at random by voting weight.
-    `round_robin` takes the validators in turn, beginning region by region. The main protocol then
-    draws a new order after every second rotation, since a fixed one might never have three working
-    leaders in a row. `shuffled` takes them in turn in a random order that is fixed for an epoch, as
-    sorted public keys would be."""
+    """How the leader of a view is chosen. `weighted` samples it by voting weight. `round_robin`
+    rotates through the validators, initially region by region. The main protocol then reshuffles
+    after every second rotation, since a fixed order might never have three working leaders in a
+    row. `shuffled` rotates in a random order that is fixed for an epoch, as sorted public keys
+    would be."""
     first_leader: Selection | None = None
-    """Only schedules of leaders that begin with one of these validators are drawn. It matters where
-    a leader stays until it fails, as in PBFT. The main protocol does not support it. Default: any
+    """Restricts the leader schedule to start with one of these validators. This matters where a
+    leader stays until it fails, as in PBFT. The main protocol does not support it. Default: any
     validator may lead first."""
     leader_reputation: LeaderReputation | None = None
-    """Validators skip a leader whose turn has failed, and substitutes lead in its place. In the
-    main protocol, a vote then also goes to its block's proposer, so that a failed turn costs one
-    view. `{}` selects the defaults. Default: every member leads, as we read the status document."""
+    """Replaces a leader whose turn has failed with substitutes. In the main protocol, a vote then
+    also goes to its block's proposer, so that a failed turn costs one view. `{}` selects the
+    defaults. Default: every member leads, following our reading of the status document."""
     leader_seed: Literal["block", "vrf"] | None = None
-    """What seeds the leaders of an epoch. `block` is the id of the previous epoch's last block,
+    """Seed of each epoch's leader schedule. `block` is the id of the previous epoch's last block,
     which its proposer can grind. `vrf` is the output of the members' threshold verifiable random
-    function, which nobody can vary. The leaders are then drawn by the previous epoch's weights,
-    which are older than that seed. Default: `block`."""
+    function, which nobody can bias. Leaders are then sampled using the previous epoch's weights,
+    which predate that seed. Default: `block`."""
     stable_from_ns: Annotated[int, duration("0 s", "365 d")] | None = None
-    """Time from which the network is stable: all faults have ended, honest validators have caught
-    up, and a message takes at most a sixteenth of `timer_base`. Attacks may go on. The invariant
-    `bounded_waits` then checks the bounds of the argument for liveness. Under `leader_reputation`,
-    `chain_quality` checks the honest leaders' share of the blocks. Default: not checked."""
+    """Global stabilisation time (GST), after which all faults have ended, honest validators have
+    caught up, and a message takes at most a sixteenth of `timer_base`. Attacks may continue. The
+    `bounded_waits` invariant then checks the bounds of the liveness argument. Under
+    `leader_reputation`, `chain_quality` checks the honest leaders' share of the blocks. Default:
+    not checked."""
     ask_to_return: bool | None = None
-    """Whether a jailed validator submits `unjail` by itself once it has served its term. Default:
-    it stays in jail until `operations` has such an entry for it."""
+    """Whether a jailed validator submits `unjail` automatically once it has served its term.
+    Default: it stays jailed until an entry in `operations` unjails it."""
     late_vote_leaders: Annotated[int, Count(0, 100)] = _DEFAULTS.late_vote_leaders
     """Number of upcoming leaders to which a late vote is sent, so that it still counts as
     attendance."""
     max_block_transactions: Annotated[int, Count(1, 10**9)] = _DEFAULTS.max_block_transactions
-    """Maximum number of agents' transactions in a block."""
+    """Maximum number of agent transactions in a block."""
     max_block_size_bytes: Annotated[int, size("1 B", "1000 GB")] | None = None
     """Maximum size of the transactions in a block, whether it contains them or refers to their
-    batches. Its header, votes and certificates do not count. A scenario is refused if one
-    transaction, or one batch of agents, can be larger. Default: no limit."""
+    batches. The block's header, votes and certificates do not count. A scenario is rejected if a
+    single transaction or agent batch could exceed this size. Default: no limit."""
     max_block_refs: Annotated[int, Count(1, 10**6)] = _DEFAULTS.max_block_refs
     """Maximum number of payload references in a block."""
     max_block_operations: Annotated[int, Count(1, 10_000)] = _DEFAULTS.max_block_operations
     """Maximum number of validator operations in a block."""
     max_block_evidence: Annotated[int, Count(1, 10_000)] = _DEFAULTS.max_block_evidence
-    """Maximum number of proofs of offences in a block."""
+    """Maximum number of pieces of evidence in a block."""
     max_block_attendance: Annotated[int, Count(0, 10_000)] = _DEFAULTS.max_block_attendance
     """Maximum number of late votes in a block."""
     mempool_refs: Annotated[int, Count(1, 10**7)] = _DEFAULTS.mempool_refs
-    """Maximum number of payload references in a validator's mempool. Further ones are rejected, and
-    the reason is recorded."""
+    """Maximum number of payload references in a validator's mempool. Additional references are
+    rejected, and the reason is recorded."""
     mempool_operations: Annotated[int, Count(1, 10**6)] = _DEFAULTS.mempool_operations
     """Maximum number of validator operations in a validator's mempool."""
     sync_blocks: Annotated[int, Count(1, 10_000)] = _DEFAULTS.sync_blocks
-    """Maximum number of blocks in one answer to a validator that is behind."""
+    """Maximum number of blocks in one sync response to a lagging validator."""
     store_blocks: Annotated[int, Count(16, 10**6)] = _DEFAULTS.store_blocks
-    """Number of final blocks that a validator keeps for validators that are behind. A validator
-    that needs older blocks fetches a snapshot instead. As many epoch proofs are kept for that."""
+    """Number of final blocks that a validator keeps for lagging peers. A validator that needs older
+    blocks fetches a snapshot instead. The same number of epoch proofs is kept for snapshot sync."""
     state_sync: StateSyncSettings | None = None
     """How a validator rejoins if it is more than `store_blocks` behind. Default: it fetches a
-    snapshot of the ledger and of the agents' registry."""
+    snapshot of the ledger and the agent registry."""
     peer_share_ppm: Annotated[int, share("1 %", "100 %")] | None = None
-    """The share of a validator's CPU time for consensus, and of its uplink, that one peer may use
-    beyond a burst. Further messages wait or are dropped. Default: 50 %."""
+    """Share of a validator's consensus CPU time and uplink that one peer may use beyond a burst.
+    Excess messages wait or are dropped. Default: 50 %."""
     fair_queueing: FairQueueing | None = None
-    """Shares a validator's CPU time and links among its peers by stake. Default: they are served in
-    the order of arrival."""
+    """Shares a validator's CPU time and links among its peers by stake. Default: first come, first
+    served."""
     shut_out_ns: Annotated[int, duration("1 ms", "1 d")] | None = None
-    """How long a validator ignores a peer that has sent it a forged or malformed message. Each
-    further offence doubles this, up to a day. Default: nobody is shut out."""
+    """How long a validator bans a peer that has sent it a forged or malformed message. Each further
+    offence doubles this, up to a day. Default: no peer is banned."""
     dissemination: Dissemination = Star()
     """How broadcasts reach all validators."""
     on_safety_violation: Literal["halt", "reconcile"] = "halt"
@@ -243,7 +244,7 @@ class Consensus:
     Default: the better branch always wins."""
     fork_choice: OwnRule | None = None
     """With `reconcile`, a subclass of `sim.ForkRule` that decides which branch is better. Default:
-    the longest, and among equally long ones the heaviest."""
+    the longest branch, with ties going to the heaviest."""
 
     @property
     def longest_timer_ns(self) -> int:
@@ -273,15 +274,16 @@ class Weights:
     """Maximum weight of one validator. The effective cap is at least 1 / n."""
     combine: Literal["additive", "stake_multiplied", "raw_scores"] = "additive"
     """`additive` adds the three shares. `stake_multiplied` multiplies stake by reputation and
-    uptime. `raw_scores` adds the share of the stake to reputation and uptime as scores from 0 to 1,
-    so the more members there are, the less stake decides."""
+    uptime. `raw_scores` adds the stake share to reputation and uptime as scores from 0 to 1, so
+    stake matters less as the membership grows."""
     min_uptime_ppm: Annotated[int, share()] | None = None
-    """Uptime below which a validator has no weight and no vote. It then counts as present until it
-    is back at this limit. If fewer than four could vote, the weights stay. Default: no limit."""
+    """Uptime below which a validator has no weight and no vote. It then counts as present until its
+    uptime recovers. If fewer than four could vote, weights are left unchanged. Default: no
+    limit."""
     one_vote_each: Annotated[bool, Flag()] | None = None
-    """Count the quorum in nodes: all validators whose weight is above 0 get the same weight, in
-    certificates and in the draw of leaders. Under `ledger.max_join`, a newcomer reaches that weight
-    in steps. Default: `false`."""
+    """Count quorums by node: all validators whose weight is above 0 get the same weight, in
+    certificates and in leader selection. Under `ledger.max_join`, a newcomer reaches that weight in
+    steps. Default: `false`."""
     rule: OwnRule | None = None
     """A subclass of `sim.WeightRule` that replaces the three shares, `combine` and `one_vote_each`.
     `cap` and `min_uptime` still apply. Default: the built-in formula."""
@@ -292,13 +294,13 @@ Thresholds: TypeAlias = tuple[Annotated[int, share()], ...]
 
 @settings
 class Stability:
-    """A score of stability, which is the mean of the members' uptime and of a score for latency."""
+    """A stability score, which averages the members' uptime and a latency score."""
 
     latency_ns: Annotated[int, duration("0 s", "1 h")] = 100_000_000
     """The mean latency that validators assume, since the chain records none. It scores 100 % below
     100 ms, 80 % below 500 ms, and otherwise 50 %."""
     below_ppm: Thresholds = (900_000, 700_000)
-    """Scores below which the quorum rises to level 1, to level 2 and so on."""
+    """Score thresholds below which the quorum rises to level 1, level 2 and so on."""
 
 
 @settings
@@ -320,35 +322,34 @@ class Quorum:
     window_epochs: Annotated[int, Count(1, 1_000)] = 2
     """Number of past epochs over which the thresholds are evaluated."""
     cooldown_epochs: Annotated[int, Count(1, 1_000)] = 2
-    """Minimum number of epochs between a change of level and a step down."""
+    """Minimum number of epochs between a level change and a step down."""
     byzantine_ppm: Thresholds = (10_000, 50_000)
-    """Shares of weight proven Byzantine, summed over the window, that call for level 1 and for
-    level 2."""
+    """Thresholds for levels 1 and 2 on the share of weight proven Byzantine, summed over the
+    window."""
     timeouts_per_block_ppm: tuple[Annotated[int, decimal("0", "1000")], ...] = (200_000, 500_000)
-    """Numbers of timeouts per committed block, over the window, that call for level 1 and for level
-    2."""
+    """Thresholds for levels 1 and 2 on the number of timeouts per committed block in the window."""
     missed_ppm: Thresholds = (100_000, 200_000)
-    """Shares of weight that did not vote, averaged over the window, that call for level 1 and for
-    level 2."""
+    """Thresholds for levels 1 and 2 on the share of weight that did not vote, averaged over the
+    window."""
     liveness_guard: Annotated[bool, Flag()] = False
     """Raise the level only if the weight that is neither proven Byzantine nor missing can still
     reach the higher quorum."""
     guard_margin_ppm: Annotated[int, share()] = 20_000
-    """Share of the weight that the liveness guard requires in addition to the higher quorum."""
+    """Share of the weight that the liveness guard requires as headroom above the higher quorum."""
     window_ns: Period | None = None
-    """The window as a time, which `ledger.block_time` converts. Default: `window_epochs`."""
+    """The window as a time, converted by `ledger.block_time`. Default: `window_epochs`."""
     cooldown_ns: Period | None = None
-    """The cooldown as a time, which `ledger.block_time` converts. Default: `cooldown_epochs`."""
+    """The cooldown as a time, converted by `ledger.block_time`. Default: `cooldown_epochs`."""
     distinct_offenders: Annotated[bool, Flag()] | None = None
-    """Compare `byzantine` with the number of validators convicted by evidence of an offence that
-    lies within the window, as a share of all who are members or such offenders. Each counts once,
-    whatever its weight. Default: `false`."""
+    """Apply the `byzantine` thresholds to a head count instead of weight: the validators convicted
+    of an offence within the window, each counted once, as a share of all members and such
+    offenders. Default: `false`."""
     stability: Stability | None = None
-    """Judge the network by a score of stability, in place of `timeouts_per_block` and `missed`.
-    `{}` selects the defaults. Default: no score."""
+    """Use a stability score instead of `timeouts_per_block` and `missed`. `{}` selects the
+    defaults. Default: no score."""
     direct_fall: Annotated[bool, Flag()] | None = None
-    """After the cooldown, fall to the level that is called for, and not by one step. Default:
-    `false`."""
+    """After the cooldown, drop straight to the target level instead of one level at a time.
+    Default: `false`."""
 
     @property
     def levels_ppm(self) -> tuple[int, ...]:
@@ -368,36 +369,36 @@ class Quorum:
 
 @settings
 class Slash:
-    """Share of an offender's stake that is burned, for each offence."""
+    """Share of an offender's stake that is slashed for each offence."""
 
     double_vote_ppm: Annotated[int, share()] = 50_000
-    """Share burned for two votes in one view. The default is `slash_fraction_double_sign` of the
-    Cosmos SDK."""
+    """Share slashed for two votes in one view. The default is the Cosmos SDK's
+    `slash_fraction_double_sign`."""
     double_proposal_ppm: Annotated[int, share()] = 50_000
-    """Share burned for proposing two blocks in one view."""
+    """Share slashed for proposing two blocks in one view."""
     stale_timeout_ppm: Annotated[int, share()] = 50_000
-    """Share burned for a timeout that hides a certificate on which its signer had voted."""
+    """Share slashed for a timeout that hides a certificate on which its signer had voted."""
     tc_rule_ppm: Annotated[int, share()] = 50_000
-    """Share burned for a vote that breaks the rule of the timeout certificate."""
+    """Share slashed for a vote that breaks the timeout certificate rule."""
     downtime_ppm: Annotated[int, share()] = 10_000
-    """Share burned for signing less than `min_signed` of an epoch's blocks. The default is
-    `slash_fraction_downtime` of the Cosmos SDK."""
+    """Share slashed for signing less than `min_signed` of an epoch's blocks. The default is the
+    Cosmos SDK's `slash_fraction_downtime`."""
 
 
 @settings
 class Penalties:
-    """Reputation that is subtracted, for each offence."""
+    """Reputation penalty for each offence."""
 
     double_vote_ppm: Annotated[int, share()] = 0
-    """Subtracted for two votes in one view."""
+    """Penalty for two votes in one view."""
     double_proposal_ppm: Annotated[int, share()] = 0
-    """Subtracted for proposing two blocks in one view."""
+    """Penalty for proposing two blocks in one view."""
     stale_timeout_ppm: Annotated[int, share()] = 0
-    """Subtracted for a timeout that hides a certificate on which its signer had voted."""
+    """Penalty for a timeout that hides a certificate on which its signer had voted."""
     tc_rule_ppm: Annotated[int, share()] = 0
-    """Subtracted for a vote that breaks the rule of the timeout certificate."""
+    """Penalty for a vote that breaks the timeout certificate rule."""
     downtime_ppm: Annotated[int, share()] = 0
-    """Subtracted for signing less than `ledger.min_signed` of an epoch's blocks."""
+    """Penalty for signing less than `ledger.min_signed` of an epoch's blocks."""
 
 
 @settings
@@ -407,17 +408,17 @@ class Reputation:
     prior_ppm: Annotated[int, share()] = 500_000
     """Score toward which an inactive validator's reputation decays."""
     half_life_epochs: Annotated[int, Count(1, 100_000)] = 8
-    """Number of epochs in which half of the distance to `prior` is lost."""
+    """Half-life of the decay towards `prior`, in epochs."""
     floor_ppm: Annotated[int, share()] = 10_000
     """Lowest reputation that a validator can have."""
     ceiling_ppm: Annotated[int, share()] = 1_000_000
     """Highest reputation that a validator can have."""
     attendance_gain_ppm: Annotated[int, share()] = 20_000
-    """Reputation gained by a validator that voted on all blocks of the epoch, and in proportion if
-    it voted on some. The default is an assumption."""
+    """Reputation gained for voting on every block of an epoch, prorated for partial attendance. The
+    default is an assumption."""
     absence_loss_ppm: Annotated[int, share()] = 40_000
-    """Reputation lost by a validator that voted on no block of the epoch, and in proportion if it
-    missed some. The default is an assumption."""
+    """Reputation lost for missing every vote of an epoch, prorated for partial absence. The default
+    is an assumption."""
     proposal_gain_ppm: Annotated[int, share()] = 1_000
     """Reputation gained for each committed proposal. The default is an assumption."""
     offence_loss_ppm: Annotated[int, share()] = 500_000
@@ -426,14 +427,14 @@ class Reputation:
     vote_gain_ppm: Annotated[int, share()] | None = None
     """Reputation gained for each vote that counts as attendance. Default: none."""
     penalties: Penalties | None = None
-    """Amounts that offences subtract from the score, after `offence_loss`. Default: none."""
+    """Fixed reputation penalties for offences, applied after `offence_loss`. Default: none."""
     half_life_ns: Period | None = None
-    """The half-life as a time, which `ledger.block_time` converts. Default: `half_life_epochs`."""
+    """The half-life as a time, converted by `ledger.block_time`. Default: `half_life_epochs`."""
 
 
 @settings
 class LedgerSettings:
-    """Rules of stake and reputation."""
+    """Staking and reputation rules."""
 
     min_stake: Annotated[int, Count(1, 10**15)] = 100_000
     """Minimum stake of a member, in stake units."""
@@ -441,44 +442,43 @@ class LedgerSettings:
     """Maximum stake of a validator. An operation that would exceed it has no effect. Default: no
     limit."""
     block_time_ns: Annotated[int, duration("1 ms", "1 h")] | None = None
-    """The time that one block stands for in `unbonding`, `reputation.half_life`, `quorum.window`
-    and `quorum.cooldown`. The chain has no clock, so these are rounded up to whole epochs, and last
-    longer if blocks are slower. Default: none, and no such period may be stated."""
+    """Nominal block time, used to convert `unbonding`, `reputation.half_life`, `quorum.window` and
+    `quorum.cooldown`. The chain has no clock, so these periods are rounded up to whole epochs, and
+    last longer if blocks are slower. Default: none, in which case these keys cannot be set."""
     max_seats: Annotated[int, Count(4, MAX_VALIDATORS)] | None = None
-    """Maximum number of members. In each epoch the largest stakes get the seats, and among equal
-    stakes a member keeps its own. Default: no limit, as we read the status document."""
+    """Maximum number of members. In each epoch the largest stakes get the seats, and incumbents win
+    ties. Default: no limit, following our reading of the status document."""
     max_join_ppm: Annotated[int, share("0.01 %", "100 %")] | None = None
-    """Maximum share of the voting weight that newcomers and other validators may gain in one epoch,
-    all together. A larger change is spread over several epochs. Default: no limit, as we read the
+    """Maximum total share of voting weight that new and existing validators may gain in one epoch.
+    A larger change is spread over several epochs. Default: no limit, following our reading of the
     status document."""
     unbonding_epochs: Epochs = 4
-    """Number of epochs until unbonded stake is free. Until then it can be slashed."""
+    """Number of epochs until unbonded stake is released. Until then it can be slashed."""
     unbonding_ns: Period | None = None
-    """The unbonding period as a time, which `block_time` converts. It counts from the start of the
-    epoch of the request. Default: `unbonding_epochs`."""
+    """The unbonding period as a time, converted by `block_time` and counted from the start of the
+    epoch in which unbonding was requested. Default: `unbonding_epochs`."""
     jail_epochs: Annotated[int, Count(0, 100_000)] = 2
     """Number of epochs before a jailed validator may return. With 0, only `tombstone` jails."""
     slash: Slash = Slash()
-    """Share of the stake that is burned, for each offence."""
+    """Share of the stake that is slashed for each offence."""
     correlation_multiplier: Annotated[int, Count(0, 100)] = 3
-    """Makes correlated offences cost more. Each offender also loses a share of its stake that is
-    this factor times the share of all stake convicted within `correlation_epochs`. The default is
-    that of Ethereum."""
+    """Makes correlated offences cost more. Each offender is also slashed by this factor times the
+    share of all stake convicted within `correlation_epochs`. The default is Ethereum's."""
     correlation_epochs: Epochs = 4
     """Number of epochs within which offences count as simultaneous."""
     min_signed_ppm: Annotated[int, share()] = 0
-    """Share of an epoch's blocks that a validator must sign; less is downtime (Cosmos SDK: 50 %).
-    `0 %` turns the rule off."""
+    """Share of an epoch's blocks that a validator must sign to avoid a downtime offence (Cosmos
+    SDK: 50 %). `0 %` turns the rule off."""
     downtime_epochs: Annotated[int, Count(1, 10_000)] | None = None
-    """Number of consecutive epochs below `min_signed` after which a validator is punished. In a
-    single short epoch, faulty leaders can deny an honest validator most of its credits. Default:
-    1."""
+    """Number of consecutive epochs below `min_signed` after which a validator is penalised. In a
+    single short epoch, faulty leaders can deny an honest validator most of its attendance credit.
+    Default: 1."""
     max_downtime_loss_ppm: Annotated[int, share()] | None = None
-    """Largest share of the stake that downtime may take out of the vote, by jail and by all its
-    penalties so far. Beyond it, absent members are not punished. Faulty leaders can make honest
-    members look absent, and gain weight from each loss. Default: no limit."""
+    """Maximum share of stake that downtime may remove from voting, through jailing and cumulative
+    slashing. Beyond it, absent members are not penalised. Otherwise, faulty leaders can gain weight
+    by making honest members look absent. Default: no limit."""
     tombstone: tuple[Offence, ...] = ("double_vote", "double_proposal")
-    """Offences after which a validator is jailed forever (Cosmos SDK v0.53: double signing)."""
+    """Offences after which a validator is jailed permanently (Cosmos SDK v0.53: double signing)."""
     uptime_gain_ppm: Annotated[int, share("0.01 %", "100 %")] = 250_000
     """Weight of the latest epoch in the moving average of uptime (assumption)."""
     reputation: Reputation = Reputation()
@@ -493,8 +493,8 @@ class OperationSettings:
     """`register` makes a candidate a member, `top_up` adds stake, `unbond` withdraws stake, and
     `unjail` asks to return from jail."""
     validator: ValidatorIndex
-    """Number of the validator. Those under `validators.candidates`, which may join later, are
-    numbered after the genesis validators."""
+    """Validator id. The `validators.candidates`, which may join later, are numbered after the
+    genesis validators."""
     amount: Annotated[int, Count(0, 10**15)] = 0
     """Amount of stake, in stake units. It is required for every operation except `unjail`."""
     at_ns: Instant
@@ -508,11 +508,11 @@ class Crypto:
     signatures: Literal["modelled", "real"] = "modelled"
     """`modelled` simulates sizes and costs only. `real` signs and verifies every message."""
     suite: Literal["pqcrypto", "pycryptodome"] = "pycryptodome"
-    """Library that signs when signatures are real. It also selects the costs in a file that has
-    those of several suites."""
+    """Signing library for real signatures. It also selects the suite in a cost file that covers
+    several."""
     costs: Annotated[str, Text(200, what="a cost table or a path to one")] = "pycryptodome"
     """The simulated CPU time of signing, verifying and hashing: the name of a built-in cost table,
     or the path of a file written by `creto-sim calibrate`, relative to the working folder or else
-    to the scenario file. The default is the faster of the two suites that are checked against test
-    vectors, with 0.48 ms to sign and 0.16 ms to verify on one Zen 5 core. `pqcrypto`, an
-    unoptimised reference, takes 13.3 ms and 0.26 ms."""
+    to the scenario file. The default is the faster of the two suites checked against test vectors,
+    which signs in 0.48 ms and verifies in 0.16 ms on one Zen 5 core. `pqcrypto`, an unoptimised
+    reference, takes 13.3 ms and 0.26 ms."""

@@ -167,7 +167,7 @@ class LivenessBound:
     """The bound within which the network must commit in order to count as live."""
 
     commit_within_ns: Annotated[int, duration("1 ms", "1 d")]
-    """Longest allowed time without a commit. Time under faults and attacks counts too."""
+    """Longest allowed time without a commit. Time during faults and attacks counts too."""
     after_ns: Annotated[int, duration("0 s", "365 d")] | None = None
     """Time from which the bound applies, such as the end of a partition. Default: the start of the
     run."""
@@ -183,7 +183,7 @@ class LivenessCheck:
 
 @settings
 class LevelCourse:
-    """Expected course of the quorum level. Levels are indices into `quorum.levels`."""
+    """Expected trajectory of the quorum level. Levels are indices into `quorum.levels`."""
 
     reached: Annotated[int, Count(0, MOST_LEVELS - 1)] | None = None
     """At least one epoch must run at this level or above. Default: not checked."""
@@ -252,8 +252,8 @@ class ShareCheck:
 
     metric: Annotated[str, OneOf((*SHARE_METRICS, *UTILISATIONS), "metric")]
     """Name of the metric, without its unit suffix `_ns` or `_ppm`. `utilisation` is the sustained
-    utilisation of the busiest link, CPU or server of any validator, and `cpu_utilisation` and the
-    like are those of one kind."""
+    utilisation of the busiest link, CPU or server of any validator, and `cpu_utilisation` and
+    similar metrics cover one resource type."""
     at_least_ppm: Annotated[int, share()] | None = None
     """Smallest value that meets the expectation. Default: no lower bound."""
     at_most_ppm: Annotated[int, share()] | None = None
@@ -262,7 +262,7 @@ class ShareCheck:
     """Measure only the requests of this region's agents, or the bytes and utilisation of its
     validators. Default: all regions."""
     label: Labels | None = None
-    """Measure a utilisation only at the validators with these labels from `validators.file`, such
+    """Measure a utilisation only on the validators with these labels from `validators.file`, such
     as `{hoster: OVH}`. Default: all validators."""
 
 

@@ -22,31 +22,31 @@ _WIDE_OPEN = 1 << 40
 
 @settings
 class Retransmission:
-    """A connection keeps its messages while its link is blocked in either direction. It tries again
-    on a timer that doubles, so it resumes some time after the link has healed. A lost packet that
-    no other follows waits for that timer too."""
+    """A connection buffers its messages while its link is blocked in either direction, and retries
+    with exponential backoff, so it resumes only some time after the link heals. A lost packet with
+    no packet behind it (a tail loss) also waits for the retransmission timer."""
 
     min_timeout_ns: Annotated[int, duration("1 ms", "1 min")] = TIMEOUT_MARGIN_NS
-    """The first timeout is the round-trip time plus this. The default is that of Linux's TCP. For
+    """The first timeout is the round-trip time plus this value. The default matches Linux TCP. For
     QUIC, use its `max_ack_delay`, which is 25 ms by default."""
     max_timeout_ns: Annotated[int, duration("1 ms", "1 h")] = 120 * SECOND_NS
-    """The longest timeout. The default is that of Linux's `tcp_rto_max_ms`."""
+    """Maximum retransmission timeout. The default is Linux's `tcp_rto_max_ms`."""
     buffer_bytes: Annotated[int, size("1 B", "1 GiB")] = 4 << 20
-    """The send buffer. A connection carries at most this much per round trip, and a blocked one
-    that keeps this much loses further messages. The default is the maximum of Linux's
+    """Send buffer size. A connection carries at most this much per round trip, and a blocked
+    connection drops new messages once its buffer is full. The default is the maximum of Linux's
     `tcp_wmem`."""
 
 
 @settings
 class Reconnect:
-    """The application gives up a connection that gets no answer, loses the messages that it kept,
-    and dials again."""
+    """The application closes an unresponsive connection, discards its buffered messages and
+    reconnects."""
 
     give_up_after_ns: Annotated[int, duration("1 ms", "1 h")]
     """How long a message may go unacknowledged, as with `TCP_USER_TIMEOUT` or QUIC's idle
     timeout."""
     every_ns: Annotated[int, duration("1 ms", "1 h")] = SECOND_NS
-    """The time between two attempts to connect. An attempt that succeeds takes one round trip."""
+    """Interval between connection attempts. A successful attempt takes one round trip."""
 
 
 @settings
@@ -55,7 +55,7 @@ class SlowStart:
     window with each round trip."""
 
     initial_window: Annotated[int, Count(1, 10**6)] = 10
-    """The first window, in segments of 1,460 bytes. The default is that of Linux."""
+    """Initial congestion window, in 1,460-byte segments. The default matches Linux."""
     after_idle: Annotated[bool, Flag()] = True
     """Whether the window shrinks again while the connection is idle, as it does by default in Linux
     (`tcp_slow_start_after_idle`)."""
@@ -63,21 +63,21 @@ class SlowStart:
 
 @settings
 class ConnectionSettings:
-    """What the connections between validators do in trouble. Each part is off unless it is set."""
+    """Transport behaviour of connections between validators. Each feature is off unless set."""
 
     retransmission: Retransmission | None = None
-    """Keep messages during a partition, and send them again on a timer that doubles. `{}` selects
-    the values of Linux's TCP. Default: the messages are lost, and the link is usable as soon as it
+    """Buffer messages during a partition and retransmit them with exponential backoff. `{}` selects
+    the Linux TCP values. Default: the messages are lost, and the link is usable as soon as it
     heals."""
     reconnect: Reconnect | None = None
-    """Give up a connection and dial again. This also switches `retransmission` on. Default: a
-    connection never gives up."""
+    """Close unresponsive connections and reconnect. This also enables `retransmission`. Default:
+    connections never time out."""
     slow_start: SlowStart | None = None
-    """Start new and idle connections slowly. `{}` selects the values of Linux's TCP. Default: a
-    connection has its full rate at once."""
+    """Apply slow start to new and idle connections. `{}` selects the Linux TCP values. Default:
+    connections start at full rate."""
     congestion_control: Literal["cubic", "reno"] | None = None
     """The algorithm by which `network.loss` limits the rate of a connection. Linux's default is
-    `cubic`, and QUIC specifies `reno`. Default: loss limits no rate, much as with BBR."""
+    `cubic`, and QUIC specifies `reno`. Default: loss does not limit the rate, much as with BBR."""
 
     @property
     def backs_off(self) -> bool:

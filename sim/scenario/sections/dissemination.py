@@ -15,14 +15,14 @@ _CHUNK_BYTES = 1024
 
 @settings
 class Star:
-    """The leader sends each message to all validators itself."""
+    """The leader sends each message directly to all validators."""
 
     kind: Literal["star"] = "star"
 
 
 @settings
 class Tree:
-    """Messages travel along a tree, drawn anew for each message."""
+    """Messages travel along a random tree, resampled for each message."""
 
     kind: Literal["tree"]
     fanout: Annotated[int, Count(2, 1_000)]
@@ -31,7 +31,7 @@ class Tree:
 
 @settings
 class Gossip:
-    """Each validator forwards a message once, to peers drawn anew for each message."""
+    """Each validator forwards a message once, to random peers resampled for each message."""
 
     kind: Literal["gossip"]
     fanout: Annotated[int, Count(2, 1_000)]
@@ -40,22 +40,22 @@ class Gossip:
 
 @settings
 class Mesh:
-    """Every broadcast, votes too, floods a fixed graph of peers, which `fanout` or `graph` gives.
-    Link rules act on each hop."""
+    """All broadcasts, including votes, are flooded over a fixed peer graph given by `fanout` or
+    `graph`. Link rules act on each hop."""
 
     kind: Literal["mesh"]
     fanout: Annotated[int, Count(2, 1_000)] | None = None
     """Number of random peers to which each validator connects. About as many others connect to it.
-    Of a short message, only each validator's first copy is simulated. Default: `graph`."""
+    Only a validator's first copy of a short message is simulated. Default: `graph`."""
     graph: PeerSource | None = None
-    """A graph of peers with one node for each validator, from a file or a generator. Every hop is
-    simulated, also those of messages to one validator. Default: `fanout`."""
+    """A peer graph with one node for each validator, from a file or a generator. Every hop is
+    simulated, even for unicast messages. Default: `fanout`."""
     poll_ns: Annotated[int, duration("0 s", "1 min")] = 0
     """How often a validator checks which messages a peer lacks (CometBFT's
-    `peer_gossip_sleep_duration`). At each hop a message waits for a random part of it."""
+    `peer_gossip_sleep_duration`). Each hop delays a message by a random fraction of this."""
     flush_ns: Annotated[int, duration("0 s", "1 min")] = 0
-    """How often a busy connection is flushed (CometBFT's `flush_throttle_timeout`). At each hop a
-    message waits for a random part of it."""
+    """How often a busy connection is flushed (CometBFT's `flush_throttle_timeout`). Each hop delays
+    a message by a random fraction of this."""
 
 
 @settings
@@ -67,28 +67,28 @@ class Coded:
     chunks: Annotated[int, Count(2, 4_096)] = 64
     """Number of chunks of a slice, including the redundant ones."""
     redundancy_ppm: Annotated[int, decimal("1", "10")] = 2_000_000
-    """Size of all chunks as a multiple of the slice's size (a bare number). Any `chunks` divided by
-    `redundancy` of them, rounded up, rebuild the slice."""
+    """Total size of the chunks as a multiple of the slice size (a bare number). Any `chunks` /
+    `redundancy` chunks, rounded up, are enough to rebuild the slice."""
     slice_bytes: Annotated[int, size("1 KiB", "100 GB")] | None = None
-    """The largest size of a slice. A block needs all its slices, and a smaller block is coded as a
-    whole. Default: 32 KiB as in Rotor, or 1 KiB for each needed chunk if that is more."""
+    """Maximum slice size. A block needs all its slices, and a smaller block is encoded as a single
+    slice. Default: 32 KiB as in Rotor, or 1 KiB for each needed chunk if that is more."""
     signed: Literal["block", "slice"] | None = None
     """What the leader signs. With `slice`, every chunk carries a signature, as in Rotor. With
     `block`, all chunks of one relay share one. Default: `slice` for Alpenglow, else `block`."""
     relays: Literal["by_stake", "evenly"] = "by_stake"
-    """How the relays of each slice are drawn: by their stake at genesis, or with equal chances."""
+    """How each slice's relays are sampled: by genesis stake, or uniformly."""
     repair_after_ns: Annotated[int, duration("1 ms", "1 h")] = 200_000_000
-    """How long a validator that has too few chunks waits for another before it asks for a repair.
+    """How long a validator that has too few chunks waits for another before it requests a repair.
     The default is an assumption."""
     repairs: Annotated[int, Count(0, 100)] = 3
-    """Number of times that a validator asks for missing chunks: first the leader, then peers."""
+    """Number of times a validator requests missing chunks, from the leader first and then peers."""
     graph: PeerSource | None = None
-    """A graph of peers, as for a `mesh`. Each copy of a chunk takes the fastest path through it,
-    and votes and clients' batches flood it. Default: all validators are peers."""
+    """A peer graph, as for a `mesh`. Each copy of a chunk takes the fastest path through it, and
+    votes and client batches are flooded over it. Default: all validators are peers."""
     encode_ns: Annotated[int, duration("0 s", "10 s")] = 200_000
-    """CPU time to encode, per MiB of chunks. The default is that of reed-solomon-simd 3.1."""
+    """CPU time to encode, per MiB of chunks. The default corresponds to reed-solomon-simd 3.1."""
     decode_ns: Annotated[int, duration("0 s", "10 s")] = 650_000
-    """CPU time to decode, per MiB of chunks, beside 200 us for each slice. The default is that of
+    """CPU time to decode, per MiB of chunks, plus 200 us per slice. The default corresponds to
     reed-solomon-simd 3.1."""
 
     @property

@@ -22,7 +22,7 @@ class LockstepAction:
     round: Annotated[int, Count(1, 10**6)]
     """The round in which the deviation begins. The first round is 1."""
     node: Annotated[int, Count(0, 10**6)]
-    """Identity number of the validator."""
+    """Id of the validator."""
     does: Literal[
         "early",
         "hasty",
@@ -39,20 +39,19 @@ class LockstepAction:
         "flood",
     ]
     """With `early`, the validator's clock jumps to its next timer. With `hasty`, its timers expire
-    at the end of each round in which it receives a message, until `honest_from`. With
-    `bundles`, it takes in the signed messages of a round that have no block and nothing attached as
-    one retransmission, until `honest_from`. With
-    `oldest_first`, it handles the messages of each later round in the order of the certificates
-    that they carry. With `scripted`, a Byzantine validator stops running the protocol for good. It
-    sends only what `script` says, and the blocks that others ask it for. The other values are
-    Byzantine actions that last until `honest_from`. `twin` starts a second copy of the validator,
-    or gives it other `peers`. `invent` and `flood` act only in the main protocol."""
+    at the end of each round in which it receives a message, until `honest_from`. With `bundles`, it
+    treats a round's signed messages that carry no block or attachment as one retransmission, until
+    `honest_from`. With `oldest_first`, it handles the messages of each later round in the order of
+    the certificates that they carry. With `scripted`, a Byzantine validator stops running the
+    protocol permanently. It sends only what `script` specifies and the blocks that others request.
+    The other values are Byzantine actions that last until `honest_from`. `twin` starts a second
+    copy of the validator, or gives it other `peers`. `invent` and `flood` apply only to the main
+    protocol."""
     victim: Annotated[int, Count(0, 10**6)] | None = None
-    """Identity number of the validator against which `two_faced` or `withhold` is aimed. Other
-    actions have no victim."""
+    """Id of the validator that `two_faced` or `withhold` targets. Other actions have no victim."""
     peers: Validators | None = None
-    """The validators that exchange messages with the second copy, and not with the first. It is
-    required for `twin`. Default: none."""
+    """The validators that exchange messages with the second copy instead of the first. Required for
+    `twin`. Default: none."""
 
     @property
     def is_byzantine(self) -> bool:
@@ -66,9 +65,9 @@ class LockstepBatch:
     round: Annotated[int, Count(1, 10**6)]
     """The round in which the batch enters at its gateway."""
     gateway: Annotated[int, Count(0, 10**6)]
-    """Identity number of the validator at which it enters."""
+    """Id of the validator at which the batch enters."""
     withheld: bool = False
-    """Whether the gateway, which `byzantine` must list, gives the batch to nobody."""
+    """Whether the gateway, which `byzantine` must list, withholds the batch from everyone."""
 
 
 @settings
@@ -86,16 +85,16 @@ class Lockstep:
     """Round from which all validators behave honestly. Default: when the rounds end."""
     leaders: Validators | None = None
     """The leaders of turns 0, 1, 2 and so on, repeated for the whole run, in place of
-    `consensus.leader`. Not for the main protocol. Default: as `consensus.leader` says."""
+    `consensus.leader`. Unsupported in the main protocol. Default: `consensus.leader`."""
     byzantine: Validators | None = None
-    """The validators that `script` may make send false messages. The monitors do not check them.
-    Default: none."""
+    """The validators whose messages `script` may falsify. The monitors do not check them. Default:
+    none."""
     script: tuple[ScriptRule, ...] | None = None
     """A scripted attack: rules that drop, delay or falsify messages by phase, view and link.
     Default: none."""
     batches: tuple[LockstepBatch, ...] | None = None
-    """The transactions of the run. Not for the main protocol. Default: none, and a protocol that
-    waits for transactions proposes as if there were always some."""
+    """The transactions of the run. Not supported by the main protocol. Default: none, and a
+    protocol that waits for transactions proposes as if some were always pending."""
 
     @property
     def is_ever_busy(self) -> bool:

@@ -37,8 +37,8 @@ class PbftSettings:
     """Number of blocks between checkpoints. The primary stays within two such intervals of the last
     stable checkpoint. The default is an assumption."""
     empty_blocks: Annotated[bool, Flag()] | None = None
-    """Whether the primary proposes blocks while no transaction waits. With `false`, the chain is
-    idle then: no view timer runs, and the time counts as no gap between commits. Default: true."""
+    """Whether the primary proposes blocks with no transactions pending. With `false`, the chain
+    idles: no view timer runs, and idle time is not a commit gap. Default: true."""
     one_at_a_time: Annotated[bool, Flag()] | None = None
     """Whether the primary proposes a block only after it has committed the previous one, as in
     BFT-SMaRt. Default: false, so it proposes once the previous block is prepared."""
@@ -66,8 +66,8 @@ class TendermintSettings:
 
     kind: Literal["tendermint"]
     commit_wait_ns: Annotated[int, duration("0 s", "1 h")] | None = None
-    """Pause of every validator between a commit and the next height (CometBFT's `timeout_commit`).
-    Default: none."""
+    """How long each validator pauses between a commit and the next height (CometBFT's
+    `timeout_commit`). Default: none."""
 
 
 @settings
@@ -91,25 +91,25 @@ class AlpenglowSettings:
 
     kind: Literal["alpenglow"]
     window: Annotated[int, Count(1, 4)] | None = None
-    """Number of consecutive slots with the same leader. Default: 4, as in its authors' code."""
+    """Number of consecutive slots with the same leader. Default: 4, as in the authors' code."""
 
 
 @settings
 class AutobahnSettings:
-    """Autobahn, in which every validator has a lane of batches, and a block is a cut of them."""
+    """Autobahn, in which each validator has a lane of batches and a block is a cut across lanes."""
 
     kind: Literal["autobahn"]
     parallel_slots: Annotated[int, Count(1, 16)] | None = None
-    """Number of slots that may be undecided at once. Default: 4, as in its authors' runs."""
+    """Number of slots that may be undecided at once. Default: 4, as in the authors' runs."""
     optimistic_tips: Annotated[bool, Flag()] | None = None
     """Whether a cut includes cars that have no proof of availability yet. That saves two message
     delays, but voters must wait for those batches. Default: false."""
     fast_path_wait_ns: Annotated[int, duration("0 s", "1 h")] | None = None
-    """Time for which a leader with a quorum of votes waits for all the others. Keep it well below
-    `consensus.timer_base`. Default: 200 ms, as in its authors' run with a partition."""
+    """How long a leader that has a quorum waits for the remaining votes. Keep it well below
+    `consensus.timer_base`. Default: 200 ms, as in the authors' run with a partition."""
     car_size_bytes: Annotated[int, size("1 B", "1 GB")] | None = None
-    """A car names waiting batches until they have this size. A lane carries one car per round trip.
-    Default: 500 kB, the size of a batch in the paper."""
+    """A car references pending batches until they reach this size. A lane carries one car per round
+    trip. Default: 500 kB, the size of a batch in the paper."""
 
 
 GcDepth: TypeAlias = Annotated[int, Count(8, 64)]
@@ -127,11 +127,11 @@ class MysticetiSettings:
     round. The authors' code does not, and Byzantine validators can then delay commits. Default:
     true."""
     suspect_after: Annotated[int, Count(1, 16)] | None = None
-    """Number of rounds without a block after which validators stop waiting for a leader. It stands
-    for the broken connection by which the authors' code notices a crash. Default: they always wait
+    """Number of rounds without a block after which validators stop waiting for a leader. This
+    models how the authors' code detects a crash from a broken connection. Default: they always wait
     for `consensus.timer_base`."""
     gc_depth: GcDepth | None = None
-    """A commit leaves out blocks that are this many rounds below the previous commit, or half of
+    """A commit skips blocks that are this many rounds below the previous commit, or half of
     `consensus.store_blocks` if that is less. Default: 50."""
 
 
@@ -141,7 +141,7 @@ class BullsharkSettings:
 
     kind: Literal["bullshark"]
     gc_depth: GcDepth | None = None
-    """A commit leaves out blocks that are this many rounds below the previous commit, or half of
+    """A commit skips blocks that are this many rounds below the previous commit, or half of
     `consensus.store_blocks` if that is less. Default: 50."""
 
 
@@ -151,13 +151,13 @@ class TuskSettings:
 
     kind: Literal["tusk"]
     gc_depth: GcDepth | None = None
-    """A commit leaves out blocks that are this many rounds below the previous commit, or half of
+    """A commit skips blocks that are this many rounds below the previous commit, or half of
     `consensus.store_blocks` if that is less. Default: 50."""
 
 
 @settings
 class OwnProtocol:
-    """A protocol of your own: a subclass of `sim.protocol.rules.Rules`."""
+    """A custom protocol: a subclass of `sim.protocol.rules.Rules`."""
 
     kind: ClassName
     """The class, as `file.py:Class` with a path relative to the scenario file, or as
@@ -172,27 +172,27 @@ Command: TypeAlias = tuple[Annotated[str, Text(1_000, what="a word or a path")],
 
 @settings
 class ProgramTwin:
-    """What the second copy of a validator runs in the attack `twins`, so that it can lie."""
+    """What the second copy of a validator runs in the `twins` attack, so that it can lie."""
 
     command: Command | None = None
-    """Another program, such as a patched build. Default: that of the validators."""
+    """Another program, such as a patched build. Default: the validators' command."""
     settings: ClassSettings | None = None
-    """Settings that replace those of the validators. Default: none."""
+    """Settings that override the validators' settings. Default: none."""
 
 
 @settings
 class ProgramSettings:
-    """An external program in any language, which answers each event with its effects as JSON."""
+    """An external program in any language that responds to each event with its effects in JSON."""
 
     kind: Literal["program"]
     command: Command
-    """The program and its arguments, without a shell. It runs in a temporary folder with copies of
-    `files`. The program `python` is the Python that runs creto-sim."""
+    """The program and its arguments, without a shell. It runs in a temporary directory with copies
+    of `files`. The program `python` is the Python that runs creto-sim."""
     files: tuple[Annotated[str, Text(1_000, what="the path of a file")], ...] | None = None
     """The files that the command needs, such as its script or binary. A run keeps a copy of each.
     Default: none."""
     settings: ClassSettings | None = None
-    """Values that the program gets with each start of a validator. Default: none."""
+    """Values passed to the program whenever a validator starts. Default: none."""
     resilience: Annotated[int, Count(1, 12)] = 3
     """The total weight exceeds this multiple of f: 3 for n >= 3f + 1, and 2 for Raft. A
     transaction is confirmed once all but f have committed it."""
@@ -203,17 +203,17 @@ class ProgramSettings:
     """The time within which every message between honest validators must arrive for safety to
     hold. Default: no bound."""
     restarts: Annotated[bool, Flag()] = True
-    """Whether the program claims to keep its promises when a validator restarts."""
+    """Whether the program claims to keep its guarantees when a validator restarts."""
     ordered: Annotated[bool, Flag()] = False
-    """Whether the messages from one validator to another arrive in the order in which they were
-    sent, as over TCP. Faults can still lose some, or repeat them later."""
+    """Whether messages between two validators arrive in FIFO order, as over TCP. Faults can still
+    lose some, or repeat them later."""
     twin: ProgramTwin | None = None
-    """What the second copies in the attack `twins` run. Default: the same as the validators."""
+    """What the second copies in the `twins` attack run. Default: the same as the validators."""
     run_twice: Annotated[bool, Flag()] = True
-    """Whether a second process gets the same events, so that the run ends with an error at the
-    first reply that is not repeatable."""
+    """Whether a second process receives the same events, so that the run fails at the first
+    nondeterministic reply."""
     reply_within_ns: Annotated[int, duration("100 ms", "1 d")] = 30_000_000_000
-    """The wall-clock time that the program may take to start, and to answer an event."""
+    """Wall-clock time limit for the program to start, and to respond to each event."""
 
     def fault_model(self) -> FaultModel:
         """Return the faults that the program claims to tolerate."""
@@ -271,7 +271,7 @@ def is_foreign(protocol: Protocol) -> bool:
 
 @settings
 class OwnMonitor:
-    """An invariant of your own: a subclass of `sim.protocol.invariant.Invariant`."""
+    """A custom invariant: a subclass of `sim.protocol.invariant.Invariant`."""
 
     kind: ClassName
     """The class, as `file.py:Class` with a path relative to the scenario file, or as
@@ -283,18 +283,18 @@ class OwnMonitor:
 
 @settings
 class Tcp:
-    """A TCP connection between each pair of validators, with slow start at first and after idle
-    time."""
+    """A TCP connection between each pair of validators, with slow start on new and idle
+    connections."""
 
     initial_window: Annotated[int, Count(1, 10**6)] = 10
-    """Number of segments of 1,460 bytes that a new or idle connection sends in its first round
-    trip. The default is that of Linux."""
+    """Number of 1,460-byte segments that a new or idle connection sends in its first round trip.
+    The default matches Linux."""
     nagle: Annotated[bool, Flag()] = True
     """Whether the end of a batch waits for the next batch or an acknowledgement, as it does without
     `TCP_NODELAY`."""
     max_window_bytes: Annotated[int, size("1460 B", "1 GiB")] | None = None
-    """Most unacknowledged data on one connection, which therefore carries at most this much per
-    round trip. `fit` with `--cost window` finds it. Default: no limit."""
+    """Maximum unacknowledged data on one connection, which therefore carries at most this much per
+    round trip. `fit` with `--cost window` estimates it. Default: no limit."""
 
 
 @settings
@@ -313,7 +313,7 @@ class ClientBatches:
     thirds of the weight, or all that are up, have acknowledged it."""
     certificates: BatchCertificates | None = None
     """Leaders of the main protocol propose only the batches that a quorum has acknowledged, and
-    voters wait for no batch. Write `{}` for the defaults."""
+    voters never wait for a batch. `{}` selects the defaults."""
     tcp: Tcp | None = None
     """A model of TCP that delays batches at their sender. Default: only the bandwidth delays
     them."""
@@ -324,51 +324,50 @@ CpuTime: TypeAlias = Annotated[int, duration("0 s", "10 s")]
 
 @settings
 class ClientCosts:
-    """The CPU time that a transaction takes on one core. The workers of `validators.workers.agents`
+    """The CPU time that a transaction takes on one core. The `validators.workers.agents` workers
     receive, verify, hash and store it. `creto-sim fit` adjusts these costs to measurements."""
 
     receive_ns: CpuTime = 1_400
-    """Time to receive a transaction from a client, which only that client's validator spends. The
+    """Time to receive a transaction from a client, spent only by that client's validator. The
     default is one read of 512 B from a TCP socket, measured on an AMD EPYC."""
     verify_ns: CpuTime | None = None
-    """Time for each validator to verify a transaction. Default: that of one signature of the
+    """Time for each validator to verify a transaction. Default: the cost of one signature under the
     scheme in `signatures`."""
     hash_per_kib_ns: CpuTime | None = None
-    """Time for each validator to hash 1 KiB of transactions. Default: that of SHA-256 in
+    """Time for each validator to hash 1 KiB of transactions. Default: the cost of SHA-256 in
     `crypto.costs`."""
     store_per_kib_ns: CpuTime = 6_200
-    """Time for each validator to store 1 KiB of transactions. The default is that of RocksDB for
-    values of 500 kB, measured on an AMD EPYC."""
+    """Time for each validator to store 1 KiB of transactions. The default is for RocksDB with 500
+    kB values, measured on an AMD EPYC."""
     execute_ns: CpuTime = 0
     """Time for each validator to execute a committed transaction. A transaction's latency ends when
     more than two thirds of the validators have executed it."""
     execution_workers: Annotated[int, Count(1, 1_024)] = 1
-    """Number of further workers that execute a block's transactions in parallel."""
+    """Number of additional workers that execute a block's transactions in parallel."""
     delay_ns: Annotated[int, duration("0 s", "1 h")] = 0
-    """Time that is added to the latency of every transaction and occupies no worker, such as the
-    round trip between a client and its validator."""
+    """Extra latency per transaction that occupies no worker, such as the round trip between a
+    client and its validator."""
 
 
 @settings
 class Clients:
-    """A stream of transactions without agents, at a constant rate or at the rates of a table."""
+    """A stream of transactions without agents, at a constant rate or at rates read from a table."""
 
     rate_nhz: Annotated[int, rate("0.001 /s", "10000000 /s")] | None = None
-    """Rate at which all clients together submit transactions. It is required unless there are
-    `arrivals`."""
+    """Total transaction rate of all clients. Required unless `arrivals` is set."""
     arrivals: LoadTable | None = None
     """A table of rates over time, in place of `rate`. Default: none."""
     size_bytes: Annotated[int, size("1 B", "1 MiB")] = 512
     """Size of one transaction."""
     batches: ClientBatches | None = None
-    """How transactions are disseminated ahead of the blocks. Default: every leader that can hear
-    their validator knows them at once, and they travel inside the blocks."""
+    """How transactions are disseminated ahead of the blocks. Default: they are known immediately to
+    every leader that their validator can reach, and they travel inside the blocks."""
     costs: ClientCosts | None = None
     """The CPU time of a transaction. `{}` selects measured values. Default: a transaction costs
     only the time to send it."""
     mempool: Annotated[int, Count(1, 10**12)] | None = None
     """Number of its own clients' transactions that a validator holds until they are committed and
-    executed. It refuses further ones. Default: no limit."""
+    executed. Any more are rejected. Default: no limit."""
 
     def profile(self) -> LoadProfile:
         """Return the rate over time."""
@@ -388,9 +387,9 @@ class Regional:
 
     kind: Literal["regional"] = "regional"
     edition: Annotated[int, Count(FIRST_EDITION, LATEST_EDITION)] | None = None
-    """The built-in latencies. Those of 2025 have measurements for all commercial regions of AWS and
-    Azure, and those of 2024 for a few. Default: 2024, except for validators that a file places
-    by coordinates, and for regions of your own within about 500 km of another."""
+    """Edition of the built-in latency data. 2025 has measurements for all commercial AWS and Azure
+    regions, and 2024 for only a few. Default: 2024, except for validators that a file places by
+    coordinates, and for custom regions within about 500 km of another."""
 
 
 REGIONAL = Regional()
@@ -398,7 +397,7 @@ REGIONAL = Regional()
 
 @settings
 class Constant:
-    """Every message has the same delay, whatever the regions."""
+    """Every message has the same delay, regardless of region."""
 
     kind: Literal["constant"]
     delay_ns: Annotated[int, duration("1 us", "1 h")]
@@ -407,7 +406,7 @@ class Constant:
 
 @settings
 class Normal:
-    """Independent, normally distributed delays, whatever the regions, as in models without
+    """Independent, normally distributed delays, regardless of region, as in models without
     geography."""
 
     kind: Literal["normal"]

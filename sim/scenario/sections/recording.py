@@ -30,7 +30,7 @@ class Record:
 
     detail: Detail = "blocks"
     """Level of detail. `rounds` is the coarsest, `blocks` adds a row for each block, and `messages`
-    adds rows for single messages."""
+    adds rows for individual messages."""
     sample_ppm: Annotated[int, share()] = 1_000
     """With `detail: messages`, the share of the agents' messages whose exact times are kept. The
     same messages are chosen whenever the run is repeated."""
@@ -39,10 +39,10 @@ class Record:
     window: RecordWindow | None = None
     """A time window that is recorded in more detail. Default: the whole run has the same detail."""
     step_ns: Annotated[int, duration("1 s", "1 h")] | None = None
-    """Whole seconds over which each row of traffic, latencies and stations (queues with servers) is
-    summed, to keep long runs small. Peaks of load are averaged over a step, so a machine's overload
-    must show in the mean of one, and utilisations may differ a little. Other metrics and alerts
-    stay the same. Default: 1 s."""
+    """Aggregation interval, in whole seconds, for the rows of traffic, latencies and stations
+    (queues with servers). A longer step keeps long runs small, but averages out load peaks: an
+    overload is detected only if it shows in a step's mean, and utilisations may differ slightly.
+    Other metrics and alerts stay the same. Default: 1 s."""
 
     @property
     def step_s(self) -> int:

@@ -156,12 +156,12 @@ Validators: TypeAlias = tuple[Annotated[int, Count(0, 10**6)], ...]
 
 @settings
 class ScriptRule:
-    """What happens to the messages that match. For each message and receiver, the first matching
-    rule decides."""
+    """An action applied to matching messages. For each message and receiver, the first matching
+    rule applies."""
 
     phase: Annotated[tuple[str, ...], PhaseNames()] | None = None
-    """The class of the message, or a list of classes. Default: all messages, including requests for
-    blocks and for retransmission."""
+    """The class of the message, or a list of classes. Default: all messages, including block and
+    retransmission requests."""
     view: Annotated[Numbers, SomeNumbers()] | None = None
     """The view of the message: a number, a list, or `{from, to, every}`. Default: any."""
     height: Annotated[Numbers, SomeNumbers()] | None = None
@@ -173,10 +173,10 @@ class ScriptRule:
     target: Validators | None = None
     """The receivers. Default: all."""
     does: Literal["deliver", "drop", "delay", "replace", "send"]
-    """`deliver` makes an exception from later rules. With `replace`, a Byzantine sender changes its
-    message. With `send`, it signs a further one as soon as it is in that view or round."""
+    """`deliver` exempts the message from later rules. With `replace`, a Byzantine sender changes
+    its message. With `send`, it signs an extra one as soon as it is in that view or round."""
     rounds: Annotated[int, Count(1, 10**6)] | None = None
-    """Number of rounds by which the message is late. It is required for `delay`. Default: none."""
+    """Number of rounds by which the message is delayed. Required for `delay`. Default: none."""
     value: Annotated[Any, ScriptedContents()] | None = None
     """The value of the false message, such as `twin`, `nil` or `[0, block of view 1, none]`.
     Default: unchanged, or no value for `send`."""

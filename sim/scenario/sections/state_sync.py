@@ -17,8 +17,8 @@ class StateSyncSettings:
     enabled: Annotated[bool, Flag()] = True
     """Whether such a validator fetches a snapshot. If not, it never votes again."""
     application_state_bytes: Annotated[int, size("0 B", "1000 GB")] | None = None
-    """Size of the application's state, which a snapshot holds besides the ledger's. Default: the
-    agents' registry, which is one record of `agents.directory.record_size` for each agent that is
+    """Size of the application state that a snapshot holds in addition to the ledger. Default: the
+    agent registry, which is one record of `agents.directory.record_size` for each agent that is
     registered at the start, and nothing without agents."""
     chunk_bytes: Annotated[int, size("64 kB", f"{LARGEST_CHUNK_BYTES} B")] = (
         StateSyncParameters().chunk_bytes

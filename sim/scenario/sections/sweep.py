@@ -72,11 +72,11 @@ class GridDesign:
 
     grid: Annotated[tuple[Axis, ...], Axes()]
     """The values of each setting, by its dotted path: `validators.count: [50, 100, 150]`. A number
-    in a path is an index into a list, as in `faults.0.at`. If a `kind` varies, a key that both
-    kinds have keeps the value that it has under the scenario's own kind, even if that is a default.
-    To give each kind its own defaults, vary the whole map."""
+    in a path is an index into a list, as in `faults.0.at`. If a `kind` varies, a key common to both
+    kinds keeps its value from the scenario's own kind, even if that is a default. To give each kind
+    its own defaults, vary the whole map."""
     names: dict[str, VariantNames] | None = None
-    """Names for the values of some settings, by path, which tables and figures show in their place:
+    """Display names for the values of some settings, by path, used in tables and figures:
     `quorum.adaptive: [adaptive, fixed]`. Default: the values themselves."""
 
     @property
@@ -198,10 +198,10 @@ class Ranges(Marker):
 
 @settings
 class Sobol:
-    """Sobol design, from which the share of a metric's variance due to each setting is estimated.
+    """A Sobol design, which estimates each setting's share of a metric's variance.
 
-    base x (settings + 2) points: two independent samples, and the first one with each setting in
-    turn taken from the second (Saltelli et al., Comput. Phys. Commun. 181, 2010).
+    It has base x (settings + 2) points: two independent samples, plus copies of the first with each
+    setting in turn taken from the second (Saltelli et al., Comput. Phys. Commun. 181, 2010).
     """
 
     sobol: Annotated[tuple[Range, ...], Ranges()]

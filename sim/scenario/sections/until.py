@@ -17,7 +17,7 @@ class Until:
     """Add replicates to each point until the confidence interval of a metric's mean is narrow
     enough.
 
-    The scenario's `replicates` are the pilot sample, which always runs and must have at least 30.
+    The scenario's `replicates`, at least 30, are the pilot sample, which always runs.
     """
 
     metric: Annotated[str, OneOf(METRICS, "metric")]

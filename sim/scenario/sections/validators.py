@@ -44,7 +44,7 @@ class EqualStake:
 
 @settings
 class ZipfStake:
-    """Zipf stakes, largest / rank**exponent rounded down, assigned at random in each replicate."""
+    """Zipf stakes, floor(largest / rank**exponent), assigned at random in each replicate."""
 
     kind: Literal["zipf"]
     largest: Annotated[int, Count(1, 10**15)]
@@ -63,15 +63,15 @@ class LognormalStake:
     sigma_micro: Annotated[int, decimal("0", "4")]
     """Standard deviation of the stake's logarithm."""
     maximum: Annotated[int, Count(1, 10**15)] | None = None
-    """Larger stakes are cut to this amount. Default: no limit."""
+    """Larger stakes are capped at this amount. Default: no limit."""
 
 
 @settings
 class ListedStake:
-    """One stake for each validator, in the order of identities.
+    """One stake for each validator, in id order.
 
-    Identities are numbered region by region, so the first region gets the first stakes. To give
-    each stake its own place, use `validators.file`.
+    Validators are numbered region by region, so the first region gets the first stakes. To give
+    each validator its own stake and location, use `validators.file`.
     """
 
     kind: Literal["listed"]
@@ -99,30 +99,30 @@ would get all the large stakes."""
 
 @settings
 class Workers:
-    """Number of CPU workers of a validator, by what they do."""
+    """Number of CPU workers per validator, by role."""
 
     consensus: Annotated[int, Count(1, 1_024)] = 4
     """Workers that verify, sign and hash for consensus."""
     agents: Annotated[int, Count(1, 1_024)] = 4
-    """Workers that verify agents' transactions, or those of clients with `clients.costs`."""
+    """Workers that verify agent transactions, or client transactions with `clients.costs`."""
 
 
 @settings
 class HardwareFactors:
-    """Factors on the hardware of every validator, whichever setting states it.
+    """Multipliers for every validator's hardware, however that hardware is specified.
 
-    `creto-sim capacity` uses them to confirm a bottleneck. Bills and exported plans keep the
-    machine types, and warn if those are smaller.
+    `creto-sim capacity` uses them to confirm a bottleneck. Cost estimates and exported plans keep
+    the original instance types, and warn if those are smaller than the scaled hardware.
     """
 
     bandwidth_micro: Annotated[int, decimal("1", "1000")] = 1_000_000
-    """Factor on the bandwidth of its link."""
+    """Multiplier for the link bandwidth."""
     cores: Annotated[int, Count(1, 100)] = 1
-    """Factor on the cores of its machine. It does not change the number of workers."""
+    """Multiplier for the number of cores. It does not change the number of workers."""
     consensus_workers: Annotated[int, Count(1, 100)] = 1
-    """Factor on its workers for consensus."""
+    """Multiplier for the number of consensus workers."""
     agent_workers: Annotated[int, Count(1, 100)] = 1
-    """Factor on its workers for transactions."""
+    """Multiplier for the number of transaction workers."""
 
 
 CpuTime: TypeAlias = Annotated[int, duration("0 s", "10 s")]
@@ -143,16 +143,16 @@ class ProcessCosts:
     send_ns: CpuTime = 30_000
     """CPU time to write one copy of a message."""
     block_ns: CpuTime = 390_000
-    """Further CPU time to receive a message that proposes a block."""
+    """Additional CPU time to receive a message that proposes a block."""
     propose_ns: CpuTime = 450_000
-    """CPU time to make and encode a block."""
+    """CPU time to build and encode a block."""
     storage_ns: CpuTime = 450_000
     """Time that a validator waits for its own signed message to reach the disk before it sends it.
     With `0 s`, nothing is written."""
     sign_ns: CpuTime | None = None
-    """Mean CPU time to sign. Default: that of `signatures` or `crypto.costs`."""
+    """Mean CPU time to sign. Default: taken from `signatures` or `crypto.costs`."""
     verify_ns: CpuTime | None = None
-    """CPU time to verify a signature. Default: that of `signatures` or `crypto.costs`."""
+    """CPU time to verify a signature. Default: taken from `signatures` or `crypto.costs`."""
 
 
 @settings
@@ -166,15 +166,15 @@ class Candidates:
 
 @settings
 class StakeChange:
-    """A validator's new stake, which is in force from a height of the chain on."""
+    """A validator's new stake, effective from a given height."""
 
     height: Annotated[int, Count(2, 10**9)]
     """The first height whose block is decided with the new stake."""
     validator: Annotated[int, Count(0, MAX_VALIDATORS)]
-    """Number of the validator."""
+    """Validator id."""
     stake: Stake
-    """Its stake. With 0 it leaves the set, and only follows the chain. A validator that joins later
-    has a stake of 0 at genesis."""
+    """The new stake. With 0, the validator leaves the set and only follows the chain. A validator
+    that joins later has a stake of 0 at genesis."""
 
 
 @settings
@@ -187,15 +187,15 @@ class Validators(TableFile):
 
     file: Annotated[str, Text(300, what="the path of a table")] | None = None  # type: ignore[assignment]
     """Path of a table with one row for each validator, or of a chain's own export, in place of
-    `count`, `placement` and `stake`. The roles of its columns are `stake`, `name`, `region`,
-    `city`, `latitude`, `longitude`, `coordinates`, `bandwidth`, `cores` and `machine`. Every other
-    column is a label, by which faults and attacks can select. Default: none."""
+    `count`, `placement` and `stake`. The column roles are `stake`, `name`, `region`, `city`,
+    `latitude`, `longitude`, `coordinates`, `bandwidth`, `cores` and `machine`. Every other column
+    is a label, which faults and attacks can use to select validators. Default: none."""
     unplaced: tuple[Annotated[str, REGION_NAME], ...] | None = None
-    """Regions that take turns to get the validators to which `file` gives no place. Default: the
-    places of the other validators, or the default of `placement` if the file has none."""
+    """Regions to which validators without a location in `file` are assigned round-robin. Default:
+    the other validators' locations, or the default `placement` if the file has none."""
     count: Annotated[int, Count(1, MAX_VALIDATORS)] = field(default_factory=int)
-    """Number of validators. It is required unless there is a `file`. A scenario in which fewer
-    than 4 hold the minimum stake is refused."""
+    """Number of validators. Required unless `file` is set. A scenario in which fewer than 4 hold
+    the minimum stake is rejected."""
     placement: Annotated[Placement, Placed(Count(0, MAX_VALIDATORS))] = GOVERNMENT_REGIONS
     """Number of validators in each region, or a list of regions to spread them over evenly. The
     default is the five US government regions of AWS and Azure."""
@@ -214,22 +214,22 @@ class Validators(TableFile):
     candidates: Candidates | None = None
     """Validators that may join later. Default: none."""
     changes: tuple[StakeChange, ...] | None = None
-    """Changes of the validator set and of stakes, for `tendermint` and for your own protocols that
+    """Changes to the validator set and stakes, for `tendermint` and for custom protocols that
     declare `reconfigurable`. The main protocol has `operations` instead. Default: none."""
     machine: Annotated[MachineChoice, ByPlace()] | None = None
-    """The machine type of all validators, such as `aws:m6i.4xlarge`, or a type for each region or
+    """Instance type of all validators, such as `aws:m6i.4xlarge`, or a type for each region or
     provider. Its sustained bandwidth replaces `network.bandwidth`, and its physical cores are
     divided in the ratio of `workers`. `creto-sim machines` lists the types. Default: none."""
     machine_types: MachineTable | None = None
-    """A table of further machine types. Default: only the built-in types."""
+    """A table of additional instance types. Default: only the built-in types."""
     disk: Disk | None = None
     """Size, retention and speed of each validator's disk. Default: a volume that holds the last
     `consensus.store_blocks` blocks, and that is fast enough."""
     max_connections: Annotated[int, Count(1, 10**9)] | None = None
-    """The most connections that a validator's machine can hold: one for each other validator, and
-    one for each of its online agents. More overload it. Default: no limit."""
+    """Maximum number of connections that a validator's machine can hold before it is overloaded. It
+    needs one per other validator and one per online agent that it serves. Default: no limit."""
     hardware_factors: HardwareFactors | None = None
-    """Factors on the bandwidth, cores and workers of every validator. Default: none."""
+    """Multipliers for the bandwidth, cores and workers of every validator. Default: none."""
 
     @property
     def roster(self) -> Roster | None:

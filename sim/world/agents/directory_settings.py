@@ -62,15 +62,15 @@ class _Dht:
     buckets."""
     id_bits: Annotated[int, Count(8, 64)] = 64
     """Length of a node id in bits. 2^id_bits must be at least 1,000 times the square of the number
-    of nodes, so that fewer than one run in 2,000 would draw the same id twice."""
+    of nodes, so that fewer than one run in 2,000 has an id collision."""
     style: Literal["recursive", "iterative"] = "recursive"
     """How a lookup proceeds. `recursive`: each node forwards the query to the next. `iterative`:
-    the asking node contacts each node itself."""
+    the requester contacts each node itself."""
     alpha: Annotated[int, Count(1, 16)] | None = None
     """Number of parallel requests of an iterative lookup; 3 if omitted. A recursive lookup always
     has one."""
     disjoint_paths: Annotated[int, Count(1, 8)] = 1
-    """Number of node-disjoint paths over which each query is looked up. The first answer counts."""
+    """Number of node-disjoint paths over which each query is looked up. The first response wins."""
     proximity: Annotated[bool, Flag()] = True
     """Whether a node prefers contacts in its own region when a bucket has more candidates than it
     can hold."""
@@ -82,11 +82,11 @@ class _Dht:
     contact_size_bytes: Annotated[int, size("0 B", "4 KiB")] = 38
     """Size of one contact in a response: a 20-byte id, an IPv6 address and a port (BEP 32)."""
     refresh_ns: Annotated[int, duration("1 s", "365 d")] = 3_600_000_000_000
-    """Time between two refreshes of a node's routing table. Kademlia uses one hour."""
+    """Interval between routing table refreshes. Kademlia uses one hour."""
     republish_ns: Annotated[int, duration("1 s", "365 d")] | None = None
-    """Time after which an agent's gateway sends its record again to the live nodes closest to the
-    key, which replaces replicas that have left. It is rounded up to whole seconds. If omitted, it
-    is one hour, as in Kademlia."""
+    """Time after which an agent's gateway republishes the agent's record to the live nodes closest
+    to the key, which replaces replicas that have left. It is rounded up to whole seconds. If
+    omitted, it is one hour, as in Kademlia."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -133,9 +133,9 @@ class Directory:
     routing: Routing = OneHop()
     """How a query reaches the host of the record: in one hop, or through a DHT."""
     shards: Annotated[int, Count(1, MAX_VALIDATORS)] | None = None
-    """Number of shards. Their first hosts are gateways, taken from each region in turn. If omitted,
-    every gateway hosts one. This applies to `one_hop`; in a DHT, each node holds the keys nearest
-    to its id."""
+    """Number of shards. Each shard's first host is a gateway, picked round-robin across regions. If
+    omitted, every gateway hosts one. This applies to `one_hop`; in a DHT, each node holds the keys
+    nearest to its id."""
     servers: Annotated[int, Count(1, 1_024)] = 2
     """Number of queries that a directory host serves in parallel."""
     service_ns: Annotated[int, duration("1 ns", "10 s")] = 20_000
@@ -147,8 +147,8 @@ class Directory:
     query_bytes: Annotated[int, size("0 B", "64 KiB")] = 64
     """Size of a query that a gateway sends to the directory."""
     answer_size_bytes: Annotated[int, size("0 B", "1 MiB")] | None = None
-    """Size of the directory's answer, on its way from the host to the gateway and from there to
-    the agent. Default: 333 B, the entry of a record without its key and signature."""
+    """Size of the directory's response, from the host to the gateway and on to the agent. Default:
+    333 B, a record's entry without its key and signature."""
     replicas: Annotated[int, Count(1, 64)] = 1
     """Number of replicas of each record. With `one_hop`, there are at most 16, each in a different
     region. In a DHT, they are the nodes of the global ring that are closest to the key, in any
@@ -169,14 +169,14 @@ class Directory:
     """Rate limits on registrations; none if omitted."""
     re_home: Annotated[bool, Flag()] = False
     """Whether an agent whose home gateway is known to be down moves permanently to its secondary
-    gateway when one of its retries arrives there, which can be sooner than a `failover`."""
+    gateway when one of its retries arrives there. This can happen sooner than a `failover`."""
     cache_slots: Annotated[int, Count(0, 10_000_000)] = 8_192
-    """Number of entries in each gateway's cache of directory answers. 0 disables the cache."""
+    """Number of entries in each gateway's cache of directory responses. 0 disables the cache."""
     cache_ttl_ns: Annotated[int, duration("0 s", "1 d")] = 30_000_000_000
-    """How long a cached answer stays valid, counted from the start of its lookup."""
+    """How long a cached response stays valid, counted from the start of its lookup."""
     timeout_ns: Annotated[int, duration("100 ms", "10 min")] = 1_000_000_000
-    """How long a gateway waits for the directory's answer. A host that has been down for this long
-    is known to be down, and is avoided."""
+    """How long a gateway waits for the directory's response. A host that has been down for this
+    long is marked as down and avoided."""
     lease_ns: Annotated[int, duration("0 s", "365 d")] = 0
     """Lifetime of a registration that is not renewed. `0 s` means that registrations never expire.
     At the start of a run, remaining lifetimes are uniform up to this value, so some leases expire

@@ -39,7 +39,7 @@ class AlwaysOn:
 class WeibullSessions:
     """Agents alternate between online and offline periods whose lengths are Weibull-distributed.
 
-    The run starts in equilibrium, with each agent partway through a period. The defaults are from
+    The run starts in steady state, with each agent partway through a period. The defaults are from
     the later crawls of the Kad network in Steiner et al. 2007 (Eurecom RR-07-205).
     """
 
@@ -65,12 +65,12 @@ Sessions: TypeAlias = Annotated[AlwaysOn | WeibullSessions, ByKind()]
 
 @settings
 class Uniform:
-    """All agents are equally likely destinations, apart from the share that `locality` keeps
-    local."""
+    """All agents are equally likely destinations, except for the share of messages that `locality`
+    keeps local."""
 
     kind: Literal["uniform"] = "uniform"
     locality_ppm: Annotated[int, share()] = 0
-    """Share of the messages whose destination is drawn from the sender's own region."""
+    """Share of the messages whose destination is sampled from the sender's own region."""
 
 
 @settings
@@ -82,7 +82,7 @@ class Zipf:
     """Exponent of the Zipf distribution. 0 is uniform; the popularity of words and web pages is
     near 1."""
     locality_ppm: Annotated[int, share()] = 0
-    """Share of the messages whose destination is drawn uniformly from the sender's own region."""
+    """Share of the messages whose destination is sampled uniformly from the sender's own region."""
 
 
 @settings
@@ -93,9 +93,9 @@ class Community:
     members: Annotated[int, Count(2, 1_000_000)] = 100
     """Number of agents per community."""
     locality_ppm: Annotated[int, share()] = 0
-    """Share of the messages whose destination is drawn uniformly from the sender's own region."""
+    """Share of the messages whose destination is sampled uniformly from the sender's own region."""
     inside_ppm: Annotated[int, share()] = 800_000
-    """Share of the remaining messages whose destination is drawn from the sender's community."""
+    """Share of the remaining messages whose destination is sampled from the sender's community."""
     exponent_micro: Annotated[int, decimal("0", "4")] = 0
     """Zipf exponent for the destinations of all other messages. 0 is uniform."""
 
@@ -114,18 +114,18 @@ class Poisson:
 
 @settings
 class Bursts:
-    """All agents alternate together between a calm rate and a burst rate.
+    """All agents switch in unison between a baseline rate and a burst rate.
 
     This is a Markov-modulated Poisson process with two states.
     """
 
     kind: Literal["bursts"]
     rate_nhz: AgentRate
-    """Mean arrival rate per online agent during a calm period."""
+    """Mean arrival rate per online agent between bursts."""
     burst_rate_nhz: AgentRate
     """Mean arrival rate per online agent during a burst."""
     calm_ns: Annotated[int, duration("100 ms", "1 d")]
-    """Mean length of a calm period. Lengths are exponentially distributed."""
+    """Mean length of the period between bursts. Lengths are exponentially distributed."""
     burst_ns: Annotated[int, duration("100 ms", "1 d")]
     """Mean length of a burst. Lengths are exponentially distributed."""
 
@@ -231,9 +231,9 @@ class Registrations:
 
     If `directory.registered` is below 100 %, only agents that start unregistered send
     registrations. At 100 %, any agent may register again. Arrivals do not depend on the state of
-    the directory. So an agent that starts registered and lets its lease expire can return only at
-    100 %, when it happens to be drawn. Below 100 % it stays unregistered, because its renewals are
-    refused as `not_registered`.
+    the directory, so an agent that starts registered and lets its lease expire can return only at
+    100 %, when an arrival happens to select it. Below 100 % it stays unregistered, because its
+    renewals are refused as `not_registered`.
     """
 
     arrivals: Arrivals
@@ -278,26 +278,26 @@ class AccessClass:
     delay_ns: Annotated[int, duration("0 s", "10 s")] = 10_000_000
     """Median one-way delay of the access link."""
     spread_ns: Annotated[int, duration("0 s", "10 s")] = 20_000_000
-    """How far the 99th percentile of the delay lies above the median."""
+    """Difference between the 99th percentile and the median of the delay."""
     loss_ppb: Annotated[int, probability("0 %", "50 %")] = 0
     """Probability that a message is lost on the access link, in each direction."""
 
 
 @settings
 class AgentQuota:
-    """Each agent's token bucket at a gateway. A request costs tokens by its size and its kind."""
+    """Each agent's token bucket at a gateway. A request's cost depends on its size and kind."""
 
     rate_nhz: Annotated[int, rate("0.1 /s", "1000000 /s")] = 5_000_000_000
-    """Tokens that each agent gets at each gateway."""
+    """Refill rate of each agent's bucket at each gateway."""
     burst: Annotated[int, Count(1, 1_000_000)] = 30
-    """Number of tokens that an agent can save."""
+    """Bucket capacity, in tokens."""
     token_size_bytes: Annotated[int, size("256 B", "1 MiB")] = 8_192
-    """A request costs one token for this many bytes, rounded up."""
+    """Bytes per token. A request's cost is rounded up to whole tokens."""
     transaction_factor: Annotated[int, Count(1, 1_000)] = 10
-    """A transaction costs this many times as much, since every validator gets and verifies it."""
+    """Cost multiplier for transactions, which every validator must receive and verify."""
     spare: Annotated[int, Count(1, 1_000_000)] = 20
-    """Size of the gateway's spare bucket, as a multiple of an agent's `rate` and `burst`. It pays
-    for requests that their senders cannot afford. One that costs more than it holds is refused."""
+    """Size of the gateway's spare bucket, as a multiple of an agent's `rate` and `burst`. It covers
+    requests whose senders lack tokens. A request that costs more than it holds is rejected."""
 
     @property
     def step_ns(self) -> int:
@@ -307,22 +307,22 @@ class AgentQuota:
 
 @settings
 class TransactionBudget:
-    """A gateway admits only the transactions that its link can pass on to all validators. Each
-    agent has an equal share of that budget. The less of its share an agent has left, the sooner a
-    busy gateway refuses it."""
+    """A gateway admits only as many transactions as its link can forward to all validators. Each
+    agent has an equal share of that budget. A busy gateway first rejects the agents that have used
+    the most of their share."""
 
     link_share_ppm: Annotated[int, share("1 %", "100 %")] = 600_000
-    """The share of the gateway's bandwidth for batches that the copies of its transactions may
-    fill, if it sends one to every validator itself."""
+    """Share of the gateway's batch bandwidth that its transactions may use, assuming that it sends
+    a copy directly to every validator."""
     burst_ns: Annotated[int, duration("10 ms", "1 min")] = 4_000_000_000
-    """For how long a gateway can save its budget."""
+    """How much unused budget a gateway can accumulate, expressed as a duration."""
     spare_ppm: Annotated[int, share()] = 125_000
-    """The part of the gateway's savings that agents may spend beyond their shares. It rises to all
-    of them in proportion to what an agent has left of its share."""
+    """Fraction of the gateway's accumulated budget that agents may use beyond their own shares. It
+    rises towards the whole budget in proportion to how much of an agent's share is unused."""
     saved_bytes: Annotated[int, size("1 B", "1 MiB")] = 16_384
-    """How much of its share an agent can save at one gateway."""
+    """How much unused budget an agent can accumulate at one gateway."""
     least_size_bytes: Annotated[int, size("1 B", "1 MiB")] = 4_096
-    """A smaller transaction counts as this large, since every validator verifies its signature."""
+    """Minimum size charged per transaction, since every validator must verify its signature."""
 
 
 QUOTA_BUCKETS = 65_521
@@ -339,11 +339,11 @@ class Admission:
     burst: Annotated[int, Count(1, 10_000_000)] = 20_000
     """Number of requests that one gateway admits at once after an idle period."""
     per_agent: AgentQuota | None = None
-    """A quota for each agent by bytes and work, which is applied first. Default: none, so a few
-    agents can use all of a gateway."""
+    """A per-agent quota on bytes and work, applied first. Default: none, so a few agents can
+    monopolise a gateway."""
     transactions: TransactionBudget | None = None
-    """A budget for the transactions of all agents of a gateway, which is applied second. Default:
-    none, so enough agents can fill the links for batches."""
+    """A transaction budget shared by all of a gateway's agents, applied second. Default: none, so
+    enough agents can saturate the batch bandwidth."""
 
     @property
     def limits_agents(self) -> bool:
@@ -356,15 +356,14 @@ class Station:
     """A first-come, first-served queue with several servers, at each gateway."""
 
     servers: Annotated[int, Count(1, 1_024)]
-    """Number of requests that one gateway serves in parallel at this stage. No more servers work at
-    once than the machine has cores."""
+    """Number of requests that one gateway serves in parallel at this stage. Concurrency is also
+    capped by the machine's core count."""
     service_ns: Annotated[int, duration("1 ns", "10 s")]
     """Fixed service time of one request."""
     service_per_kib_ns: Annotated[int, duration("0 s", "1 s")] = 0
-    """Additional service time per KiB of a request or, at `egress`, of the answer to it."""
+    """Additional service time per KiB of a request or, at `egress`, of its response."""
     queue: Annotated[int, Count(1, 10_000_000)] = 50_000
-    """Number of requests that may wait. Further ones are refused as `ingress_full` or
-    `egress_full`."""
+    """Number of requests that may wait. Any more are refused as `ingress_full` or `egress_full`."""
 
 
 @settings
@@ -383,13 +382,13 @@ class Batch:
 class TransactionRelays:
     """A gateway sends each transaction batch to one relay per other region, which forwards it.
 
-    The relay is drawn anew for each batch. The gateway serves its own region itself.
+    The relay is chosen at random for each batch. The gateway sends directly within its own region.
     """
 
     per: Literal["region", "zone"] | None = None
     """With `zone`, the gateway and each region's relay send only one copy to each other zone of
-    their region, where a further relay forwards it. That saves traffic between zones. If omitted,
-    only regions have relays."""
+    their region, where another relay forwards it. This reduces cross-zone traffic. If omitted, only
+    regions have relays."""
     timeout_ns: Annotated[int, duration("1 ms", "1 min")] = 200_000_000
     """How long a gateway waits for a region to acknowledge a batch, beyond the median round trip,
     before it tries another relay. The default is an assumption."""
@@ -397,7 +396,7 @@ class TransactionRelays:
     """Number of relays that a gateway tries per batch and region. If all of them fail, each
     validator of the region pulls the batch when it needs it."""
     avoid_for_ns: Annotated[int, duration("0 s", "1 d")] = 600_000_000_000
-    """How long a gateway prefers other relays to one that has failed it. The default is an
+    """How long a gateway avoids a relay that has failed, if it has alternatives. The default is an
     assumption."""
 
 
@@ -425,9 +424,9 @@ class EntryGateway:
     service_per_kib_ns: Annotated[int, duration("0 s", "1 s")] = 0
     """Additional service time per KiB of a forwarded message."""
     queue: Annotated[int, Count(1, 10_000_000)] = 50_000
-    """Number of messages that may wait for a worker. Further ones are refused as `relay_full`."""
+    """Number of messages that may wait for a worker. Any more are refused as `relay_full`."""
     link_share_ppm: Annotated[int, share("1 %", "90 %")] = 250_000
-    """Share of each link's bandwidth for messages that is reserved for forwarded messages."""
+    """Share of each link's message bandwidth that is reserved for forwarded messages."""
 
 
 NextHop: TypeAlias = Annotated[Direct | EntryGateway, ByKind()]
@@ -445,67 +444,67 @@ class Compression:
 
 @settings
 class RetryBudget:
-    """Each agent's token bucket for retries, which resembles the retry budget of Tower.
+    """Each agent's token bucket for retries, similar to Tower's retry budget.
 
-    A retry takes one token. An agent without a whole token does not retry. Unlike in Tower, tokens
-    do not expire and time earns none. The defaults are assumptions.
+    Each retry costs one token, and an agent with less than one cannot retry. Unlike in Tower,
+    tokens neither expire nor accrue over time. The defaults are assumptions.
     """
 
     ratio_ppm: Annotated[int, share()] = 200_000
-    """The part of a token that each new request earns. In the long run, this is the most retries
-    per request."""
+    """Fraction of a token earned by each new request, and thus the long-run limit on retries per
+    request."""
     burst: Annotated[int, Count(1, 1_000)] = 3
-    """Number of tokens that an agent has at the start, and can save."""
+    """Bucket capacity in tokens. The bucket starts full."""
 
 
 @settings
 class Retries:
-    """How an agent retries a request that has had no answer, whether it is lost or only slow."""
+    """How an agent retries a request that gets no response, whether it was lost or is just slow."""
 
     timeout_ns: Annotated[int, duration("100 ms", "10 min")] = 2_000_000_000
     """Time from sending to the first retry. Retries alternate between the agent's secondary gateway
-    and its home gateway. An earlier attempt that is still under way goes on."""
+    and its home gateway. Earlier attempts that are still in flight are not cancelled."""
     backoff_micro: Annotated[int, decimal("1", "10")] = 2_000_000
     """Factor by which the wait grows with each further retry."""
     max_ns: Annotated[int, duration("100 ms", "1 h")] = 60_000_000_000
-    """Upper limit of the wait before a retry, not counting jitter."""
+    """Maximum wait before a retry, not counting jitter."""
     jitter_ns: Annotated[int, duration("0 s", "10 min")] = 0
-    """Upper limit of a uniform random time that is added to each wait."""
+    """Maximum uniform random jitter added to each wait."""
     limit: Annotated[int, Count(0, 16)] = 3
     """Number of retries. When all attempts have failed, the request is dropped with the reason of
     the last failure."""
     budget: RetryBudget | None = None
-    """A limit on each agent's retries as a share of its requests; `{}` gives the defaults. If
+    """A limit on each agent's retries as a share of its requests; `{}` selects the defaults. If
     omitted, only `limit` applies."""
     deadline_propagation: Annotated[bool, Flag()] | None = None
     """Whether each attempt carries its own deadline, whereas in gRPC one deadline spans all
-    attempts. Gateways then drop the attempts that have timed out from the queues of `ingress` and
-    `egress`, instead of serving them. Default: false."""
+    attempts. Gateways then drop timed-out attempts from the `ingress` and `egress` queues instead
+    of serving them. Default: false."""
     commit_timeout_ns: Annotated[int, duration("100 ms", "1 h")] | None = None
     """How long an agent waits for the commit of a transaction that its gateway has acknowledged,
-    before it submits the transaction again. If omitted, it waits for ever."""
+    before it resubmits the transaction. If omitted, it waits indefinitely."""
 
 
 @settings
 class Failover:
-    """How an agent leaves a home gateway that is down, cut off or lying, or two slow gateways.
+    """Failover from a home gateway that is down, partitioned or lying, or from two slow gateways.
 
-    The agent registers at a healthy gateway, and repeats that with exponential backoff until a
-    registration succeeds or its own gateways serve it again. All defaults are assumptions.
+    The agent registers at a healthy gateway, retrying with exponential backoff until a registration
+    succeeds or its own gateways serve it again. All defaults are assumptions.
     """
 
     detection_ns: Annotated[int, duration("100 ms", "1 h")] = 3_000_000_000
-    """Time that an agent needs to notice that its gateways do not serve it, such as three missed
+    """Time for an agent to detect that its gateways are not serving it, such as three missed
     heartbeats."""
     jitter_ns: Annotated[int, duration("0 s", "1 h")] = 2_000_000_000
-    """Upper limit of a uniform random time that is added to the detection time and to each wait. It
-    spreads the storm of registrations."""
+    """Maximum uniform random jitter added to the detection time and to each wait, to spread out the
+    registration storm."""
     timeout_ns: Annotated[int, duration("100 ms", "10 min")] = 1_000_000_000
     """Time from the first registration to the second, if the agent still has no gateway."""
     backoff_micro: Annotated[int, decimal("1", "10")] = 2_000_000
     """Factor by which the wait grows with each further registration."""
     max_ns: Annotated[int, duration("100 ms", "1 h")] = 30_000_000_000
-    """Upper limit of the wait between two registrations, not counting jitter."""
+    """Maximum wait between two registrations, not counting jitter."""
     order: Literal["nearest", "random"] = "nearest"
     """Where an agent registers. `nearest`: at a random gateway of its own region, then of each
     other region by distance, and then from the start again. `random`: at any gateway, which spreads
@@ -514,7 +513,7 @@ class Failover:
     """The regions to which agents may move, besides the one that serves them at the start. If
     omitted, they may move to every region that has a gateway."""
     failback_ns: Annotated[int, duration("100 ms", "1 d")] | None = None
-    """How long an agent's first home gateway must have worked again before the agent moves back,
+    """How long an agent's original home gateway must be healthy again before the agent fails back
     after a failover or `directory.re_home`. `detection` and `jitter` are added. If omitted, agents
     stay where they are."""
 
@@ -524,13 +523,13 @@ class Store:
     """The offline store, in which gateways keep messages for agents that are offline."""
 
     messages_per_agent: Annotated[int, Count(0, 1_000_000)] = 100
-    """Number of messages stored per agent. Further ones are dropped as `store_full`."""
+    """Number of messages stored per agent. Any more are dropped as `store_full`."""
     ttl_ns: Annotated[int, duration("0 s", "365 d")] = 300_000_000_000
     """How long a message is stored before it is dropped as `expired`. With `0 s` messages never
     expire, and memory grows until all stores are full. The default is an assumption."""
     release_delay_ns: Annotated[int, duration("100 ms", "10 min")] = 100_000_000
-    """Time between an agent's return and the release of its stored messages. If their gateway
-    is down, it counts from the restart."""
+    """Time between an agent's return and the release of its stored messages. If their gateway is
+    down, the delay starts when it restarts."""
 
 
 @settings
@@ -547,9 +546,9 @@ class Agents:
     gateway is served by the nearest region that has one, and the delay between the two regions is
     added to its access links."""
     edge_gateways: Annotated[Placement, Placed(Count(1, 1_000), even=False)] | None = None
-    """By region, the number of machines in front of each validator that are not validators. They
-    hold its agents' connections and run its `ingress` and `egress` servers. If omitted, each
-    validator does that itself."""
+    """Number of non-validator edge machines in front of each validator, by region. They hold its
+    agents' connections and run its `ingress` and `egress` servers. If omitted, each validator does
+    that itself."""
     capabilities: Annotated[int, Count(1, 65_536)] = 64
     """Number of distinct capabilities. Each agent has one of them."""
     sessions: Sessions = AlwaysOn()
@@ -577,22 +576,23 @@ class Agents:
     """Number of children per validator in the relay tree for transaction batches. If omitted, the
     gateway sends each batch to every validator itself."""
     transaction_relays: TransactionRelays | None = None
-    """Sends each transaction batch only once to each other region, where a relay forwards it.
-    Write `{}` for the defaults. If omitted, batches spread without regard to regions."""
+    """Sends each transaction batch only once to each other region, where a relay forwards it. `{}`
+    selects the defaults. If omitted, dissemination ignores regions."""
     batch_certificates: BatchCertificates | None = None
-    """Leaders propose only the transaction batches that a quorum has acknowledged, and voters wait
-    for no batch. Write `{}` for the defaults. If omitted, a leader proposes all that it holds."""
+    """Leaders propose only batches that a quorum has acknowledged, and voters never wait for a
+    batch. `{}` selects the defaults. If omitted, a leader proposes every batch that it holds."""
     pull_after_ns: Annotated[int, duration("1 ms", "1 h")] | None = None
     """How long a voter waits for batches of a proposal that are still in transit, before it pulls
     them from other validators. If omitted, it pulls only batches whose copies were lost. With
-    `batch_certificates` only committed batches are pulled, after this time or else at once."""
+    `batch_certificates` only committed batches are pulled, after this time if set, or else at
+    once."""
     compression: Compression = Compression()
     """Compression of the batches that gateways send to each other."""
     retries: Retries = Retries()
-    """How agents retry requests that have had no answer."""
+    """How agents retry requests that get no response."""
     failover: Failover | None = None
-    """How agents move to other gateways when theirs do not serve them; `{}` gives the defaults.
-    If omitted, such agents wait for their own gateways."""
+    """How agents fail over when their own gateways stop serving them; `{}` selects the defaults. If
+    omitted, such agents wait for their own gateways."""
     store: Store = Store()
     """How gateways store messages for agents that are offline."""
 

@@ -127,7 +127,7 @@ class ByPlace(Marker):
 
 @settings
 class MachineTable(TableFile):
-    """A table of machine types, which add to the built-in ones or replace those of the same name.
+    """A table of instance types that extend the built-in ones or replace those of the same name.
 
     It needs the columns `name`, and `cores` or `vcpus`. It may have `provider`, `memory`,
     `bandwidth`, `disk`, `source` and `date`.
@@ -136,7 +136,7 @@ class MachineTable(TableFile):
 
 @settings
 class Disk:
-    """What each validator keeps on disk, which sizes volumes and bills, and how fast it writes."""
+    """What each validator stores, which determines volume size and cost, and its disk's speed."""
 
     size_bytes: Annotated[int, size("1 GiB", "10000000 GiB")] | None = None
     """Size of each validator's volume. Default: the machine's local disk if it has one, or else
@@ -148,8 +148,8 @@ class Disk:
     """Whether the transaction batches of a block are kept as long as the block. With `false`, they
     are kept only for the last `consensus.store_blocks` blocks."""
     write_per_second_bytes: Annotated[int, size("1 kB", "1000 GB")] | None = None
-    """How much the disk can write per second. Each validator writes all committed blocks with their
-    transactions, and more than this overloads it. Default: no limit."""
+    """Bytes that the disk can write per second. Each validator writes all committed blocks with
+    their transactions, and is overloaded if that exceeds this rate. Default: no limit."""
 
 
 def machine_types(table: MachineTable | None = None) -> Mapping[str, Machine]:

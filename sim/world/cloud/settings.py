@@ -118,7 +118,7 @@ class Ports:
     agents: Port = 443
     """Port for agents' traffic."""
     metrics: Port = 9_464
-    """Port for OpenMetrics. The default is the usual one of OpenTelemetry exporters."""
+    """Port for OpenMetrics. The default is the usual OpenTelemetry exporter port."""
     administration: Port = 22
     """Port for administration over SSH."""
 
@@ -127,15 +127,15 @@ class Ports:
 class Tunnels:
     """The bandwidth of the tunnels between providers.
 
-    Consensus, transaction batches and agents' messages all share it, and queue when it is too low.
+    Consensus, transaction batches and agent messages all share it, and queue when it is saturated.
     """
 
     bandwidth_bits_per_s: Annotated[int, bandwidth("1 Mbit/s", "100000 Gbit/s")] = TUNNEL_BITS_PER_S
     """Bandwidth of one tunnel in each direction (AWS Site-to-Site VPN: up to 1.25 Gbit/s). For
     parallel tunnels, give their sum."""
     between: Literal["regions", "providers"] = "regions"
-    """With `regions`, every two regions of different providers have a tunnel of their own. With
-    `providers`, all their regions share one."""
+    """With `regions`, each cross-provider pair of regions has its own tunnel. With `providers`,
+    each pair of providers shares one."""
 
 
 @settings
@@ -155,11 +155,11 @@ class LocalKeys:
 
 @settings
 class ServiceKeys:
-    """The region's key service holds the consensus keys: each signature waits for its answer."""
+    """The region's KMS holds the consensus keys, so every signature waits for a KMS response."""
 
     kind: Literal["service"]
     quota_nhz: Annotated[int, rate("1 /h", "1000000 /s")] | None = None
-    """Signing rate that all validators of the region share, as the quota of one account. Further
+    """Signing rate that all validators of the region share, like a per-account quota. Further
     requests wait. If omitted, the provider's default applies: 1,000 /s at AWS and 200 /s at
     Azure."""
     burst: Annotated[int, Count(1, 1_000_000)] | None = None
@@ -208,7 +208,7 @@ class RecordRate:
 
 @settings
 class Recovery:
-    """Disaster recovery after a loss that leaves the remaining validators without a quorum.
+    """Disaster recovery after an outage that leaves the remaining validators without a quorum.
 
     While they still have a quorum, consensus continues by itself and none of these stages occurs.
     """
@@ -218,12 +218,12 @@ class Recovery:
     checks_failed: Annotated[int, Count(1, 100)] = 3
     """Number of consecutive failed health checks that raise the alarm (3 in Amazon Route 53)."""
     decision: Distribution = _DECISION
-    """Time from the alarm to the decision to fail over. The default assumes that people decide; use
+    """Time from the alarm to the decision to fail over. The default assumes a manual decision; use
     a short `fixed` time for automatic failover."""
     standby: Literal["none", "warm", "backup"] = "none"
-    """Where lost validators run again. `none`: only on their own machines. `warm`: on machines
-    elsewhere that receive their state as a stream. `backup`: on machines elsewhere that are
-    restored from the last backup."""
+    """Where failed validators are restarted. `none`: only on their own machines. `warm`: on
+    machines elsewhere that receive their state as a stream. `backup`: on machines elsewhere that
+    are restored from the last backup."""
     promotion: Distribution = _RESTART
     """Time from the decision until the standby validators run, not counting the restore of a
     backup."""
@@ -238,17 +238,17 @@ class Recovery:
     assumption."""
     sites: dict[str, PlaceName] = field(default_factory=dict)
     """The standby region of each region. A run replicates the region's records there, promotes its
-    validators there when the region is lost, and can fail back. If omitted, recovery is only
+    validators there during a region outage, and can fail back. If omitted, recovery is only
     estimated from its stages."""
     survives: Literal["region", "provider"] = "region"
     """The largest failure that the standby regions must survive."""
     stream_bits_per_s: Annotated[int, bandwidth("1 kbit/s", "1 Tbit/s")] = TUNNEL_BITS_PER_S
-    """Bandwidth of one region's stream to its standby region (AWS Site-to-Site VPN: 1.25
-    Gbit/s). A standby whose stream carries less than the region writes counts as no copy."""
+    """Bandwidth of one region's stream to its standby region (AWS Site-to-Site VPN: 1.25 Gbit/s). A
+    standby whose stream carries less than the region writes does not count as a replica."""
     records: tuple[RecordRate, ...] = ()
     """Rates at which each region with a standby writes off-chain data; none if omitted."""
     fail_back: Distribution | None = None
-    """Time from the return of a lost region to the decision to fail back. If omitted, validators
+    """Time from a failed region's recovery to the decision to fail back. If omitted, validators
     stay at the standby."""
 
 
@@ -267,7 +267,7 @@ class Clouds:
     ports: Ports = Ports()
     """The TCP ports on which validators listen."""
     tunnels: Tunnels | None = None
-    """Limits the bandwidth between providers. Write `{}` for the defaults. If omitted, only the
+    """Limits the bandwidth between providers. `{}` selects the defaults. If omitted, only the
     validators' own links limit it."""
     keys: Keys = Keys()
     """The keys that encrypt data at rest."""

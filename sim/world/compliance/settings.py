@@ -59,12 +59,12 @@ class Access:
     """Limits of the access controller (assumptions, within the bounds of common baselines)."""
 
     policies: Annotated[str, Text(200, what="a path of a Cedar file")] | None = None
-    """Path of a file of Cedar policies, relative to the working folder. If omitted, the built-in
+    """Path of a file of Cedar policies, relative to the working directory. If omitted, the built-in
     policies apply."""
     schema_file: Annotated[str, Text(200, what="a path of a Cedar schema")] | None = None
     """Path of the Cedar schema of those policies. If omitted, the built-in schema applies."""
     cache_ns: Annotated[int, duration("0 s", "1 h")] = 2_000_000_000
-    """How long a decision to allow is cached, which bounds how long a revocation takes to apply."""
+    """How long an allow decision is cached, which bounds how long a revocation takes to apply."""
     session_ns: Pause = 28_800_000_000_000
     """Longest duration of a session."""
     idle_ns: Pause = 900_000_000_000
@@ -84,7 +84,7 @@ class Person:
     name: Name
     """Unique name, used in the audit log."""
     roles: tuple[Role, ...]
-    """Roles of the person. Some roles exclude others (separation of duties)."""
+    """Roles of the person. Some roles are mutually exclusive (separation of duties)."""
     region: RegionName | None = None
     """Region whose validators the person may act on; all regions if omitted."""
     clearance: Annotated[int, Count(0, 3)] = 2
@@ -123,7 +123,7 @@ class Requests:
     erasure_nhz: Rate = 0
     """Rate of requests for erasure (GDPR article 17)."""
     withdrawal_nhz: Rate = 0
-    """Rate of withdrawals of the consent to one purpose (GDPR article 7(3))."""
+    """Rate of consent withdrawals for one purpose (GDPR article 7(3))."""
 
 
 @settings
@@ -132,7 +132,7 @@ class Backups:
     expired."""
 
     every_ns: Pause
-    """Time between two backups, from the start of the run on."""
+    """Interval between backups, from the start of the run."""
     kept_ns: Pause
     """How long each backup is kept."""
 
@@ -159,7 +159,7 @@ class Data:
     handling_ns: Annotated[int, duration("0 s", "60 d")] = 10_000_000
     """Time that a data officer spends on one request; requests are handled first in, first out."""
     propagation_ns: Pause = 2_000_000_000
-    """A replica stops processing if it has received no update of the consents for this long."""
+    """A replica stops processing if it has received no consent update for this long."""
     retry_ns: Pause = 500_000_000
     """Time between two attempts to reach a replica."""
     inspect_every_ns: Pause = 5_000_000_000
@@ -187,15 +187,15 @@ class Transit:
 
 @settings
 class Response:
-    """How fast people respond to an incident. The defaults are assumptions; use your own
-    exercises."""
+    """How fast people respond to an incident. The defaults are assumptions; replace them with
+    timings from your own drills."""
 
     react_ns: Pause = 2_000_000_000
     """Time from the detection of an incident to the first step of the response."""
     step_ns: Pause = 1_000_000_000
     """Time between two steps of the response."""
     denials: Annotated[int, Count(1, 10_000)] = 5
-    """Number of denials of one principal within `window` that opens an incident."""
+    """Number of access denials for one principal within `window` that opens an incident."""
     window_ns: Pause = 60_000_000_000
     """Length of the window in which denials are counted."""
 
@@ -237,7 +237,7 @@ class Withdrawal:
 
 @settings
 class Hold:
-    """A legal case forbids the erasure of a subject's data (GDPR article 17(3)(e))."""
+    """A legal hold forbids the erasure of a subject's data (GDPR article 17(3)(e))."""
 
     kind: Literal["hold"]
     subject: SubjectIndex
@@ -285,13 +285,13 @@ class Breach:
     at_ns: Instant
     """When the breach happens."""
     subjects: SubjectCount = 1
-    """Number of subjects concerned."""
+    """Number of subjects affected."""
     high_risk: Annotated[bool, Flag()] = False
     """Whether the breach is high-risk, so that the subjects must be notified (GDPR article 34)."""
     processor_after_ns: Span = 0
     """Time from the breach until the data processor learns of it."""
     controller_after_ns: Span = 0
-    """Time from the processor's awareness until it notifies the controller, who is then aware (GDPR
+    """Time from when the processor learns of the breach until it notifies the controller (GDPR
     article 33(2))."""
     authority_after_ns: Span | None = None
     """Time from when the data controller learns of the breach until it notifies the supervisory
@@ -303,7 +303,7 @@ class Breach:
 
 @settings
 class LogFault:
-    """The store of the audit log cannot be written."""
+    """The audit log's store rejects writes."""
 
     kind: Literal["log_fault"]
     at_ns: Instant
@@ -345,7 +345,7 @@ class SplitView:
     at_ns: Instant
     """When the keeper starts to show the second log."""
     shown_to: Annotated[int, Count(1, 1_000)] = 1
-    """Number of witnesses, the first ones, that are shown the other log."""
+    """Number of witnesses, counted from the first, that are shown the second log."""
 
 
 @settings

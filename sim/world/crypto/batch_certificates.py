@@ -15,13 +15,13 @@ _REFERENCE_BYTES = 4 * FIELD_BYTES
 
 @settings
 class BatchCertificates:
-    """Validators acknowledge each batch with a signature, and its gateway sends everybody a
-    certificate of more than two thirds of the weight. Blocks contain these certificates. A
-    validator that lacks a committed batch fetches it from the signers."""
+    """Validators acknowledge each batch with a signature, and its gateway broadcasts a certificate
+    signed by more than two thirds of the weight. Blocks contain these certificates. A validator
+    that lacks a committed batch fetches it from the signers."""
 
     signatures: Scheme | None = None
-    """The scheme of the acknowledgements. Without aggregation, a certificate can be larger than
-    its batch. Default: the scheme of the votes."""
+    """Signature scheme for acknowledgements. Without aggregation, a certificate can be larger than
+    its batch. Default: the scheme used for votes."""
     fetch_timeout_ns: Annotated[int, duration("100 ms", "1 min")] = 500_000_000
     """How long a validator waits for a batch from one signer before it asks another. The default
     is an assumption."""

@@ -29,44 +29,44 @@ class GraphFile(TableFile):
     file: Annotated[str, Text(300, what="the path of a graph")]
     """Path of an edge list, or of a graph in GraphML, GML, GEXF, node-link JSON or the formats of
     SNDlib and Leios. It may be compressed. In Python, it may be a `networkx.Graph` or a data frame
-    of edges. It may have 5,000 nodes, 200,000 edges and 16 MiB of text."""
+    of edges. The limits are 5,000 nodes, 200,000 edges and 16 MiB of text."""
     unit: Literal["s", "ms", "us", "ns"] | None = None
-    """Unit of the latencies that have none in their value or in the attribute's name."""
+    """Unit of the latencies whose value and attribute name give none."""
     bandwidth_unit: Annotated[str, BANDWIDTH_UNIT] | None = None
-    """Unit of the bandwidths that have none in their value or in the attribute's name."""
+    """Unit of the bandwidths whose value and attribute name give none."""
     measures: Measures | None = None
     """Whether the latencies are round-trip times or one-way delays. Default: one way, unless the
     attribute is called `rtt`, `ping` or the like."""
     directed: Annotated[bool, Flag()] | None = None
-    """Whether every edge leads only from its source to its target, or every edge both ways.
-    Default: what the file says, but peers of a directed graph talk both ways, except in Leios."""
+    """Whether all edges are one-way (source to target) or two-way. Default: as in the file, but
+    peer links are two-way even in a directed graph, except in Leios."""
     snapshot: Annotated[str, _Time(60, what="a number or a date")] | None = None
-    """The time at which a dynamic graph in GEXF is read, written as in the file. Default: a graph
-    that changes is refused."""
+    """The time at which a dynamic graph in GEXF is read, written as in the file. Default: dynamic
+    graphs are rejected."""
     spellings: Literal["merge", "keep"] | None = None
-    """Whether names in an edge list that differ only as `Oslo` and `OSLO.` do are one node or
-    several. Default: they are refused."""
+    """Whether near-identical names in an edge list, such as `Oslo` and `OSLO.`, are one node or
+    several. Default: they are rejected."""
     derive: Literal["length", "coordinates"] | None = None
-    """Gives each edge without a latency the time that light in fibre needs for its `length`, or for
-    the distance between the coordinates of its ends. Default: this is done only for an underlying
-    network that has no latencies at all."""
+    """Derives missing edge latencies from the speed of light in fibre, using the edge's `length` or
+    the distance between its endpoints. Default: only for an underlay network that has no latencies
+    at all."""
     detour_micro: Annotated[int, decimal("1", "10")] | None = None
-    """The factor by which cables are longer than the distances from which latencies are derived.
-    Default: 1, which gives a lower bound."""
+    """Ratio of cable length to the distance from which a latency is derived. Default: 1, which
+    gives a lower bound."""
     unlocated: Literal["drop", "neighbours"] | None = None
-    """What happens to a node that lacks the coordinates from which latencies are derived. It is
-    left out with its edges, or put in the middle of its neighbours. Default: it is refused."""
+    """How to handle a node without the coordinates needed to derive latencies: drop it with its
+    edges, or place it midway between its neighbours. Default: it is rejected."""
 
 
 @settings
 class Underlay(GraphFile):
-    """Delays from a graph of the underlying network, such as one of Shadow or the Topology Zoo. Its
-    nodes are the places of the validators."""
+    """Delays from a graph of the underlying network, such as a Shadow or Topology Zoo graph. Its
+    nodes are the validators' locations."""
 
     kind: Literal["graph"]
     paths: Literal["fastest", "direct"] | None = None
     """With `direct`, a message takes the edge between two nodes, if there is one, even if another
-    path is faster. Default: `fastest`, unless a file of Shadow says otherwise."""
+    path is faster. Default: `fastest`, unless a Shadow file specifies otherwise."""
 
 
 @settings
@@ -74,14 +74,14 @@ class GeneratedGraph:
     """A random graph, to whose nodes the validators are assigned at random."""
 
     generator: Literal["small_world", "scale_free", "regular"]
-    """The model of Watts and Strogatz, that of Barabasi and Albert, or a random regular graph."""
+    """The graph model: Watts-Strogatz, Barabasi-Albert or random regular."""
     degree: Annotated[int, Count(2, 1_000)]
     """Mean number of peers of a validator. It must be even, except in a regular graph."""
     rewired_ppm: Annotated[int, share()] | None = None
-    """For `small_world`, the share of the edges of a ring that go to a random node instead.
-    Default: 10 %."""
+    """For `small_world`, the share of ring edges that are rewired to a random node. Default:
+    10 %."""
     seed: Annotated[int, Count(0, 2**32 - 1)] = 0
-    """Selects the graph, which is the same in all replicates."""
+    """Seed of the graph, which is the same in all replicates."""
 
 
 PeerSource: TypeAlias = Annotated[GraphFile | GeneratedGraph, ByKey("a graph")]

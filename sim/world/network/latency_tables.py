@@ -111,19 +111,19 @@ class TailTable(TableFile):
 
 @settings
 class LatencyTable(TableFile):
-    """Delays from a table of your own: a square matrix, or a list of pairs with the columns `from`,
-    `to` and `delay`, and optionally `p90`, `p95`, `p99` or `jitter`, `loss` and `bandwidth`."""
+    """Delays from a custom table: a square matrix, or a list of pairs with the columns `from`, `to`
+    and `delay`, and optionally `p90`, `p95`, `p99` or `jitter`, `loss` and `bandwidth`."""
 
     kind: Literal["table"]
     measures: Measures | None = None
-    """Whether the values are round-trip times or one-way delays. Default: what the header, the
-    title or the name of the file says, as in `rtt`. It is never guessed."""
+    """Whether the values are round-trip times or one-way delays. Default: taken from a word such as
+    `rtt` in the header, title or file name, and never guessed."""
     unit: Literal["s", "ms", "us", "ns"] | None = None
     """Unit of the delays. Default: the unit in the cells, the header or the title."""
     loss_unit: Annotated[str, OneOf(tuple(LOSS.units), "unit of loss")] | None = None
-    """Unit of the column `loss`. Default: the unit in the cells or the header."""
+    """Unit of the `loss` column. Default: the unit in the cells or the header."""
     bandwidth_unit: Annotated[str, BANDWIDTH_UNIT] | None = None
-    """Unit of the column `bandwidth`. Default: the unit in the cells or the header."""
+    """Unit of the `bandwidth` column. Default: the unit in the cells or the header."""
     tail: TailTable | None = None
     """A second table with a high percentile, which sets the jitter. Default: the columns of the
     table, or else a p99 of 1.051 times the median."""
@@ -131,8 +131,8 @@ class LatencyTable(TableFile):
     """A table with the `name`, `latitude` and `longitude` of places. Default: only built-in regions
     and those in `network.regions` have coordinates."""
     missing: Literal["fill", "refuse"] | None = None
-    """What happens if the table has neither direction of a pair that the scenario needs. `fill`
-    takes the built-in value, or else the shortest path through a third place. Default: `fill`."""
+    """What to do if the table lacks a required pair in both directions. `fill` takes the built-in
+    value, or else the shortest path through a third location. Default: `fill`."""
 
 
 @dataclass(frozen=True, eq=False)

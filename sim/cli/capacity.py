@@ -24,8 +24,8 @@ def capacity(
         str,
         typer.Option(
             metavar="RESOURCE",
-            help="What to vary. For load or agents, find the largest amount that the network "
-            "sustains. For validators or bandwidth, find the smallest that suffices.",
+            help="What to vary. For load or agents, finds the maximum that the network sustains; "
+            "for validators or bandwidth, the minimum that it needs.",
         ),
     ] = "load",
     set_: options.Overrides = None,
@@ -34,12 +34,12 @@ def capacity(
         str | None,
         typer.Option(
             metavar="TIME",
-            help="Simulated time of each trial, such as '20 s'; at most the scenario's duration. "
-            "Counts under `expect` are scaled down in proportion, and faults, attacks and "
-            "operations that would come too late are left out.",
+            help="Simulated time per trial, such as '20 s', up to the scenario's duration. Counts "
+            "under `expect` are scaled down to match, and faults, attacks and operations "
+            "scheduled too late are skipped.",
         ),
     ] = None,
-    replicates: Annotated[int, typer.Option(min=1, help="Number of runs in each trial.")] = 1,
+    replicates: Annotated[int, typer.Option(min=1, help="Runs per trial.")] = 1,
     precision: Annotated[
         float, typer.Option(min=0.1, max=100.0, help="Precision of the capacity, in per cent.")
     ] = 10.0,
@@ -53,20 +53,20 @@ def capacity(
     csv: options.Csv = False,
     json: options.Json = False,
 ) -> int:
-    """Find the highest load that a scenario sustains, and the resource that limits it.
+    """Find the highest load that a scenario sustains, and the bottleneck.
 
-    The capacity is the point at which the scenario stops meeting its expectations or a backlog
-    starts to grow. A first run predicts it, and further runs on both sides confirm it. At k times
-    the load, the expected counts of traffic are also multiplied by k.
+    Capacity is the load at which the scenario stops meeting its expectations or a backlog starts to
+    grow. An initial run predicts it, and trials above and below confirm it. Expectations on traffic
+    counts scale with the load.
 
-    A bottleneck is confirmed only if doubling that resource moves the capacity. Up to three
-    resources are tried, the busiest first.
+    A resource is confirmed as the bottleneck only if doubling it changes the capacity. Up to three
+    resources are tested, busiest first.
 
-    With --recover-from, it also finds the highest load from which the network recovers. Retries can
-    make that much lower.
+    With --recover-from, the search also finds the highest load at which the network recovers, which
+    retries can make much lower.
 
-    Repeat the command to continue an interrupted search. It exits with 0 if the unchanged scenario
-    is within its capacity, and recovers if that was asked.
+    Repeat the command to continue an interrupted search. Exits with 0 if the original scenario is
+    within capacity and, with --recover-from, also recovers.
     """
     pool = options.workers_of(workers, scheduler, time_limit, attempts)
     if duration is not None:

@@ -14,9 +14,9 @@ NoCode = Annotated[
     bool,
     typer.Option(
         "--no-code",
-        help="Refuse a run that would execute Python files or a program, or unpickle checkpoints. "
-        "Without this option they are listed, and at a terminal you are asked first unless you "
-        "made the run.",
+        help="Refuse to execute a run's Python files or external program, or to unpickle its "
+        "checkpoints. By default they are listed, and in a terminal you are asked to confirm "
+        "unless the run is your own.",
     ),
 ]
 

@@ -23,7 +23,7 @@ PriceFile = Annotated[
     typer.Option(
         "--prices",
         metavar="FILE",
-        help="A price table whose rows take precedence over the built-in ones.",
+        help="A price table that overrides the built-in prices.",
         dir_okay=False,
     ),
 ]
@@ -31,13 +31,13 @@ SavePrices = Annotated[
     Path | None,
     typer.Option(
         metavar="FILE",
-        help="Write the prices that the bill uses to a new CSV file, to edit and pass to --prices.",
+        help="Write the prices used to a new CSV file, which you can edit and pass to --prices.",
         dir_okay=False,
     ),
 ]
 Picture = Annotated[
     Path | None,
-    typer.Option(metavar="FILE", help="Draw the bill as PNG, SVG or PDF.", dir_okay=False),
+    typer.Option(metavar="FILE", help="Plot the costs as PNG, SVG or PDF.", dir_okay=False),
 ]
 
 
@@ -53,25 +53,25 @@ class By(StrEnum):
 @with_exit_code
 def cost(
     run: RunFolder,
-    other: Annotated[Path | None, run_argument("A second run, to compare with.", "[OTHER]")] = None,
-    by: Annotated[By, typer.Option(help="Add up the lines in this way.")] = By.ITEM,
+    other: Annotated[Path | None, run_argument("A second run to compare with.", "[OTHER]")] = None,
+    by: Annotated[By, typer.Option(help="How to group the costs.")] = By.ITEM,
     prices: PriceFile = None,
     keys: TableKeys = None,
     save_prices: SavePrices = None,
     plot: Picture = None,
-    point: Annotated[int | None, typer.Option(min=0, help="Point of a sweep.")] = None,
+    point: Annotated[int | None, typer.Option(min=0, help="Sweep point.")] = None,
     replicate: Annotated[
-        int | None, typer.Option(min=0, help="One replicate. Default: the mean of all.")
+        int | None, typer.Option(min=0, help="Use one replicate. Default: the mean of all.")
     ] = None,
     csv: Csv = False,
     json: RowsJson = False,
     whole: Whole = False,
 ) -> int:
-    """Print what a run's deployment costs per month, or the difference between two runs.
+    """Estimate the monthly cost of a run's deployment, or the difference between two runs.
 
-    The bill has machines, egress between zones, regions and clouds, storage and key services, and
-    says when the disks are full. It extends the run's recorded bytes to a month of 730 hours. A
-    price without a source is marked as assumed. The exit code is 3 if a price is missing.
+    The estimate covers instances, storage, key services and egress between zones, regions and
+    clouds, and predicts when the disks fill up. Recorded traffic is extrapolated to a 730-hour
+    month. Prices without a source are marked as assumed. Exits with 3 if a price is missing.
     """
     from sim.analysis.frames import csv_text
     from sim.api.cost import Bill
@@ -116,14 +116,14 @@ def cost(
 @with_exit_code
 def machines(
     region: Annotated[
-        str | None, typer.Option(help="List the types of this region, with their prices there.")
+        str | None, typer.Option(help="List this region's instance types and prices.")
     ] = None,
     prices: PriceFile = None,
     keys: TableKeys = None,
     csv: Csv = False,
     json: RowsJson = False,
 ) -> None:
-    """List the machine types that `validators.machine` can name, with their sustained bandwidth."""
+    """List the instance types for `validators.machine`, with their sustained bandwidth."""
     from sim.analysis.cost.catalogue import machine_frame, machine_table
 
     screen = screen_for(csv, json)

@@ -35,7 +35,7 @@ _Vary = Annotated[
 ]
 _Labels = Annotated[
     list[str] | None,
-    _list_option("--label", "TEXT", "The name of a curve: give one for each, in order."),
+    _list_option("--label", "TEXT", "Curve label. Give one per curve, in order."),
 ]
 _Costs = Annotated[
     list[str] | None,
@@ -49,7 +49,9 @@ _Costs = Annotated[
 _Sizes = Annotated[
     list[int] | None,
     _list_option(
-        "--size", "COUNT", "Fit to the points of so many validators. Default: the scenario's."
+        "--size",
+        "COUNT",
+        "Network size to fit to, in validators. Default: the scenario's. May be repeated.",
     ),
 ]
 
@@ -64,19 +66,19 @@ def curve(
     vary: _Vary = None,
     label: _Labels = None,
     beside: Annotated[
-        str | None, typer.Option(metavar="FILE", help="A table of measured points to add.")
+        str | None, typer.Option(metavar="FILE", help="A table of measured points to overlay.")
     ] = None,
     where: _Where = None,
     table: TableKeys = None,
-    points: Annotated[int, typer.Option(help="Loads of each curve.")] = 8,
+    points: Annotated[int, typer.Option(help="Number of load levels per curve.")] = 8,
     statistic: Annotated[
         Literal["mean", "p50", "p99"] | None,
-        typer.Option(help="The latency to draw. Default: that of the table, or else the mean."),
+        typer.Option(help="Latency statistic to plot. Default: the table's, otherwise the mean."),
     ] = None,
     set_: options.Overrides = None,
     seed: options.Seed = None,
     replicates: Annotated[
-        int | None, typer.Option(min=1, help="Runs of each point. Default: the scenario's, or 3.")
+        int | None, typer.Option(min=1, help="Runs per point. Default: the scenario's, or 3.")
     ] = None,
     out: options.Out = Path("results"),
     workers: options.WorkerCount = None,
@@ -85,12 +87,12 @@ def curve(
     csv: options.Csv = False,
     json: options.Json = False,
 ) -> int:
-    """Draw latency against committed throughput, from idle to past saturation.
+    """Plot latency against committed throughput, from idle to past saturation.
 
-    The command chooses the loads itself, and marks the knee: the point with the most throughput per
-    latency. It writes the figure as PDF, SVG and PNG at the width of a paper's column, and its
-    numbers as CSV. Finished runs are kept, so repeat the command to continue after an interruption.
-    It exits with 1 if a run violated an invariant.
+    Chooses the loads automatically and marks the knee, the point with the highest ratio of
+    throughput to latency. Writes a column-width figure as PDF, SVG and PNG, and its data as CSV.
+    Repeat the command to continue after an interruption; finished runs are reused. Exits with 1 if
+    a run violated an invariant.
     """
     pool = options.workers_of(workers, scheduler)
     if table and beside is None:
@@ -117,7 +119,7 @@ def fit(
     size: _Sizes = None,
     crashed: Annotated[
         Literal["first", "last"],
-        typer.Option(help="Which validators of a round over the regions are the crashed ones."),
+        typer.Option(help="Which validators crash, in round-robin order across regions."),
     ] = "last",
     where: _Where = None,
     table: TableKeys = None,
@@ -125,7 +127,7 @@ def fit(
     seed: options.Seed = None,
     replicates: Annotated[
         int | None,
-        typer.Option(min=1, help="Runs of each point. Default: the scenario's; 3 with crashes."),
+        typer.Option(min=1, help="Runs per point. Default: the scenario's; 3 with crashes."),
     ] = None,
     out: options.Out = Path("results"),
     workers: options.WorkerCount = None,
@@ -134,12 +136,12 @@ def fit(
     csv: options.Csv = False,
     json: options.Json = False,
 ) -> int:
-    """Fit at most three costs of a transaction to measured points, and test them on the others.
+    """Fit up to three per-transaction costs to measurements, and validate on held-out points.
 
-    The fit sees the points of one network size without crashes, and predicts the knee and the
-    latencies below it for all others. It writes the scenario with the fitted costs, the errors as
-    CSV, and a figure. A value that is more than 25 % off is marked as a miss, which does not change
-    the exit code.
+    The costs are fitted to the crash-free points of one network size, then used to predict the knee
+    and the latencies below it for all other configurations. Writes the scenario with the fitted
+    costs, the errors as CSV, and a figure. A prediction more than 25 % off is marked as a miss but
+    does not affect the exit code.
     """
     from sim.api.curves import USUAL_COSTS
 

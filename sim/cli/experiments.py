@@ -50,24 +50,28 @@ def dht(
     ],
     out: DataFolder = Path("results/dht"),
     nodes: Annotated[
-        int | None, count_option("Number of nodes, or the largest number, such as 1M.", 1000)
+        int | None,
+        count_option(
+            "Number of nodes, or the largest size, such as 1M (1024 or more for depth).", 1000
+        ),
     ] = None,
     lookups: Annotated[int | None, count_option("Lookups per data point.", 100)] = None,
     replicates: Annotated[int | None, typer.Option(min=1, help="Networks per data point.")] = None,
-    seed: Annotated[int, typer.Option(min=0, help="Seed of ids, sources, keys and delays.")] = 1,
+    seed: Annotated[int, typer.Option(min=0, help="Seed for ids, sources, keys and delays.")] = 1,
     k: Annotated[int | None, typer.Option("--k", help="Contacts per bucket, such as 20.")] = None,
     alpha: Annotated[
-        int | None, typer.Option(help="Parallel requests of an iterative lookup. Default: 3.")
+        int | None, typer.Option(help="Parallel requests per iterative lookup. Default: 3.")
     ] = None,
     replicas: Annotated[
-        int | None, typer.Option(help="Nodes that store a record. Default: 1, or 20 under churn.")
+        int | None, typer.Option(help="Replicas per record. Default: 1, or 20 under churn.")
     ] = None,
-    timeout: Annotated[str | None, _time("Wait for one contact. Default: 500 ms.")] = None,
-    deadline: Annotated[str | None, _time("Limit of a whole lookup. Default: none.")] = None,
-    online: Annotated[str | None, _time("Mean length of a session. Default: Kad's.")] = None,
-    offline: Annotated[str | None, _time("Mean time between sessions. Default: Kad's.")] = None,
+    timeout: Annotated[str | None, _time("Timeout per contact. Default: 500 ms.")] = None,
+    deadline: Annotated[str | None, _time("Deadline for a whole lookup. Default: none.")] = None,
+    online: Annotated[str | None, _time("Mean session length. Default: from Kad.")] = None,
+    offline: Annotated[str | None, _time("Mean offline time. Default: from Kad.")] = None,
     shape: Annotated[
-        float | None, typer.Option(help="Weibull shape of both; 1 is exponential. Default: Kad's.")
+        float | None,
+        typer.Option(help="Weibull shape of both times; 1 is exponential. Default: from Kad."),
     ] = None,
     workers: WorkerCount = None,
     scheduler: Scheduler = None,
@@ -75,12 +79,12 @@ def dht(
     csv: Csv = False,
     json: Json = False,
 ) -> int:
-    """Measure lookups in a distributed hash table, without the rest of the network.
+    """Measure lookups in a distributed hash table (DHT), isolated from the rest of the network.
 
-    The study "depth" compares the number of hops with theory, and "cost" measures CPU time and
-    memory up to 10 million nodes. "hierarchy" compares regional rings with a flat table. "churn"
-    and "attack" measure success and latency while nodes leave or misbehave. The data is written as
-    Parquet, and the figure as SVG and PNG. A study refuses the options that it does not use.
+    The "depth" study compares hop counts with theory, "cost" measures CPU time and memory for up to
+    10 million nodes, and "hierarchy" compares regional rings with a flat DHT. "churn" and "attack"
+    measure success rate and latency while nodes leave or misbehave. Writes the data as Parquet and
+    the figure as SVG and PNG. Options that do not apply to the chosen study are rejected.
     """
     shared = _options(out, workers, scheduler, budget, csv, json)
     shared |= {"nodes": nodes, "lookups": lookups, "replicates": replicates, "seed": seed}
@@ -109,7 +113,7 @@ def baselines(
     delay: Annotated[
         int, typer.Option(min=1, metavar="MS", help="One-way delay, in milliseconds.")
     ] = 20,
-    seed: Annotated[int, typer.Option(min=0, help="Seed of the signing times.")] = 1,
+    seed: Annotated[int, typer.Option(min=0, help="Seed for the signing times.")] = 1,
     out: DataFolder = Path("results/baselines"),
     workers: WorkerCount = None,
     scheduler: Scheduler = None,
@@ -141,11 +145,11 @@ def phase(
     csv: Csv = False,
     json: Json = False,
 ) -> int:
-    """Find which Byzantine share breaks safety or halts the chain at each quorum level.
+    """Find the Byzantine share that breaks safety or halts the chain at each quorum level.
 
-    The simulated phase diagram is compared with theory, with exact binomial intervals. The data is
-    written as Parquet, and the figure as SVG and PNG. The command exits with 1 if a cell differs
-    from what counting the votes predicts.
+    Compares the simulated phase diagram with theory, using exact binomial intervals. Writes the
+    data as Parquet and the figure as SVG and PNG. Exits with 1 if a cell contradicts the quorum
+    arithmetic.
     """
     count = workers if workers > 1 else None if scheduler else 0
     shared = _options(out, count, scheduler, budget, csv, json)
@@ -156,10 +160,10 @@ def phase(
 @with_exit_code
 def recovery(
     scenarios: Annotated[list[str], scenario_argument("Topologies to compare.", "SCENARIO...")],
-    draws: Annotated[int, count_option("Losses to draw per failure scope.", 1)] = 2_000,
+    draws: Annotated[int, count_option("Outages to sample per failure scope.", 1)] = 2_000,
     runs: Annotated[
         int,
-        typer.Option(min=0, help="Check the estimate against this many simulated region losses."),
+        typer.Option(min=0, help="Check the estimate against this many simulated region outages."),
     ] = 0,
     out: Out = Path("results/recovery"),
     set_: Overrides = None,
@@ -170,13 +174,13 @@ def recovery(
     csv: Csv = False,
     json: Json = False,
 ) -> int:
-    """Estimate how soon a network recovers from losing a zone, a region or a provider.
+    """Estimate how quickly a network recovers from a zone, region or provider outage.
 
-    Runs show whether the chain goes on, with the place down and cut off, and when its agents have
-    moved. The recovery time (RTO) and the age of the lost data (RPO) then come from a model of the
-    stages of recovery. They are compared with targets of 30 and 15 minutes. The RTO lasts until the
-    chain commits and 99 % of the agents that were cut off have a gateway again. With several
-    scenarios, the command also says which one to choose.
+    Simulations show whether the chain keeps committing when the location is down or partitioned,
+    and how long its agents take to fail over. A model of the recovery stages then gives the
+    recovery time (RTO) and the data loss window (RPO), which are compared with targets of 30 and 15
+    minutes. Recovery is complete when the chain commits and 99 % of the disconnected agents have a
+    gateway again. Given several scenarios, the command recommends one.
     """
     loaded = [load(name, set_, seed) for name in scenarios]
     shared = _options(out, workers, scheduler, budget, csv, json)
@@ -193,12 +197,12 @@ def published(
         ),
     ] = None,
     causes: Annotated[
-        bool, typer.Option("--causes", help="Add the causes of latency one by one, and show each.")
+        bool, typer.Option("--causes", help="Show the effect of each latency source in turn.")
     ] = False,
     quirks: Annotated[
         bool,
         typer.Option(
-            "--quirks", help="Use the small model of the 2-chain and 3-chain nodes instead."
+            "--quirks", help="Use a small model of the authors' 2-chain and 3-chain nodes instead."
         ),
     ] = False,
     overrides: Overrides = None,
@@ -212,9 +216,9 @@ def published(
 ) -> int:
     """Compare simulated latencies with published deployments of HotStuff and CometBFT.
 
-    The column "before" is the bare protocol. The column "after" adds the authors' batching,
-    connections, pauses and way of counting. Running all deployments takes minutes. A value that is
-    more than 25 % off is marked as a miss, which does not change the exit code.
+    The "before" column is the bare protocol, and "after" adds the authors' batching, connections,
+    pauses and measurement method. Running all deployments takes minutes. A value more than 25 % off
+    is marked as a miss but does not affect the exit code.
     """
     shared = _options(out, workers, scheduler, budget, csv, json)
     shared |= {"overrides": overrides or (), "seed": seed}

@@ -24,8 +24,8 @@ def explain(
         str,
         typer.Argument(
             metavar="NAME",
-            help="A key such as consensus.timer_base, or only its last part. Default: list the "
-            "top-level keys.",
+            help="A key such as consensus.timer_base, or just its last component. Default: list "
+            "the top-level keys.",
             show_default=False,
         ),
     ] = "",
@@ -33,14 +33,14 @@ def explain(
         bool,
         typer.Option(
             "--write",
-            help="For contributors: regenerate the JSON Schema and the pages of the reference.",
+            help="For contributors: regenerate the JSON Schema and the reference pages.",
         ),
     ] = False,
 ) -> None:
     """Describe a scenario key, a kind of fault or attack, a table, a metric or an alert.
 
-    A key is shown with its unit, its default and an example. For a list of all tables, metrics or
-    alerts, give "tables", "metrics" or "alerts" as the name.
+    Keys are shown with their unit, default and an example. Pass "tables", "metrics" or "alerts" as
+    the name to list all entries of that kind.
     """
     from sim.docs.lookup import UnknownName, look_up
 

@@ -29,14 +29,14 @@ They are named here, because importing a protocol to ask it would load the machi
 
 Views = Annotated[
     int,
-    typer.Option(min=1, max=12, help="Inject faults during the time of this many views."),
+    typer.Option(min=1, max=12, help="Length of the fault injection period, in views."),
 ]
 Nodes = Annotated[
     int,
     typer.Option(
         min=3,
         max=13,
-        help="Number of validators; 3 only for a program. If not given, --budget tries several.",
+        help="Validator count; 3 only for programs. If omitted, --budget tries several.",
     ),
 ]
 EpochBlocks = Annotated[
@@ -47,13 +47,13 @@ Mutants = Annotated[
     bool,
     typer.Option(
         "--mutants",
-        help="Put one mistake at a time into the protocol, and count those that the search "
-        "catches. --budget is then the CPU time for each; by default 30 s.",
+        help="Mutation testing: inject one bug at a time into the protocol and count how many the "
+        "search catches. --budget is then the CPU time per mutant (default: 30 s).",
     ),
 ]
 Cores = Annotated[
     int | None,
-    typer.Option("--workers", min=0, help="Cores to use; 0 and 1 start no process. Default: all."),
+    typer.Option("--workers", min=0, help="Cores to use; 0 and 1 run in-process. Default: all."),
 ]
 
 
@@ -69,7 +69,7 @@ def explore(
     ] = "core",
     budget: WallOrCpuBudget = None,
     nodes: Nodes = 4,
-    faults: Annotated[int, typer.Option(min=0, max=20, help="Most faults per schedule.")] = 2,
+    faults: Annotated[int, typer.Option(min=0, max=20, help="Fault limit per schedule.")] = 2,
     views: Views = 3,
     random: Annotated[
         bool, typer.Option("--random", help="Try random schedules, by default for one minute.")
@@ -82,7 +82,7 @@ def explore(
     ] = False,
     epoch_blocks: EpochBlocks = None,
     mutants: Mutants = False,
-    seed: Annotated[int, typer.Option(min=0, help="Seed of the leaders and the schedules.")] = 1,
+    seed: Annotated[int, typer.Option(min=0, help="Seed for leader order and schedules.")] = 1,
     workers: Cores = None,
     scheduler: Scheduler = None,
     out: Out = Path("results/explore"),
@@ -93,19 +93,19 @@ def explore(
 ) -> int:
     """Search a protocol for forks, stalls and livelocks in a small network.
 
-    Start with --budget '2 min'. That time is divided among six strategies on all cores:
-    exhaustive, random, timed by the protocol's events, guided by new states, from near misses, and
-    with held messages. The faults are partitions, lost and late messages, restarts, crashes, early
-    timers and Byzantine validators, as far as the protocol claims to tolerate them.
+    Start with --budget '2 min', which runs six strategies on all cores: exhaustive, random, timed
+    to protocol events, guided by new states, derived from near misses, and holding back messages.
+    Faults include partitions, lost and delayed messages, restarts, crashes, early timers and
+    Byzantine validators, within the protocol's declared fault model.
 
     With --faults, --views, --monitors or --epoch-blocks, the search tries every schedule of a few
-    faults on one core, shortest first. One fault takes seconds, two take minutes, and three take up
-    to an hour. Without these and without --budget, the other strategies get one CPU-minute, and
-    then every schedule of two faults is tried.
+    faults on one core, shortest first. One fault takes seconds, two take minutes and three take up
+    to an hour. With none of these options and no --budget, the other strategies run for one
+    CPU-minute, followed by every two-fault schedule.
 
-    The exit code is 1 if there is a counterexample, which is shown as text and saved as a picture
-    and a scenario. It is 3 if the time ended before the first schedule, or if the exhaustive
-    search alone ran out of time or memory.
+    Exits with 1 if it finds a counterexample, which it prints and saves as a diagram and a
+    scenario. Exits with 3 if time ran out before the first schedule, or if a purely exhaustive
+    search ran out of time or memory.
     """
     if protocol.lower() not in SYMMETRIC:
         prefer_interpreted()

@@ -34,8 +34,8 @@ def evidence(
 ) -> int:
     """List a run's evidence for each compliance control, and the limits of that evidence.
 
-    Each control has a mechanism, a proof and a level. The complete table is written as Parquet. It
-    is not a certification.
+    Each control is listed with its mechanism, evidence and evidence level, and the full table is
+    written as Parquet. This is not a certification.
     """
     return answer(sim.evidence, run, framework, out, csv=csv, json=json)
 
@@ -49,21 +49,21 @@ def metrics(
         typer.Option(
             "--out",
             metavar="FILE",
-            help="File to write. Default: metrics.txt in the run.",
+            help="Output file. Default: metrics.txt in the run directory.",
             dir_okay=False,
         ),
     ] = None,
-    point: Annotated[int, typer.Option(min=0, help="Point of a sweep.")] = 0,
-    replicate: Annotated[int, typer.Option(min=0, help="Replicate of the point.")] = 0,
+    point: Annotated[int, typer.Option(min=0, help="Sweep point.")] = 0,
+    replicate: Annotated[int, typer.Option(min=0, help="Replicate number.")] = 0,
     no_code: NoCode = False,
     to: OldOut = None,
     csv: Csv = False,
     json: Json = False,
 ) -> int:
-    """Write the values that a run's alert rules saw in each second, as OpenMetrics.
+    """Export the per-second metrics behind a run's alert rules as OpenMetrics.
 
-    The dashboards and rules that `export` writes can read this file. Runs do not store these
-    values, so the replicate is simulated again, and its tables are compared with those of the run.
+    The file works with the dashboards and rules from `export`. Runs do not store these values, so
+    the replicate is simulated again and its tables are checked against the original run.
     """
     from sim.record.folder.stored_scenario import check_simulated
 
@@ -79,15 +79,15 @@ def metrics(
 def export(
     out: Annotated[
         Path | None,
-        typer.Option(metavar="DIR", help="Folder for the plans. Required.", file_okay=False),
+        typer.Option(metavar="DIR", help="Folder for the deployment files.", file_okay=False),
     ] = None,
     scenario: ScenarioFile = "seven_nodes",
     overrides: Overrides = None,
     run: Annotated[
         Path | None,
         run_option(
-            "A run of the scenario, whose load checks the machines and sizes the tunnels. "
-            "Default: three simulated seconds check the machines, if that is quick.",
+            "A run whose load is used to check instance types and size tunnels. Default: check "
+            "instance types with a three-second simulation, if that is quick.",
             "--run",
         ),
     ] = None,
@@ -95,12 +95,12 @@ def export(
     csv: Csv = False,
     json: Json = False,
 ) -> int:
-    """Write plans that deploy a scenario's validators, with its alert rules and dashboards.
+    """Generate deployment files, alert rules and dashboards for a scenario's validators.
 
-    The plans are a Dockerfile, a Helm chart, Kubernetes manifests, and files for Prometheus,
-    Grafana, CloudFormation and ARM. Their topology, protocol, signatures and alert rules come from
-    the scenario. The validators are a test bed: see the command `live`. The README.md of
-    the plans says how to use them, and what was checked. Nothing is deployed.
+    Writes a Dockerfile, a Helm chart, Kubernetes manifests, and files for Prometheus, Grafana,
+    CloudFormation and ARM, using the scenario's topology, protocol, signatures and alert rules.
+    Nothing is deployed, and the validators are only a testbed (see `live`). The generated README.md
+    explains how to use the files and what was checked.
     """
     from sim.export.deploy.plans import PlanRefused
 

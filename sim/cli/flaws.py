@@ -22,18 +22,18 @@ def flaws(
     names: Annotated[
         list[str] | None,
         typer.Argument(
-            metavar="[FLAW]...", help="Flaws that creto-sim list flaws shows. Default: all."
+            metavar="[FLAW]...", help="Names from `creto-sim list flaws`. Default: all."
         ),
     ] = None,
     budget: Annotated[
         str | None,
-        typer.Option(metavar="TIME", help="Wall-clock limit of each search. Default: '2 min'."),
+        typer.Option(metavar="TIME", help="Wall-clock limit per search. Default: '2 min'."),
     ] = None,
-    seeds: Annotated[int, typer.Option(min=1, help="Number of searches of each flaw.")] = 5,
-    seed: Annotated[int, typer.Option(min=0, help="Seed of the first search of each flaw.")] = 1,
+    seeds: Annotated[int, typer.Option(min=1, help="Searches per flaw.")] = 5,
+    seed: Annotated[int, typer.Option(min=0, help="Seed of the first search for each flaw.")] = 1,
     mended: Annotated[
         bool,
-        typer.Option("--mended", help="Search the mended protocols, which should give no finding."),
+        typer.Option("--mended", help="Search the fixed protocols, which should all pass."),
     ] = False,
     workers: Cores = None,
     scheduler: Scheduler = None,
@@ -42,11 +42,11 @@ def flaws(
     json: Json = False,
     minutes: Annotated[float, typer.Option(min=0.01, hidden=True)] = 2,
 ) -> int:
-    """Measure how many known flaws of consensus protocols explore finds, and how quickly.
+    """Measure how many known consensus flaws `explore` finds, and how quickly.
 
-    Each search ends at its first finding. A flaw counts as found if four fifths of the seeds find
-    it. The exit code is 1 if a flaw is missed, or if a mended protocol gives a finding. Each search
-    is one row of the Parquet file that is written.
+    Each search stops at its first counterexample, and a flaw counts as found if four fifths of the
+    seeds find it. Writes a Parquet file with one row per search. Exits with 1 if a flaw is missed
+    or a fixed protocol yields a counterexample.
     """
     asked: dict[str, Any] = {"budget": budget, "minutes": minutes, "mended": mended}
     asked |= {"seeds": seeds, "seed": seed}

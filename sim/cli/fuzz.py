@@ -30,8 +30,8 @@ ProtocolOption = Annotated[
     str | None,
     typer.Option(
         metavar="KIND",
-        help="Protocol to test: pbft, simplex, ..., or FILE.py:Class. A scenario file gives its "
-        "protocol and its user-defined attacks, faults and monitors. Default: the main protocol.",
+        help="Protocol to test: pbft, simplex, ..., or FILE.py:Class. A scenario file supplies "
+        "its protocol and its custom attacks, faults and monitors. Default: the main protocol.",
     ),
 ]
 
@@ -42,7 +42,7 @@ def fuzz(
     runs: Annotated[int | None, count_option("Number of scenarios to run.", 1)] = None,
     budget: WallOrCpuBudget = None,
     seed: Annotated[int, typer.Option(min=0, help="Seed of the random scenarios.")] = 1,
-    first: Annotated[int, typer.Option(min=0, help="Number of the first scenario.")] = 0,
+    first: Annotated[int, typer.Option(min=0, help="Index of the first scenario.")] = 0,
     workers: WorkerCount = None,
     scheduler: Scheduler = None,
     out: Out = Path("results/fuzz"),
@@ -51,7 +51,7 @@ def fuzz(
     ] = 5,
     show: Annotated[
         int | None,
-        typer.Option(metavar="K", min=0, help="Print scenario K of the seed and run nothing."),
+        typer.Option(metavar="K", min=0, help="Print scenario K for this seed without running it."),
     ] = None,
     protocol: ProtocolOption = None,
     csv: Csv = False,
@@ -60,10 +60,10 @@ def fuzz(
 ) -> int:
     """Run random scenarios until an invariant breaks, and shrink each failure to a few lines.
 
-    In the first phase of each scenario, any faults and attacks may occur. In the second, all are
-    healed and the chain must commit again. Scenario K of a seed is always the same. A failure is
-    saved as a scenario file that `creto-sim run` reproduces. The exit code is 1 if an invariant
-    broke, and 3 if a worker failed.
+    Each scenario has two phases: arbitrary faults and attacks occur in the first, and in the second
+    they all end and the chain must commit again. A given seed always generates the same scenario K.
+    Each failure is saved as a scenario that `creto-sim run` reproduces. Exits with 1 if an
+    invariant broke, and 3 if a worker failed.
     """
     from sim.search.fuzz.around import draw_around
     from sim.search.protocols import parts_of
@@ -88,7 +88,7 @@ def shrink(
             "--out",
             "-o",
             metavar="FILE",
-            help="File to write. Default: beside the scenario, or in the working folder for a "
+            help="Output file. Default: next to the scenario, or in the working directory for a "
             "shipped scenario.",
         ),
     ] = None,
@@ -98,14 +98,14 @@ def shrink(
     ] = None,
     budget: Annotated[
         str | None,
-        typer.Option(metavar="TIME", help="Stop after this time with the smallest one so far."),
+        typer.Option(metavar="TIME", help="Stop after this time and keep the smallest so far."),
     ] = None,
     csv: Csv = False,
     json: Json = False,
 ) -> int:
     """Minimise a scenario that breaks an invariant, by delta debugging.
 
-    The exit code is 3 if the budget ended first.
+    Exits with 3 if the budget runs out first.
     """
     file = find(scenario)
     out = out or (Path() if ships(file) else file.parent) / f"{file.stem}_small.yaml"

@@ -36,9 +36,9 @@ Links = Annotated[
     LinkMode,
     typer.Option(
         metavar="HOW",
-        help="Where the scenario's link delays apply. emulated: in the processes and in the "
-        "simulation. none: in neither. real: only in the simulation, for machines whose own "
-        "links have these delays.",
+        help="Where the scenario's link delays apply. emulated: in both the processes and the "
+        "simulation; none: in neither; real: only in the simulation, for machines whose links "
+        "already have these delays.",
     ),
 ]
 Hosts = Annotated[
@@ -69,7 +69,7 @@ Peers = Annotated[
     _option(
         "FILE",
         "File with one line per validator: HOST or HOST:PORT. Default: all on loopback, with "
-        "ports from 7000 on, and metrics from 9464 on.",
+        "ports starting at 7000 and metrics ports at 9464.",
     ),
 ]
 Listen = Annotated[str | None, _option("ADDRESS", "Listen on this IP address. Default: 127.0.0.1.")]
@@ -79,7 +79,7 @@ Data = Annotated[
 ]
 Collect = Annotated[
     Path | None,
-    _option("DIR", "Turn the validators' records below this folder into a run, for `compare`."),
+    _option("DIR", "Merge the validators' records in this folder into a run, for `compare`."),
 ]
 Out = Annotated[
     Path | None, typer.Option(metavar="DIR", help="Folder for the results. Default: results.")
@@ -104,15 +104,15 @@ def live(
     csv: options.Csv = False,
     json: options.Json = False,
 ) -> int:
-    """Run a scenario as real processes, and compare the results with its simulation.
+    """Run a scenario as real processes and compare the results with its simulation.
 
-    Each validator is a process with real sockets and signatures, and runs for the duration of the
-    scenario. The exit code is 1 if the processes commit conflicting blocks, and 3 if they commit
-    none or lose messages at a limit.
+    Each validator runs as a process with real sockets and signatures for the scenario's duration.
+    Exits with 1 if the processes commit conflicting blocks, and with 3 if they commit none or drop
+    messages because they hit a limit.
 
-    With --validator, this process is one validator of a deployed network. It keeps its state on
-    disk, and serves /metrics, /healthz and /readyz. It is a test bed: its keys follow from the
-    seed.
+    With --validator, this process runs one validator of a deployed network, keeps its state on disk
+    and serves /metrics, /healthz and /readyz. Use it only as a testbed, because its keys are
+    derived from the seed.
     """
     from sim.live.plan import LiveError
     from sim.scenario.loading.load import load_scenario

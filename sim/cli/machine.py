@@ -21,13 +21,13 @@ app = typer.Typer()
 def bench(
     agents: Annotated[
         list[int] | None,
-        count_option("Number of agents to measure; repeatable. Default: 10k, 100k, 1M, 10M.", 100),
+        count_option("Agents to simulate; may be repeated. Default: 10k, 100k, 1M, 10M.", 100),
     ] = None,
     seconds: Annotated[int, typer.Option(min=1, help="Simulated seconds per measurement.")] = 10,
     csv: Csv = False,
     json: Json = False,
 ) -> int:
-    """Measure how many messages this machine simulates per CPU-second, and the memory needed."""
+    """Measure this machine's simulation speed, in messages per CPU-second, and memory use."""
     from sim.experiments.bench import SIZES
 
     return answer(sim.bench, agents or SIZES, seconds, csv=csv, json=json)
@@ -46,10 +46,10 @@ def compile_(
         ),
     ] = None,
 ) -> int:
-    """Compile the validators to machine code, which makes them several times as fast.
+    """Compile the validators to native code, which makes them several times as fast.
 
-    Results stay the same. Compiling takes minutes, and needs a C compiler and the extra `compile`.
-    After a source file changes, the validators are interpreted until you compile them again.
+    Results are unchanged. Compiling takes minutes and needs a C compiler and the `compile` extra.
+    After a source file changes, the validators are interpreted until you recompile.
     """
     from sim.compiled import build, cache
     from sim.compiled.wheel import build_wheel
@@ -81,5 +81,5 @@ def calibrate(
     csv: Csv = False,
     json: Json = False,
 ) -> int:
-    """Time this machine's signatures and write a cost table for scenarios."""
+    """Benchmark signatures on this machine and write a cost table for scenarios."""
     return answer(sim.calibrate, file, samples, csv=csv, json=json)

@@ -71,18 +71,18 @@ def count_option(text: str, least: int) -> Any:
 
 
 ScenarioFile = Annotated[
-    str, scenario_argument("A scenario file, or a name that creto-sim list shows.")
+    str, scenario_argument("A scenario file, or a name from `creto-sim list`.")
 ]
 Overrides = Annotated[
     list[str] | None,
     typer.Option(
         "--set",
         metavar="KEY=VALUE",
-        help="Replace a setting: --set validators.count=7. May be repeated.",
+        help="Override a setting: --set validators.count=7. May be repeated.",
     ),
 ]
-Seed = Annotated[int | None, typer.Option(help="Replace the seed.")]
-Replicates = Annotated[int | None, typer.Option(help="Replace the number of replicates.")]
+Seed = Annotated[int | None, typer.Option(help="Override the seed.")]
+Replicates = Annotated[int | None, typer.Option(help="Override the number of replicates.")]
 Out = Annotated[
     Path, typer.Option("--out", metavar="DIR", help="Folder for the results.", file_okay=False)
 ]
@@ -99,47 +99,47 @@ Scheduler = Annotated[
     str | None,
     typer.Option(
         metavar="ADDRESS",
-        help="Run on the Dask cluster of this scheduler. Needs the `cluster` extra.",
+        help="Run on the Dask cluster with this scheduler address. Needs the `cluster` extra.",
     ),
 ]
 TimeLimit = Annotated[
     str | None,
     typer.Option(
         metavar="TIME",
-        help="Wall-clock limit for each replicate, such as '10 min'. A replicate that reaches it "
-        "saves a checkpoint and is paused until `creto-sim resume` continues it.",
+        help="Wall-clock limit per replicate, such as '10 min'. A replicate that reaches it saves "
+        "a checkpoint and pauses until you run `creto-sim resume`.",
     ),
 ]
 Budget = Annotated[
     str | None,
     typer.Option(
         metavar="TIME",
-        help="Wall-clock time after which the search stops and says what it has tried, such as "
-        "'10 min'. `creto-sim resume` continues it.",
+        help="Wall-clock budget, such as '10 min'. When it runs out, the search reports what it "
+        "has tried; continue it with `creto-sim resume`.",
     ),
 ]
 WallOrCpuBudget = Annotated[
     str | None,
     typer.Option(
         metavar="TIME",
-        help="Time after which the search stops and says what it has tried: '10 min' on the wall "
-        "clock, or '10 min CPU' over all workers. `creto-sim resume` continues it.",
+        help="Time budget: '10 min' of wall-clock time, or '10 min CPU' over all workers. The "
+        "search then reports what it has tried; `creto-sim resume` continues it.",
     ),
 ]
-Csv = Annotated[bool, typer.Option("--csv", help="Print the main data as CSV instead.")]
-Json = Annotated[bool, typer.Option("--json", help="Print the whole answer as JSON instead.")]
-Latex = Annotated[bool, typer.Option("--latex", help="Print the table as LaTeX instead.")]
-Markdown = Annotated[bool, typer.Option("--markdown", help="Print the table as Markdown instead.")]
-RowsJson = Annotated[bool, typer.Option("--json", help="Print the main data as JSON instead.")]
+Csv = Annotated[bool, typer.Option("--csv", help="Print the main table as CSV.")]
+Json = Annotated[bool, typer.Option("--json", help="Print the full result as JSON.")]
+Latex = Annotated[bool, typer.Option("--latex", help="Print the table as LaTeX.")]
+Markdown = Annotated[bool, typer.Option("--markdown", help="Print the table as Markdown.")]
+RowsJson = Annotated[bool, typer.Option("--json", help="Print the main table as JSON.")]
 Whole = Annotated[
-    bool, typer.Option("--whole", help="With --json: print the whole answer, not only its rows.")
+    bool, typer.Option("--whole", help="With --json, print the full result, not only its rows.")
 ]
 ATTEMPTS = 3
 Attempts = Annotated[
     int,
     typer.Option(
         min=1,
-        help="Give up on a replicate after its worker has died this often with no new checkpoint.",
+        help="Give up on a replicate after this many worker crashes without a new checkpoint.",
     ),
 ]
 Confidence = Annotated[
@@ -152,13 +152,13 @@ MetricNames = Annotated[
     ),
 ]
 Quiet = Annotated[bool, typer.Option("--quiet", "-q", help="Print only the path of the run.")]
-RunFolder = Annotated[Path, run_argument("A run directory, or a scenario for its latest run.")]
+RunFolder = Annotated[Path, run_argument("A run directory, or a scenario name for its latest run.")]
 ResultFolder = Annotated[
-    Path, run_argument("The folder of any result, or a scenario for its latest run.")
+    Path, run_argument("Any result folder, or a scenario name for its latest run.")
 ]
 ReportFile = Annotated[
     Path | None,
-    typer.Option("--out", "-o", metavar="FILE", help="File to write. Default: inside the run."),
+    typer.Option("--out", "-o", metavar="FILE", help="Output file. Default: in the run directory."),
 ]
 
 
@@ -208,7 +208,7 @@ RecoverFrom = Annotated[
     str | None,
     typer.Option(
         metavar="EVENT",
-        help="A spike or an outage from which the network must recover within 60 s: '3x for 5 s', "
-        "'outage for 10 s' or 'outage of REGION for 10 s'. Add 'within 2 min' for another time.",
+        help="A spike or outage to recover from within 60 s: '3x for 5 s', 'outage for 10 s' or "
+        "'outage of REGION for 10 s'. Append 'within 2 min' to change the deadline.",
     ),
 ]

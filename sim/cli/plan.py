@@ -25,42 +25,42 @@ def _demand(text: str) -> typer.models.OptionInfo:
 _Agents = Annotated[
     str | None, _demand("Expected agents, such as 3000000 or 3M. Default: the scenario's.")
 ]
-_Low = Annotated[str | None, _demand("A lower number of agents, which gets a plan of its own.")]
-_High = Annotated[str | None, _demand("A higher number of agents, which gets a plan of its own.")]
+_Low = Annotated[str | None, _demand("A low estimate of agents, planned separately.")]
+_High = Annotated[str | None, _demand("A high estimate of agents, planned separately.")]
 _Headroom = Annotated[
-    str, typer.Option(metavar="SHARE", help="How many more agents the deployment must carry.")
+    str, typer.Option(metavar="SHARE", help="Spare capacity, as a share of --agents.")
 ]
 _Survive = Annotated[
     str,
     typer.Option(
-        metavar="PLACE", help="What it must outlive at that load: zone, region, provider or none."
+        metavar="PLACE", help="Outage to survive at that load: zone, region, provider or none."
     ),
 ]
 _Keep = Annotated[
     bool, typer.Option("--keep-validators", help="Keep the scenario's number of validators.")
 ]
 _Least = Annotated[
-    int | None, typer.Option(min=4, help="Fewest validators to consider. Default: one per region.")
+    int | None, typer.Option(min=4, help="Minimum number of validators. Default: one per region.")
 ]
-_PerRegion = Annotated[int, typer.Option(min=1, help="Fewest validators in each region.")]
+_PerRegion = Annotated[int, typer.Option(min=1, help="Minimum number of validators per region.")]
 _Government = Annotated[
     bool, typer.Option("--keep-government", help="Keep government agents in government regions.")
 ]
 _Edges = Annotated[
-    bool, typer.Option("--edge-gateways", help="Add gateways that are not validators where needed.")
+    bool, typer.Option("--edge-gateways", help="Add non-validator gateways where needed.")
 ]
 _Ranges = Annotated[
     list[str] | None,
-    typer.Option("--range", metavar="KEY=LOW..HIGH", help="An assumption that is uncertain."),
+    typer.Option("--range", metavar="KEY=LOW..HIGH", help="The range of an uncertain assumption."),
 ]
 _Prices = Annotated[
     Path | None,
     typer.Option(
-        metavar="FILE", help="A table of prices that replace or add to the built-in ones."
+        metavar="FILE", help="A price table that overrides or extends the built-in prices."
     ),
 ]
 _Replicates = Annotated[
-    int, typer.Option(min=1, help="Full runs that must hold, both with and without the outage.")
+    int, typer.Option(min=1, help="Full runs that must pass, both with and without the outage.")
 ]
 _RunnersUp = Annotated[
     bool, typer.Option("--runners-up", help="Also test the second and third best deployments.")
@@ -98,14 +98,14 @@ def plan(
     csv: options.Csv = False,
     json: options.Json = False,
 ) -> int:
-    """Find the cheapest deployment that carries a demand with headroom and survives an outage.
+    """Find the cheapest deployment that sustains a load with headroom and survives an outage.
 
-    The plan chooses the machine types, the shares of bandwidth, relays for transaction batches, the
-    block interval and the number of validators, so that the scenario's expectations are met. Quick
-    runs narrow the choice, and full runs confirm it.
+    The planner chooses instance types, bandwidth shares, batch relays, the block interval and the
+    number of validators to meet the scenario's expectations. Short runs narrow down the candidates,
+    and full runs confirm the choice.
 
-    It writes the best scenario, a CSV of all candidates, and one page for management. Repeat the
-    command to continue an interrupted plan. It exits with 1 if a demand has no deployment.
+    Writes the best scenario, a CSV of all candidates and a one-page management summary. Repeat the
+    command to continue after an interruption. Exits with 1 if a demand level cannot be met.
     """
     pool = options.workers_of(workers, scheduler)
     ranges = dict(text.partition("=")[::2] for text in range_ or ())

@@ -35,7 +35,7 @@ _HEADS = {"rtt_p50_ms": "RTT p50 (ms)", "rtt_p99_ms": "RTT p99 (ms)"}
 def regions(
     names: Annotated[
         list[str] | None,
-        typer.Argument(metavar="[REGION]...", help="Show the round trips between these regions."),
+        typer.Argument(metavar="[REGION]...", help="Show the RTTs between these regions."),
     ] = None,
     scenario: Annotated[
         str | None, scenario_option("Show the regions and latencies of this scenario.")
@@ -43,12 +43,12 @@ def regions(
     edition: Annotated[
         int | None, typer.Option(help="Use the built-in latencies of 2024 or 2025.")
     ] = None,
-    csv: Annotated[bool, typer.Option("--csv", help="Print the data as CSV instead.")] = False,
+    csv: Annotated[bool, typer.Option("--csv", help="Print the table as CSV.")] = False,
 ) -> int:
-    """List the regions, and say which of their latencies are measured, proxies or fitted.
+    """List the regions and whether their latencies are measured, proxied or fitted.
 
-    With one region, shows its round-trip time (RTT) to every other. With several, shows the RTTs
-    between them. Without --edition, the latencies are those of a scenario that names no edition.
+    Given one region, shows its round-trip time (RTT) to every other region; given several, the RTTs
+    between them. Without --edition, it uses the same latencies as a scenario that sets no edition.
     """
     from sim.analysis.frames import csv_text
     from sim.api import places

@@ -42,27 +42,26 @@ def replay(
     detail: Annotated[
         str, typer.Option(metavar="LEVEL", help="Detail to record: blocks or messages.")
     ] = "messages",
-    point: Annotated[int | None, typer.Option(min=0, help="Point of a sweep.")] = None,
-    replicate: Annotated[int | None, typer.Option(min=0, help="Replicate of the point.")] = None,
+    point: Annotated[int | None, typer.Option(min=0, help="Sweep point.")] = None,
+    replicate: Annotated[int | None, typer.Option(min=0, help="Replicate number.")] = None,
     validators: Validators = None,
     rows: Annotated[int, typer.Option(min=0, help="Number of messages to print.")] = 30,
     png: Annotated[bool, typer.Option("--png", help="Also save the diagram as PNG.")] = False,
     out: Annotated[
         Path | None,
         typer.Option(
-            "--out", "-o", metavar="DIR", help="Folder for the replay. Default: beside the run."
+            "--out", "-o", metavar="DIR", help="Folder for the replay. Default: next to the run."
         ),
     ] = None,
     no_code: NoCode = False,
     csv: Csv = False,
     json: Json = False,
 ) -> int:
-    """Repeat a time window of a run exactly, and show it message by message.
+    """Replay a time window of a run exactly, message by message.
 
-    The simulation starts from the beginning, with the recorded scenario and seed, and writes a new
-    run directory. The tables that both runs have are compared, and the exit code is 1 if they
-    differ. The command prints each event with the state of every validator, lists the messages,
-    and draws a space-time diagram.
+    Simulates from the start with the recorded scenario and seed, and writes a new run directory.
+    Prints each event with every validator's state, lists the messages and draws a space-time
+    diagram. Exits with 1 if the tables common to both runs differ.
     """
     asked: dict[str, Any] = {"detail": detail, "point": point, "replicate": replicate, "out": out}
     asked |= {"validators": validators, "rows": rows, "png": png, "command": invocation()}

@@ -25,14 +25,14 @@ def report(
         typer.Option(
             metavar="DIR",
             file_okay=False,
-            help="Also save each figure there as SVG, PNG and PDF, with its data as CSV.",
+            help="Also save each figure to this folder as SVG, PNG and PDF, with its data as CSV.",
         ),
     ] = None,
 ) -> None:
-    """Write the report of any run, study, search or experiment as one HTML page.
+    """Write a single-page HTML report for any run, study, search or experiment.
 
-    The page of a run opens with its verdict, what happened, and a picture of its course. It needs
-    no network and no scripts.
+    A run's report opens with the verdict, a summary of events and a chart of the run over time. It
+    works offline and without JavaScript.
     """
     from sim.api import folders
     from sim.plots.style import can_draw

@@ -26,16 +26,16 @@ def resilience(
         list[str] | None,
         typer.Option(
             metavar="LABEL",
-            help="Group the validators by this label of their file, or by area, region, provider "
-            "or validator; may be repeated. Default: all that divide them into groups, except "
-            "for bookkeeping such as heights, times and addresses.",
+            help="Group validators by this label from the validator file, or by area, region, "
+            "provider or validator; may be repeated. Default: every label that forms groups, "
+            "except bookkeeping such as heights, times and addresses.",
         ),
     ] = None,
     largest: Annotated[
-        int, typer.Option(min=1, max=100, help="Groups of each kind to show and to lose.")
+        int, typer.Option(min=1, max=100, help="Groups of each kind to show and take down.")
     ] = 3,
     simulate: Annotated[
-        bool, typer.Option(help="Simulate the losses, or only compute the shares of weight.")
+        bool, typer.Option(help="Simulate the outages, or only compute the weight shares.")
     ] = True,
     set_: options.Overrides = None,
     seed: options.Seed = None,
@@ -47,12 +47,12 @@ def resilience(
     csv: options.Csv = False,
     json: options.Json = False,
 ) -> int:
-    """Find the fewest hosters, clients, regions or providers whose loss halts the chain.
+    """Find the fewest hosting companies, clients, regions or providers whose loss halts the chain.
 
-    The table gives the share of voting weight of the largest of each kind, whether the chain
-    survives their loss, and the simulated throughput and latency without them. Runs follow each
-    loss until the quorum has settled. The scenario's own faults and attacks are left out. The data
-    is written as Parquet, and the figure as SVG and PNG.
+    For the largest groups of each kind, the table shows their share of the voting weight, whether
+    the chain survives their outage, and the simulated throughput and latency without them. Each
+    outage is simulated until the quorum settles, without the scenario's own faults and attacks.
+    Writes the data as Parquet and the figure as SVG and PNG.
     """
     if Path(scenario.removesuffix(".gz")).suffix.lower() in _TABLES:
         first = command_line("new", "mine.yaml", "--validators", scenario)

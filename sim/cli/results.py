@@ -39,13 +39,13 @@ _Causes = Annotated[
     bool,
     typer.Option(
         "--causes",
-        help="Test the suspects of a run by repeating it without them, however long that takes, "
-        "and store the result with the run.",
+        help="Test each suspected cause by repeating the run without it, with no time limit, and "
+        "store the findings with the run.",
     ),
 ]
 _All = Annotated[
     bool,
-    typer.Option("--all", help="Print all of a result, even if that takes more than a screen."),
+    typer.Option("--all", help="Print the full result, even if it exceeds one screen."),
 ]
 
 
@@ -166,7 +166,7 @@ def supervision_line(supervision: Mapping[str, int]) -> str:
 def show(
     scenario: Annotated[
         str,
-        options.scenario_argument("A scenario, or the folder of a result.", "SCENARIO|RUN"),
+        options.scenario_argument("A scenario or a result folder.", "SCENARIO|RUN"),
     ],
     set_: options.Overrides = None,
     seed: options.Seed = None,
@@ -183,20 +183,20 @@ def show(
         typer.Option(
             "--table",
             metavar="NAME",
-            help="With --csv or --json: a recorded table, such as blocks, or a frame of a search.",
+            help="With --csv or --json: a recorded table, such as blocks, or a search's frame.",
         ),
     ] = None,
     causes: _Causes = False,
     no_code: NoCode = False,
     all_: _All = False,
 ) -> None:
-    """Print the answer in the folder of any result, or a scenario with its defaults.
+    """Print a stored result, or a scenario with its defaults filled in.
 
-    A run has its answer, figures and expectations. A study has means over the replicates of each
-    point, with confidence intervals. Without --all, details that do not fit a screen are left out,
-    but never a warning or a missed expectation. --csv and --json print one row for each replicate,
-    with times in seconds and shares in per cent. --latex and --markdown print the table of a
-    study's means. A scenario is printed with its `extends` and overrides resolved.
+    For a run, prints the summary, metrics and expectations; for a study, the mean over each point's
+    replicates, with confidence intervals. Without --all, the output is trimmed to one screen, but
+    warnings and missed expectations always appear. --csv and --json print one row per replicate,
+    with times in seconds and shares in per cent. --latex and --markdown print a study's table of
+    means. A scenario is printed with its `extends` and overrides resolved.
     """
     _check_one_form(latex, markdown, csv or json or whole)
     screen = screen_for(csv, json)
@@ -300,11 +300,11 @@ def print_points(screen: Console, run: Run, metrics: Sequence[str], confidence: 
 @app.command(epilog="Example: creto-sim compare results/a/latest results/b/latest")
 @with_exit_code
 def compare(
-    a: Annotated[Path, options.run_argument("A run or study, or a scenario for its latest.", "A")],
-    b: Annotated[Path, options.run_argument("Another one.", "B")],
+    a: Annotated[Path, options.run_argument("A run, a study, or a scenario's latest run.", "A")],
+    b: Annotated[Path, options.run_argument("The run or study to compare with A.", "B")],
     more: Annotated[
         list[Path] | None,
-        options.run_argument("Further ones, each compared with A.", "[C]..."),
+        options.run_argument("More runs or studies, each compared with A.", "[C]..."),
     ] = None,
     metric: options.MetricNames = None,
     confidence: options.Confidence = 0.95,
@@ -314,10 +314,10 @@ def compare(
     latex: options.Latex = False,
     markdown: options.Markdown = False,
 ) -> int:
-    """Compare runs or studies with the same seed by their paired differences, point by point.
+    """Compare runs or studies that share a seed, using paired differences at each point.
 
-    The command warns if different versions of creto-sim made them. The exit code is 3 if they
-    have no measured metric in common.
+    Warns if the results come from different versions of creto-sim. Exits with 3 if they have no
+    measured metric in common.
     """
     _check_one_form(latex, markdown, csv or json or whole)
     screen = screen_for(csv, json)

@@ -31,12 +31,12 @@ app = typer.Typer()
 _IgnoreMemory = Annotated[
     bool,
     typer.Option(
-        "--ignore-memory", help="Run even if the estimate is far above this machine's memory."
+        "--ignore-memory", help="Run even if the memory estimate far exceeds available RAM."
     ),
 ]
 _NoCauses = Annotated[
     bool,
-    typer.Option("--no-causes", help="Do not repeat the run to test why it stalled or failed."),
+    typer.Option("--no-causes", help="Skip the extra runs that diagnose a stall or failure."),
 ]
 
 
@@ -49,7 +49,7 @@ def run(
     replicates: options.Replicates = None,
     detail: Annotated[
         str | None,
-        typer.Option(metavar="LEVEL", help="Tables to keep: rounds, blocks or messages."),
+        typer.Option(metavar="LEVEL", help="Detail to record: rounds, blocks or messages."),
     ] = None,
     out: options.Out = Path("results"),
     workers: options.WorkerCount = None,
@@ -62,13 +62,13 @@ def run(
     csv: options.Csv = False,
     json: options.Json = False,
 ) -> int:
-    """Run a scenario, and print its answer and its verdict. `creto-sim show` prints the rest.
+    """Run a scenario and print its summary and verdict. Use `creto-sim show` for the details.
 
-    The first and the last line of the output are the path of the run. Ctrl-C and SIGTERM save a
-    checkpoint within two simulated seconds and leave the run marked as interrupted; a second Ctrl-C
-    stops at once. `creto-sim resume` finishes a run that ended early.
+    The first and last lines of the output give the run's path. Ctrl-C or SIGTERM saves a checkpoint
+    within two simulated seconds and marks the run as interrupted, so that `creto-sim resume` can
+    finish it. A second Ctrl-C stops immediately.
 
-    Sweeps and replicates run on all cores. Datasets and digests are the same with any number of
+    Sweeps and replicates run on all cores. Datasets and digests do not depend on the number of
     workers.
     """
     from sim.engine.run import Detail
@@ -167,16 +167,16 @@ def resume(
     no_code: NoCode = False,
     budget: Annotated[
         str | None,
-        typer.Option(metavar="TIME", help="Further time for a search. Default: its own budget."),
+        typer.Option(metavar="TIME", help="Extra search time. Default: the original budget."),
     ] = None,
     csv: options.Csv = False,
     json: options.Json = False,
 ) -> int:
-    """Finish a run, a study, a search or an experiment that ended early.
+    """Resume a run, study, search or experiment that ended early.
 
-    Complete replicates are kept if their tables still have the recorded digests. The others resume
-    from their checkpoints. A checkpoint can execute code, so resume only folders that you trust. A
-    search repeats its stored request, and reuses every run that had finished.
+    Completed replicates are kept if their tables still match the recorded digests, and the others
+    resume from their checkpoints. Loading a checkpoint can execute code, so resume only folders
+    that you trust. A search restarts with its original arguments and reuses every finished run.
     """
     from sim.answers.stored import has_work_left
     from sim.record.folder.runs import check_resumable

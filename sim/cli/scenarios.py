@@ -114,7 +114,7 @@ def size_of(scenario: Scenario, *, needs: bool = True) -> str:
 def check(
     scenarios: Annotated[
         list[str],
-        scenario_argument("Files, or names that creto-sim list shows.", "SCENARIO..."),
+        scenario_argument("Scenario files, or names from `creto-sim list`.", "SCENARIO..."),
     ],
     set_: Overrides = None,
     upgrade: Annotated[
@@ -124,9 +124,9 @@ def check(
 ) -> int:
     """Check scenarios without running them, and estimate their CPU time and memory.
 
-    Prints every error with its file, line and column, or the libraries that a run would lack, and
-    then exits with 2. Exits with 3 if it is already clear that a fault or attack would never take
-    effect. If a scenario names classes of your own, checking it executes the code in their files.
+    Reports every error with its file, line and column, or any missing libraries, and exits with 2.
+    Exits with 3 if a fault or attack clearly can never take effect. Checking a scenario that names
+    custom classes executes their files.
     """
     from sim.scenario.libraries import require_libraries
     from sim.scenario.notes.format_notes import format_notes
@@ -212,8 +212,8 @@ def list_(
         str | None,
         typer.Argument(
             metavar="DIR",
-            help="A folder of scenarios or of results, or the name of a shipped folder such as "
-            "threats. Default: scenarios/, the shipped scenarios, and the newest runs in results/.",
+            help="A folder of scenarios or results, or a shipped folder such as threats. Default: "
+            "scenarios/, the shipped scenarios and the newest runs in results/.",
             autocompletion=folder_names,
         ),
     ] = None,
@@ -295,21 +295,21 @@ def _subject(folder: Path) -> str:
 _DATA: dict[str, Any] = {"metavar": "FILE", "exists": True, "dir_okay": False}
 ValidatorFile = Annotated[
     Path | None,
-    typer.Option(help="A table of validators, or a chain's own export.", **_DATA),
+    typer.Option(help="A table of validators, or a validator set exported from a chain.", **_DATA),
 ]
 LatencyFile = Annotated[
-    Path | None, typer.Option(help="A matrix or a list of latencies between places.", **_DATA)
+    Path | None, typer.Option(help="A matrix or list of latencies between locations.", **_DATA)
 ]
 Measures = Annotated[
     str | None,
-    typer.Option(metavar="WHAT", help="round_trip or one_way, if the latencies do not say which."),
+    typer.Option(metavar="WHAT", help="round_trip or one_way, if the latency file omits it."),
 ]
 LatencyUnit = Annotated[
-    str | None, typer.Option(metavar="ms", help="Unit of the latencies, if they state none.")
+    str | None, typer.Option(metavar="ms", help="Latency unit, if the file omits it.")
 ]
 PlacesFile = Annotated[
     Path | None,
-    typer.Option(help="Name, latitude and longitude of the places of the latencies.", **_DATA),
+    typer.Option(help="Name, latitude and longitude of each latency location.", **_DATA),
 ]
 
 
@@ -318,27 +318,27 @@ PlacesFile = Annotated[
 def new(
     file: Annotated[
         Path | None,
-        typer.Argument(metavar="FILE", help="The file to write. The extension may be left out."),
+        typer.Argument(metavar="FILE", help="The file to create. The extension is optional."),
     ] = None,
     protocol: Annotated[
         Path | None,
-        typer.Option(metavar="FILE.py", help="Write a protocol to start from, with its scenario."),
+        typer.Option(metavar="FILE.py", help="Create a starter protocol and a scenario for it."),
     ] = None,
     program: Annotated[
         str | None,
         typer.Option(
             metavar="NAME",
-            help="Write an external program with its scenario: a small BFT protocol in python, go "
-            "or rust, or an adapter for the Raft library etcd or pysyncobj.",
+            help="Create an external program and a scenario for it: a small BFT protocol in "
+            "python, go or rust, or an adapter for the etcd or pysyncobj Raft library.",
         ),
     ] = None,
     notebook: Annotated[
         bool,
         typer.Option(
             "--notebook",
-            help="Write a Jupyter notebook. If FILE is main_run, find_the_attackers, targets, "
-            "price_of_a_halt, forks, finding_agents, retry_storm, protocols or validation, it is "
-            "that notebook. A name from an earlier release gives the notebook on its subject, and "
+            help="Create a Jupyter notebook. FILE selects it: main_run, find_the_attackers, "
+            "targets, price_of_a_halt, forks, finding_agents, retry_storm, protocols or "
+            "validation. Names from earlier releases map to the notebook on the same subject, and "
             "any other name gives main_run.",
         ),
     ] = False,
@@ -348,10 +348,10 @@ def new(
     unit: LatencyUnit = None,
     places: PlacesFile = None,
 ) -> int:
-    """Write a commented scenario, a protocol, a program or a notebook to start from.
+    """Create a commented starter scenario, protocol, external program or notebook.
 
-    With --validators or --latency, the scenario describes your own network, and is checked at once.
-    Existing files are never replaced.
+    With --validators or --latency, the scenario describes your own network and is validated
+    immediately. Existing files are never overwritten.
     """
     notebook = notebook or (file is not None and file.suffix == ".ipynb")
     data = validators or latency
@@ -476,7 +476,7 @@ def schema(
         bool, typer.Option("--write", help="Update schema.json in this installation instead.")
     ] = False,
 ) -> None:
-    """Print the JSON Schema of scenario files, for editors that complete and check keys."""
+    """Print the JSON Schema of scenario files, for completion and validation in editors."""
     from sim.scenario import schema as scenario_schema
 
     text = scenario_schema.schema_text()

@@ -19,8 +19,8 @@ TableKeys = Annotated[
     typer.Option(
         "--table",
         metavar="KEY=VALUE",
-        help="How to read the table, if it leaves a doubt: --table decimal=comma, or a key such as "
-        "columns.ROLE, units.ROLE, where.COLUMN, sheet or encoding. May be repeated.",
+        help="How to parse an ambiguous input table, such as --table decimal=comma. Other keys "
+        "include columns.ROLE, units.ROLE, where.COLUMN, sheet and encoding. May be repeated.",
     ),
 ]
 _MAP = r"`(columns|units|where): \{('.*?'|[^`:]+): ([^`]*)\}`"

@@ -42,19 +42,19 @@ _Limits = Annotated[
     typer.Option(
         "--limit",
         metavar="TARGET=LIMIT",
-        help="Replace a limit, or leave a target out with `off`. May be repeated. The targets are "
+        help="Override a limit, or disable a target with `off`. May be repeated. The targets are "
         "agents, validators, agent_query, recovery_time, recovery_point, vote_weights, "
         "aggregation, fork_detection, compliance_query, message_routing, consensus_round, "
         "registry_read, registrations and registry_memory.",
     ),
 ]
-_Topology = Annotated[str | None, scenario_option("Lose the regions of this scenario instead.")]
+_Topology = Annotated[str | None, scenario_option("Use this scenario for the region outages.")]
 _SkipAgents = Annotated[
     bool,
-    typer.Option("--skip-agents", help="Simulate no agents. Only the chain must then recover."),
+    typer.Option("--skip-agents", help="Simulate no agents; only the chain has to recover."),
 ]
 _DhtScenario = Annotated[
-    str | None, scenario_option("A second scenario, which only adds readings to the details.")
+    str | None, scenario_option("A second scenario, which only adds measurements to the details.")
 ]
 
 
@@ -65,23 +65,23 @@ def targets(
     limit: _Limits = None,
     overrides: Overrides = None,
     seed: Seed = None,
-    run: Annotated[Path | None, run_option("Judge this stored run.")] = None,
+    run: Annotated[Path | None, run_option("Evaluate this stored run.")] = None,
     out: Out = Path("results"),
     workers: WorkerCount = None,
     scenario: Annotated[str | None, scenario_option("The same as SCENARIO.", "--scenario")] = None,
     topology: _Topology = None,
     skip_agents: _SkipAgents = False,
     dht_scenario: _DhtScenario = None,
-    dht_run: Annotated[Path | None, run_option("A stored run of such a second scenario.")] = None,
+    dht_run: Annotated[Path | None, run_option("A stored run of the --dht-scenario.")] = None,
     no_code: NoCode = False,
     csv: Csv = False,
     json: Json = False,
 ) -> int:
-    """Judge a network by the targets of the Phase 7 design, or by your own limits.
+    """Check a network against the Phase 7 design targets or your own limits.
 
-    The command runs the scenario, loses its regions, and times some operations on this machine.
-    It prints one row for each target, and writes a page with the bill and the details. The exit
-    code is 1 if a target is missed, and otherwise 3 if one is unclear.
+    Runs the scenario, simulates region outages and benchmarks some operations on this machine.
+    Prints one row per target and writes a report with the details and monthly cost. Exits with 1 if
+    a target is missed, otherwise with 3 if one is inconclusive.
     """
     from sim.record.folder.runs import open_run
 

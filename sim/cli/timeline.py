@@ -25,7 +25,7 @@ app = typer.Typer()
 def timeline(
     runs: Annotated[
         list[Path] | None,
-        run_argument("Run directories, or scenarios for their latest runs.", "RUN..."),
+        run_argument("Run directories, or scenario names for their latest runs.", "RUN..."),
     ] = None,
     threats: Annotated[
         str | None,
@@ -43,11 +43,11 @@ def timeline(
     csv: Csv = False,
     json: Json = False,
 ) -> int:
-    """List when each attack was alerted, proven and punished, and when the network recovered.
+    """List when each attack raised an alert, was proven and penalised, and when service recovered.
 
-    The table has one row for each attack and fault. It is printed and written as Parquet. An alert
-    counts only if a control run without that attack or fault does not fire it. With --threats,
-    the exit code is 1 if a scenario does not meet its expectations.
+    Prints one row per attack and fault, and saves the table as Parquet. An alert counts only if it
+    does not also fire in a control run without that attack or fault. With --threats, exits with 1
+    if a scenario misses its expectations.
     """
     from sim.api.checks import Timeline
 

@@ -18,13 +18,13 @@ app = typer.Typer()
 @app.command(epilog="Example: creto-sim verify results/smoke/latest")
 @with_exit_code
 def verify(run: RunFolder, no_code: NoCode = False, csv: Csv = False, json: Json = False) -> int:
-    """Repeat a complete run in a fresh process and compare every digest.
+    """Repeat a completed run in a fresh process and compare every digest.
 
-    The files are first checked against the manifest. The scenario then runs again with a different
-    PYTHONHASHSEED. The exit code is 0 if all tables are equal, and 1 if they are not, in which case
-    the first row that differs is printed. It is 3 if a Python file that the scenario names, or the
-    run's copy of an input file, has changed since the run. It is also 3 if the tables differ and
-    the run was made with other versions of creto-sim, Python or a library.
+    Checks the files against the manifest, then reruns the scenario with a different PYTHONHASHSEED.
+    Exits with 0 if all tables match; otherwise prints the first differing row and exits with 1.
+    Exits with 3 if one of the scenario's Python files or the run's copy of an input file has
+    changed since the run, or if the tables differ and the run used a different version of
+    creto-sim, Python or a library.
     """
     from sim.study.verify import NotVerifiable, RepeatFailed
 

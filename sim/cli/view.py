@@ -19,23 +19,23 @@ def view(
     run: RunFolder,
     out: ReportFile = None,
     point: Annotated[
-        int | None, typer.Option(min=0, help="Point of a sweep. Default: the worst verdict.")
+        int | None, typer.Option(min=0, help="Sweep point. Default: the worst verdict.")
     ] = None,
-    replicate: Annotated[int | None, typer.Option(min=0, help="Replicate of the point.")] = None,
+    replicate: Annotated[int | None, typer.Option(min=0, help="Replicate number.")] = None,
     from_: Annotated[
         str | None,
         typer.Option(
-            "--from", metavar="TIME", help="Show only the time from then, such as '12 s'."
+            "--from", metavar="TIME", help="Start of the time window to show, such as '12 s'."
         ),
     ] = None,
     to: Annotated[
-        str | None, typer.Option(metavar="TIME", help="Show only the time until then.")
+        str | None, typer.Option(metavar="TIME", help="End of the time window to show.")
     ] = None,
 ) -> None:
-    """Write an interactive page that shows the course of a run, and why it halted or forked.
+    """Write an interactive viewer that shows how a run unfolded and why it halted or forked.
 
-    The page has one time cursor and one zoom for the voting weight, the views, the block tree and
-    the validators. It is one HTML file, and works offline.
+    The panels for voting weight, views, the block tree and validators share a time cursor and zoom.
+    The viewer is a single HTML file that works offline.
     """
     from sim.export.viewer.page import write_viewer
     from sim.record.folder.runs import open_run

@@ -19,10 +19,10 @@ Grants = Annotated[
     list[str] | None,
     typer.Option(
         metavar="POWER",
-        help="A power beyond stake: `partition` to cut the network, `seats` to hold seats from "
-        "the start, `corruption` to silence one honest leader at a time, or `dht` for DHT "
-        "identities. `corruption=2s` sets the time that a takeover needs, and `dht=20` the "
-        "most identities. May be repeated.",
+        help="An extra attacker capability: `partition` to split the network, `seats` to hold "
+        "seats from genesis, `corruption` to silence one honest leader at a time, or `dht` for "
+        "Sybil identities in the DHT. `corruption=2s` sets how long a takeover takes, and "
+        "`dht=20` caps the number of identities. May be repeated.",
     ),
 ]
 
@@ -38,41 +38,40 @@ def worst(
     stake: Annotated[
         str | None,
         typer.Option(
-            metavar="SHARE", help="Find the most damage that this stake can do, such as '10 %'."
+            metavar="SHARE", help="Find the worst damage possible with this stake, such as '10 %'."
         ),
     ] = None,
     grant: Grants = None,
     set_: options.Overrides = None,
     budget: options.Budget = "15 min",
-    trials: Annotated[int, typer.Option(help="Least number of different attacks to try.")] = TRIALS,
+    trials: Annotated[int, typer.Option(help="Minimum distinct attacks to try.")] = TRIALS,
     rules: Annotated[
         int | None,
         typer.Option(
-            help="Most attacks made of rules to try, for halt, slow and deny. Default: as many as "
-            "--trials. `--trials 0` tries only these.",
+            help="Maximum number of message-rule attacks to try, for halt, slow and deny. "
+            "Default: same as --trials. `--trials 0` tries only these.",
         ),
     ] = None,
     seed: Annotated[int, typer.Option(help="Seed of the search, not of the runs.")] = 1,
     seeds: Annotated[
         int, typer.Option(help="Number of seeds under which an attack must succeed.")
     ] = SEEDS,
-    small: Annotated[int, typer.Option(help="Validators of the small network.")] = SMALL,
+    small: Annotated[int, typer.Option(help="Size of the scaled-down network.")] = SMALL,
     out: options.Out = Path("results"),
     workers: options.WorkerCount = None,
     scheduler: options.Scheduler = None,
     csv: options.Csv = False,
     json: options.Json = False,
 ) -> int:
-    """Find the least stake with which an attacker halts, forks, censors, slows or isolates.
+    """Find the minimum stake needed to halt, fork, censor, slow down or isolate.
 
-    The known attacks come first, so a short budget gives the textbook answer. The scenario's own
-    attacks follow. Other attacks and their combinations are tried on a small copy of the
-    validators. The cheapest is confirmed at full size, and written as a scenario that
-    `creto-sim run` repeats. Rules that drop, delay, repeat or replay messages are searched for any
-    protocol or program.
+    Known attacks are tried first, so a short budget gives the textbook answer, followed by the
+    scenario's own attacks. Other attacks and combinations are tried on a scaled-down network. The
+    cheapest is confirmed at full size and saved as a scenario for `creto-sim run`. For any protocol
+    or external program, the search also tries rules that drop, delay, duplicate or replay messages.
 
-    Repeat the command to continue a search that was stopped. It exits with 1 if an attack reached
-    the goal, with 0 if none was found, and with 3 if it found none but is unfinished or had errors.
+    Repeat the command to continue an interrupted search. Exits with 1 if an attack reached the
+    goal, 0 if none did, and 3 if none did but the search is unfinished or had errors.
     """
     pool = options.workers_of(workers, scheduler)
     return answer(

@@ -63,7 +63,7 @@ _RANGE = r"\s*(\d+)(?:\s*-\s*(\d+))?\s*"
 
 @dataclass(frozen=True, repr=False)
 class Verified(Answer):
-    """Whether a run's files match its manifest, and a second run gave the same tables."""
+    """Whether a run's files match its manifest and a rerun produced the same tables."""
 
     run: Run
     found: verifying.Verification
@@ -72,7 +72,7 @@ class Verified(Answer):
 
     @property
     def exit_code(self) -> int:
-        """0 if all tables are equal, 1 if not, and 3 if other versions may explain that."""
+        """0 if all tables match, 1 if not, and 3 if a version change may explain the mismatch."""
         if self.found.different and self.found.other_versions:
             return INCONCLUSIVE
         return FAILED if self.found.damaged or self.found.different else MET
@@ -83,7 +83,7 @@ class Verified(Answer):
         return {"digest": self.run.digest, **lists, "other_versions": self.found.other_versions}
 
     def frames(self) -> dict[str, pl.DataFrame]:
-        """Return the `tables`. `equal` is null if the files are damaged, and nothing was run."""
+        """Return the `tables`. `equal` is null if damaged files prevented the rerun."""
         other = {(each.point, each.replicate, each.table) for each in self.found.different}
         rows = [
             (*key, digest.rows, None if self.found.damaged else key not in other)
@@ -119,17 +119,17 @@ class Verified(Answer):
 
 
 def verify(result: ResultLike, *, confirm: Callable[[], None] | None = None) -> Verified:
-    """Check a complete run's files, repeat it in a fresh process, and compare every digest.
+    """Check a completed run's files, repeat it in a fresh process and compare every digest.
 
-    This executes the user-defined classes that the run has stored.
+    This executes any custom classes stored with the run.
 
     Args:
         result: The result of a run or a study, or its folder.
-        confirm: Called after the files are checked and before any code is executed, which it can
-            prevent with an exception.
+        confirm: Called after the files are checked and before any code is executed. Raise an
+            exception from it to abort.
 
     Raises:
-        RunError: If the run is incomplete or a replay, or a file that it used has changed.
+        RunError: If the run is incomplete or is a replay, or if one of its input files has changed.
     """
     run = open_run(result)
     return Verified(run, verifying.verify(run, lambda _: confirm() if confirm else None))
@@ -155,11 +155,11 @@ class Replayed(Answer):
 
     @property
     def exit_code(self) -> int:
-        """1 if the tables that both runs have differ in the window, and else 0."""
+        """1 if the tables common to both runs differ within the window, otherwise 0."""
         return FAILED if self.comparison.different else MET
 
     def values(self) -> dict[str, Any]:
-        """Return the window, and the number of rows compared and the tables that differ."""
+        """Return the window, the number of rows compared and the tables that differ."""
         same = self.comparison
         return self.stretch._asdict() | {"rows": same.rows, "different": same.different}
 
@@ -264,28 +264,28 @@ def replay(
     confirm: Callable[[], None] | None = None,
     command: Sequence[str] = (),
 ) -> Replayed:
-    """Repeat a time window of a run exactly, record its messages, and compare it with the run.
+    """Replay a time window of a run exactly, record its messages and compare with the original.
 
-    This simulates from the start, and executes the user-defined classes that the run has stored.
+    This simulates from the start and executes any custom classes stored with the run.
 
     Args:
         result: The result of a run or a study, or its folder.
-        start: The start of the window, such as "12.5 s". By default, the window is that of the
-            first violation.
+        start: The start of the window, such as "12.5 s". The default window surrounds the first
+            violation.
         end: The end of the window, inclusive.
         detail: What to record: "blocks" or "messages".
         point: The point of a sweep.
         replicate: The replicate of that point.
-        validators: The validators to show, as numbers or as a text such as "0,3,10-14".
-        rows: The number of messages that the card shows.
-        png: Whether to save the space-time diagram as PNG too, besides SVG.
-        out: The folder for the new run. The default is beside the original.
-        progress: False shows no progress.
-        confirm: Called before any code is executed, which it can prevent with an exception.
-        command: The command line to note in the new run's manifest.
+        validators: The validators to show, as numbers or as a string such as "0,3,10-14".
+        rows: The number of messages to show in the summary card.
+        png: Whether to save the space-time diagram as PNG in addition to SVG.
+        out: The folder for the new run. By default it is next to the original.
+        progress: Set to False to hide progress output.
+        confirm: Called before any code is executed. Raise an exception from it to abort.
+        command: The command line to record in the new run's manifest.
 
     Raises:
-        ValueError: If an argument is wrong, or no window is given and no violation recorded.
+        ValueError: If an argument is invalid, or no window is given and the run has no violation.
         RunError: If the run has no such window.
     """
     named = validators if isinstance(validators, str | None) else ",".join(map(str, validators))
@@ -368,7 +368,7 @@ class Timeline(Answer):
 
     @property
     def exit_code(self) -> int:
-        """1 if a scenario did not meet its expectations, and else 0."""
+        """1 if a scenario missed its expectations, otherwise 0."""
         return FAILED if self.missed else MET
 
     def frames(self) -> dict[str, pl.DataFrame]:

@@ -42,7 +42,7 @@ class ComparisonAnswer(Answer, comparisons.Comparison):
         return MET if self.differences or self.equal else INCONCLUSIVE
 
     def values(self) -> dict[str, Any]:
-        """Return the numbers of pairs, of differences and of equal metrics."""
+        """Return the counts of pairs, differing metrics and equal metrics."""
         return {"pairs": self.pairs, "differences": len(self.differences), "equal": self.equal}
 
     def frames(self) -> dict[str, pl.DataFrame]:
@@ -50,7 +50,7 @@ class ComparisonAnswer(Answer, comparisons.Comparison):
         return {"differences": comparisons.Comparison.frame(self)}
 
     def to_latex(self) -> str:
-        """Return the differences as a LaTeX table with their intervals. It needs no package."""
+        """Return the differences and their intervals as a LaTeX table that needs no packages."""
         return latex_table(self._captioned_table())
 
     def to_markdown(self) -> str:
@@ -62,7 +62,7 @@ class ComparisonAnswer(Answer, comparisons.Comparison):
         return replace(self.whole_table(), title=card.title, notes=[*self.notes(), *self.caveats])
 
     def plot(self) -> Figure:
-        """Draw the first differences as shares of the means of A, unless their size is open.
+        """Plot the first differences relative to A's means, skipping those of unknown size.
 
         The bar of a range ends at its smallest change, and its label gives the whole range.
         """

@@ -24,10 +24,10 @@ if TYPE_CHECKING:
 
 
 class Bill(Answer, bills.MonthlyCosts):
-    """What a deployment costs per month, in US dollars. It displays as a card.
+    """The monthly cost of a deployment, in US dollars. It displays as a summary card.
 
-    `total_usd`, `per_million_transactions_usd`, `by_item()` and `by_region()` give the sums, and
-    `frame()` every line with the source of its price. `disk` says when the disks are full.
+    `total_usd`, `per_million_transactions_usd`, `by_item()` and `by_region()` give the totals, and
+    `frame()` lists every line item with its price source. `disk` predicts when the disks fill up.
     """
 
     kind = "cost"
@@ -44,16 +44,16 @@ class Bill(Answer, bills.MonthlyCosts):
         return {name: getattr(self, name) for name in names}
 
     def frames(self) -> dict[str, pl.DataFrame]:
-        """Return the lines of the bill, and the prices that it uses."""
+        """Return the line items and the prices used."""
         return {"bill": bills.MonthlyCosts.frame(self), "prices": self.price_frame()}
 
     def plot(self) -> Figure:
-        """Draw the bill by item and by region."""
+        """Plot the cost by item and by region."""
         return plots.bill(self)
 
 
 class BillDifference(difference.CostDifference, Answer):  # type: ignore[misc]
-    """The bills `a` and `b` of two runs. `usd` is B - A, and `frame()` has it for each item."""
+    """The costs `a` and `b` of two runs. `usd` is B - A, and `frame()` breaks it down by item."""
 
     kind = "cost"
     path = None
@@ -72,7 +72,7 @@ class BillDifference(difference.CostDifference, Answer):  # type: ignore[misc]
         return {by: self.frame(by) for by in bills.GROUPINGS}
 
     def plot(self) -> Figure:
-        """Draw the items of both bills side by side."""
+        """Plot the cost items of both runs side by side."""
         return plots.difference(self)
 
 
@@ -106,21 +106,21 @@ def cost(
     point: int | None = None,
     replicate: int | None = None,
 ) -> Bill | BillDifference:
-    """Return what a run's deployment costs per month, or the difference between two runs.
+    """Estimate the monthly cost of a run's deployment, or the difference between two runs.
 
-    The bill extends the run's mean rates after its warm-up to a month of 730 hours.
+    The run's mean rates after warm-up are extrapolated to a 730-hour month.
 
     Args:
         run: A result, or its folder.
-        other: A second one, to compare with the first.
-        prices: A price table whose rows take precedence over the built-in ones: a path, a data
-            frame, or a dict with the keys of a table file.
-        point: The point of a sweep. A run without a sweep ignores it when two are compared.
-        replicate: One replicate. By default the complete replicates are averaged.
+        other: A second result to compare with the first.
+        prices: A price table that overrides the built-in prices: a path, a data frame, or a dict of
+            table-file keys.
+        point: The sweep point. When two runs are compared, it is ignored for a run without a sweep.
+        replicate: The replicate to use. By default, all completed replicates are averaged.
 
     Raises:
         RunError: If a run has no complete replicate, or is a sweep and `point` is not given.
-        ScenarioErrors: If the price table has mistakes.
+        ScenarioErrors: If the price table is invalid.
     """
     table = price_table(prices)
     found = []

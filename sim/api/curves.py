@@ -47,32 +47,32 @@ def curve(
     workers: Workers = None,
     progress: SearchProgress = True,
 ) -> Curves | StoredAnswer:
-    """Raise the load from idle to past saturation, and draw latency against committed throughput.
+    """Plot latency against committed throughput, from idle to past saturation.
 
-    The loads are chosen from the results so far. The figure is written as PDF, SVG and PNG at the
-    width of a paper's column, and its numbers as CSV. The same call reuses all finished runs.
+    Loads are chosen adaptively. The column-width figure is written as PDF, SVG and PNG, and its
+    data as CSV. Repeating the call reuses all finished runs.
 
     Args:
-        scenarios: Scenarios with transactions, as objects, paths, shipped names or dicts. Each is
-            one curve, or one for each point of its sweep.
-        vary: Settings with several values, such as `{"validators.count": [4, 10]}`. Every
-            combination is a curve.
-        labels: The names of the curves, one for each and in their order. The default is the
-            scenarios' names and the values that vary.
-        beside: Measured points to add: the path of a table, a data frame, or a dict with `file`
-            and other keys of a table file, such as `columns`.
+        scenarios: Scenarios with transactions, as objects, paths, shipped names or dicts. Each
+            gives one curve, or one per sweep point.
+        vary: Settings with several values, such as `{"validators.count": [4, 10]}`. Each
+            combination gives a curve.
+        labels: One label per curve, in order. The default is the scenario name and the varied
+            values.
+        beside: Measured points to overlay: a path, a data frame, or a dict with `file` and other
+            table-file keys, such as `columns`.
         where: Keeps the rows of `beside` that have these values, such as `{"system": "tusk"}`.
-        points: The number of loads of each curve. Finding the knee may take a few more.
-        statistic: The latency to draw: "mean", "p50" or "p99". The default is that of the measured
-            points, or else the mean.
-        replicates: The number of runs of each point. The default is the scenario's if that is above
-            1, and otherwise 3.
-        out: The folder below which the results are stored.
+        points: The number of load levels per curve. Finding the knee may take a few more.
+        statistic: The latency statistic to plot: "mean", "p50" or "p99". The default is the one in
+            the measured points, otherwise the mean.
+        replicates: The number of runs per point. The default is the scenario's if above 1,
+            otherwise 3.
+        out: The parent folder for the results.
         budget: The wall-clock time after which the search stops and lists what it has tried, such
             as "10 min". `sim.resume` continues it.
         workers: The number of worker processes, or a `WorkerPool` with a Dask scheduler. The
             default is one per core, and 0 runs everything in this process.
-        progress: Whether to print a line after each point, or a function that takes these lines.
+        progress: Whether to print a line after each point, or a callback that receives each line.
 
     Raises:
         ValueError: An argument, a scenario or the table is not valid.
@@ -118,29 +118,28 @@ def fit(
     workers: Workers = None,
     progress: SearchProgress = True,
 ) -> Fit | StoredAnswer:
-    """Fit at most three costs of a transaction to measured points, and test them on the others.
+    """Fit up to three per-transaction costs to measurements, and validate on held-out points.
 
-    The fit sees the points of one network size without crashes. It then predicts the knee and the
-    latencies below it for every other size and number of crashed validators in the table. If there
-    is no other, it keeps every second point from itself and predicts those.
+    The costs are fitted to the crash-free points of one network size, then used to predict the knee
+    and the latencies below it for every other size and crash count in the table. If the table has
+    no other configuration, every second point is held out and predicted instead.
 
     Args:
         scenario: The testbed, as a scenario with `clients`, a path, a shipped name or a dict.
-        points: The measured points: the path of a table, a data frame, or a dict with `file` and
-            other keys of a table file, such as `columns`.
+        points: The measured points: a path, a data frame, or a dict with `file` and other
+            table-file keys, such as `columns`.
         costs: The keys of `clients.costs` to fit: "receive", "execute", "delay", and one of
-            "verify", "hash_per_kib" and "store_per_kib". The others keep the scenario's values, and
-            are 0 if it has no costs. In place of "delay", "message" fits the CPU time of a
-            consensus message, `validators.process.receive`. "window" fits
-            `clients.batches.tcp.max_window` to the highest throughput of the smallest size.
-        size: The number of validators whose points the fit sees, or several. The default is the
-            scenario's.
-        crashed: Whether the crashed validators of the table are the "first" or the "last" ones of
-            a round over the regions.
+            "verify", "hash_per_kib" and "store_per_kib". The others keep the scenario's values, or
+            0 if it sets no costs. In place of "delay", "message" fits the CPU time of a consensus
+            message, `validators.process.receive`. "window" fits `clients.batches.tcp.max_window` to
+            the highest throughput of the smallest size.
+        size: The network size or sizes to fit to, in validators. The default is the scenario's.
+        crashed: Whether the "first" or "last" validators crash, in round-robin order across
+            regions.
         where: Keeps the rows that have these values, such as `{"system": "tusk"}`.
-        replicates: The number of runs of each point. The default is the scenario's, and at least
-            3 with crashes.
-        out: The folder below which the results are stored.
+        replicates: The number of runs per point. The default is the scenario's, and at least 3 with
+            crashes.
+        out: The parent folder for the results.
         budget: As for `curve`.
         workers: As for `curve`.
         progress: As for `curve`.

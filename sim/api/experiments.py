@@ -71,10 +71,10 @@ def phase(
     progress: SearchProgress = None,
     budget: str | None = None,
 ) -> Answer:
-    """Find which Byzantine share breaks safety or halts the chain at each quorum level.
+    """Find the Byzantine share that breaks safety or halts the chain at each quorum level.
 
-    The first three arguments and the frame are those of `sim.experiments.measure_phase`. The exit
-    code is 1 if a run contradicts the count of votes.
+    See `sim.experiments.measure_phase` for the first three arguments and the frame. The exit code
+    is 1 if a run contradicts the quorum arithmetic.
     """
     problems = [*phase_problems(validators, runs), *_below(seed=(seed, 0))]
     with ExperimentWork(workers, progress, budget, problems) as work:
@@ -95,8 +95,8 @@ def baselines(
 ) -> Answer:
     """Compare latency, messages and bytes per block with five published protocols.
 
-    The first three arguments and the frame are those of `sim.experiments.measure_protocols`. The
-    default sizes, 4 to 512, take minutes.
+    See `sim.experiments.measure_protocols` for the first three arguments and the frame. The default
+    sizes, 4 to 512, take minutes.
     """
     sizes = [int(size) for size in sizes] or protocols.SIZES
     problems = _below(sizes=(min(sizes), 4), delay_ms=(delay_ms, 1), seed=(seed, 0))
@@ -121,11 +121,11 @@ def dht(
     budget: str | None = None,
     **settings: Any,
 ) -> Answer:
-    """Measure lookups in a distributed hash table, without the rest of the network.
+    """Measure lookups in a distributed hash table (DHT), isolated from the rest of the network.
 
-    The study, its size, the `settings` (such as `k` or `timeout`) and the frame are those of
-    `sim.experiments.measure_dht`. Each replicate is one job for a worker. The study "cost" measures
-    this machine, so it takes neither `workers` nor a `budget`.
+    See `sim.experiments.measure_dht` for the studies, their sizes, the `settings` (such as `k` or
+    `timeout`) and the frame. Each replicate runs as one worker job. The "cost" study benchmarks
+    this machine, so it accepts neither `workers` nor `budget`.
     """
     nodes = None if nodes is None else spellings.count(nodes)
     lookups = None if lookups is None else spellings.count(lookups)
@@ -151,11 +151,11 @@ def recovery(
     progress: SearchProgress = None,
     budget: str | None = None,
 ) -> Answer:
-    """Estimate how soon networks recover from the loss of a zone, a region or a provider.
+    """Estimate how quickly networks recover from a zone, region or provider outage.
 
-    `draws` and the main frame are those of `sim.experiments.measure_recovery`. The frame "survival"
-    has what runs show for each place, down and cut off. `runs` further losses of a region check the
-    drawn times, and give the frame "simulated". `values()["chosen"]` names the best topologies.
+    See `sim.experiments.measure_recovery` for `draws` and the main frame. The "survival" frame
+    shows the outcome with each location down or partitioned. `runs` region outages check the
+    sampled times and fill the "simulated" frame. `values()["chosen"]` names the best topologies.
     """
     loaded = [load_scenario(each) for each in scenarios]
     problems = _below(draws=(draws, 1), runs=(runs, 0))
@@ -197,11 +197,11 @@ def published(
 ) -> Answer:
     """Compare simulated latencies with published deployments of HotStuff and CometBFT.
 
-    `deployments` are names such as "comet/10" or "2-chain"; all of them take minutes. The main
-    frame is that of `sim.experiments.measure_published`. With `causes`, the causes of latency are
-    added one by one, and the frame "causes" has the value after each. `quirks` uses the small model
-    of the authors' nodes instead of the engine. `overrides` are settings such as "duration=20 s".
-    The runs of a deployment take the seeds from `seed` on.
+    `deployments` takes names such as "comet/10" or "2-chain"; running all of them takes minutes.
+    See `sim.experiments.measure_published` for the main frame. `causes` adds the sources of latency
+    one at a time, and the "causes" frame has the value after each. `quirks` uses a small standalone
+    model of the authors' nodes instead of the engine. `overrides` takes settings such as
+    "duration=20 s". Each deployment's runs use consecutive seeds starting at `seed`.
     """
     names = [deployments] if isinstance(deployments, str) else list(deployments)
     chosen = select(names, quirks=quirks)
@@ -226,22 +226,22 @@ def targets(
     workers: Workers = None,
     progress: SearchProgress = None,
 ) -> Answer:
-    """Judge a network by the targets of the Phase 7 design, or by your own limits.
+    """Check a network against the Phase 7 design targets or your own limits.
 
-    The frame "scorecard" has one row for each target, and the main frame has all their readings.
-    The exit code is 1 if a target that counts is missed, and otherwise 3 if one is undecided.
+    The "scorecard" frame has one row per target, and the main frame has all measurements. The exit
+    code is 1 if a scored target is missed, otherwise 3 if one is inconclusive.
 
     Args:
-        agents: A scenario such as "phase7", or a stored run or its folder. Without it, the targets
-            that need a run stay undecided.
-        dht: A second scenario or run, which only adds readings to the main frame.
-        topology: The scenario whose regions are lost. By default, that of `agents`. For a stored
-            run, this executes the user-defined classes that it holds.
-        limits: Limits by the key of their target, such as `{"recovery_time": "5 min"}`. The limit
-            "off" leaves a target out.
-        out: The folder of the runs. The answer and its page are stored in `targets` below it.
-        workers: The processes that make the runs side by side.
-        progress: False for no output, or a function that gets each line.
+        agents: A scenario such as "phase7", or a stored run or its folder. Without it, targets that
+            need a run are inconclusive.
+        dht: A second scenario or run, which only adds measurements to the main frame.
+        topology: The scenario used for region outages; by default, that of `agents`. For a stored
+            run, this executes any custom classes stored with it.
+        limits: Limits by target name, such as `{"recovery_time": "5 min"}`. "off" disables a
+            target.
+        out: The folder for the runs. The result and its report go in the `targets` subfolder.
+        workers: The worker processes that execute the runs in parallel.
+        progress: False for no output, or a callback that receives each line.
     """
     chosen = limits_of(limits)
     given = [_run_or_scenario(each) for each in (agents, dht)]
@@ -268,12 +268,12 @@ def run_live(
     out: str | os.PathLike[str] = "results",
     progress: SearchProgress = None,
 ) -> Answer:
-    """Run a scenario as real processes on Linux or macOS, and compare them with its simulation.
+    """Run a scenario as real processes on Linux or macOS, and compare with its simulation.
 
-    `links` says where the scenario's delays apply: "emulated" in both, "none" in neither, and
+    `links` selects where the scenario's delays apply: "emulated" in both, "none" in neither, and
     "real" only in the simulation. `hosts` is a file with one machine per line. `save` names a new
     file for the scenario with the measured process costs. The exit code is 1 for conflicting
-    commits, and 3 if nothing was committed or messages were lost. Nothing is stored before the end.
+    commits, and 3 if nothing was committed or messages were lost. Results are stored at the end.
     """
     problems: list[Problem] = []
     if links not in ("emulated", "none", "real"):

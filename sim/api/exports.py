@@ -43,8 +43,8 @@ def evidence(
 
     Args:
         result: A run, or its folder.
-        framework: The framework whose controls the card lists, such as "gdpr". By default it counts
-            those of each framework. The frame always has all controls.
+        framework: The framework whose controls the summary card lists, such as "gdpr". By default
+            the card shows counts per framework. The frame always has all controls.
         out: The file to write. By default it is in the run's folder.
     """
     if framework is not None and framework not in controls.FRAMEWORKS:
@@ -77,16 +77,16 @@ def export_metrics(
     replicate: int = 0,
     progress: SearchProgress = None,
 ) -> Answer:
-    """Write the values that a run's alert rules saw in each second, as OpenMetrics.
+    """Export the per-second metrics behind a run's alert rules as OpenMetrics.
 
-    The replicate is simulated again, which executes the user-defined classes that it has stored.
+    The replicate is simulated again, which executes any custom classes stored with the run.
 
     Args:
         result: A run or a study, or its folder.
         out: The file to write. The default is `metrics.txt` in the run's folder.
         point: The point of a sweep.
         replicate: The replicate of that point.
-        progress: False shows no progress.
+        progress: Set to False to hide progress output.
     """
     run = open_run(result)
     status = RunStatus()
@@ -112,18 +112,18 @@ def export_metrics(
 def export_plans(
     scenario: ScenarioLike, out: str | os.PathLike[str], *, run: ResultLike | None = None
 ) -> Answer:
-    """Write plans that deploy a scenario's validators, with its alert rules and dashboards.
+    """Generate deployment files, alert rules and dashboards for a scenario's validators.
 
     Args:
         scenario: A scenario, the path of a file, a shipped name or a dict.
-        out: The folder for the plans.
-        run: A run of the scenario, whose load the machines are checked against and the tunnels
-            are sized for. By default, a run of three simulated seconds checks the machines, if
-            that is quick, and the tunnels have the smallest size.
+        out: The folder for the deployment files.
+        run: A run of the scenario, whose load is used to check the instance types and size the
+            tunnels. By default, the instance types are checked with a three-second simulation if
+            that is quick, and the tunnels get the smallest size.
 
     Raises:
         ValueError: The scenario cannot be deployed, or `out` holds other files.
-        sim.export.deploy.plans.PlanRefused: The plans failed their checks, and were not written.
+        sim.export.deploy.plans.PlanRefused: The files failed validation and were not written.
     """
     loaded = load_scenario(scenario)
     folder = user_path(out)

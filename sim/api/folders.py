@@ -76,16 +76,15 @@ def resume(
 ) -> Answer:
     """Continue any run, study, search or experiment, and return its answer.
 
-    One that is complete is returned as it is, but a new `budget` lets `explore` and `fuzz` sample
-    more. Resuming executes the Python files and checkpoints in the folder, so resume only folders
-    that you trust.
+    A completed result is returned unchanged, although a new `budget` lets `explore` and `fuzz`
+    sample further. Resuming executes the Python files and checkpoints in the folder, so resume only
+    folders that you trust.
 
     Args:
         path: The folder that a command printed, or an answer.
-        budget: The further time for a search, such as "10 min". The default is the budget that it
-            had.
+        budget: Additional time for a search, such as "10 min". The default is its original budget.
         workers: The number of worker processes, or a `WorkerPool`.
-        progress: Whether to show the progress, or a function that takes the lines of a search.
+        progress: Whether to show progress, or a callback that receives a search's progress lines.
 
     Raises:
         RunError: The folder holds no result, is damaged, or cannot be resumed by this version.

@@ -19,9 +19,9 @@ def notebook_result(source: ScenarioLike | Run) -> Result:
     """Open a stored run or study, or run a scenario into `results/notebook-trials`.
 
     Args:
-        source: A result, its folder, or anything that `load_scenario` accepts. Jupyter starts in
-            the notebook's folder. If that is called `notebooks`, a relative path may also start
-            in the folder above it.
+        source: A result, its folder, or anything that `load_scenario` accepts. Relative paths are
+            resolved against the notebook's folder and, if that folder is named `notebooks`, also
+            against its parent.
 
     Raises:
         ValueError: If a relative path exists in both folders.
@@ -34,7 +34,7 @@ def notebook_result(source: ScenarioLike | Run) -> Result:
 
 
 def notebook_scenario(source: ScenarioLike | Run) -> Scenario:
-    """Return a scenario, or that of a stored run.
+    """Load a scenario, either directly or from a stored run.
 
     Args:
         source: As for `notebook_result`.

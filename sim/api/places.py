@@ -29,14 +29,14 @@ def regions(
     scenario: Scenario | str | os.PathLike[str] | Mapping[str, Any] | None = None,
     edition: int | None = None,
 ) -> pl.DataFrame:
-    """Return the regions, or the round-trip times (RTT) between some, and where each comes from.
+    """Return the regions, or the round-trip times (RTTs) between them, with their sources.
 
-    Without `names` there is a row for each region, which counts its RTTs to the others by kind:
-    `measured`, `proxy`, `fitted` and so on. With several names there is a row for each directed
-    pair of them, and with one name a row for each other region.
+    Without `names`, each row is a region, with its RTTs counted by source: `measured`, `proxy`,
+    `fitted` and so on. One name gives a row for every other region, and several names give a row
+    per ordered pair.
 
-    The regions are the built-in ones, or those that `scenario` uses, with its latencies. `edition`
-    selects the built-in latencies of 2024 or 2025. Raises ValueError for an unknown name.
+    The built-in regions and latencies are used unless `scenario` is given. `edition` selects the
+    built-in latencies of 2024 or 2025. Raises ValueError for an unknown name.
 
     >>> regions("af-south-1", "sa-east-1", edition=2025)["rtt_p50_ms"].round().to_list()
     [338.0, 338.0]

@@ -50,43 +50,42 @@ def plan(
     workers: Workers = None,
     progress: SearchProgress = True,
 ) -> Plan | StoredAnswer:
-    """Find the cheapest deployment that meets a scenario's expectations, and confirm it by runs.
+    """Find the cheapest deployment that meets a scenario's expectations, confirmed by simulation.
 
-    The plan chooses the machine types, the shares of bandwidth, relays for transaction batches, the
-    block interval and the number of validators. Its folder gets the best scenario (`best.yaml`), a
-    table (`plan.csv`) and a page for management (`report.html`). The same call continues a plan
-    that was stopped.
+    The planner chooses instance types, bandwidth shares, batch relays, the block interval and the
+    number of validators. It writes the best scenario (`best.yaml`), a table (`plan.csv`) and a
+    management summary (`report.html`). Repeat the call to continue after an interruption.
 
     Args:
         scenario: A scenario with agents and without a sweep, as an object, a path or a name.
         agents: The expected demand, such as 3_000_000 or "3M". The default is the scenario's.
-        headroom: How many more agents the deployment must carry, such as "50 %".
-        survive: What it must outlive at that load: a "zone", "region" or "provider", or "none".
+        headroom: The spare capacity required, as a share of `agents`, such as "50 %".
+        survive: The outage to survive at that load: "zone", "region", "provider" or "none".
         recover_from: A spike or an outage to recover from at that load, as in `sim.capacity`.
-        low: A lower demand, which gets a plan of its own.
-        high: A higher demand, which gets a plan of its own.
+        low: A low demand estimate, planned separately.
+        high: A high demand estimate, planned separately.
         keep_validators: Whether to keep the scenario's number of validators.
-        min_validators: The fewest validators to consider. The default is one per region.
-        min_per_region: The fewest validators, and so gateways, in each of the scenario's regions.
-        keep_government: Whether agents of government regions must stay in these after a loss.
-        edge_gateways: Whether to put machines that are not validators in front of those that
-            cannot hold the connections of their agents.
-        ranges: Uncertain assumptions, which give the bill a range: scenario keys or
-            "assumed_prices", each with a text such as "2 kB..8 kB".
-        prices: A table of prices that replace or add to the built-in ones: a path, a data
-            frame, or a dict with the keys of a table file.
-        replicates: The number of full runs that must hold, both with and without the outage.
-        runners_up: Whether to rehearse the second and third best, which are otherwise untested.
-        out: The folder below which the plan is stored.
+        min_validators: The minimum number of validators. The default is one per region.
+        min_per_region: The minimum number of validators, and therefore gateways, per region.
+        keep_government: Whether government agents may fail over only to government regions.
+        edge_gateways: Whether to add non-validator gateways in front of validators that cannot
+            handle all their agents' connections.
+        ranges: Uncertain assumptions, which turn the cost into a range. Maps scenario keys or
+            "assumed_prices" to strings such as "2 kB..8 kB".
+        prices: A price table that overrides or extends the built-in prices: a path, a data frame,
+            or a dict of table-file keys.
+        replicates: The number of full runs that must pass, both with and without the outage.
+        runners_up: Whether to also test the second and third best deployments.
+        out: The parent folder for the plan.
         budget: The wall-clock time after which the search stops and lists what it has tried, such
             as "10 min". `sim.resume` continues it.
         workers: The number of worker processes, or a `WorkerPool` with a Dask scheduler. The
             default is one per core, and 0 runs everything in this process.
-        progress: Whether to print a line after each test, or a function that takes these lines.
+        progress: Whether to print a line after each test, or a callback that receives each line.
 
     Raises:
-        ValueError: An argument is out of range, or the scenario cannot be planned for.
-        KeyboardInterrupt: The plan was stopped. The finished runs are kept.
+        ValueError: An argument is out of range, or the planner does not support the scenario.
+        KeyboardInterrupt: Planning was interrupted. Finished runs are kept.
     """
     loaded = scenario_of(scenario)
     asked: dict[str, Any] = {"headroom": headroom.text if isinstance(headroom, Share) else headroom}

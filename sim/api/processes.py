@@ -26,7 +26,7 @@ class Commit(NamedTuple):
 
 
 class Network:
-    """The simulated network as a user's SimPy process sees it. It cannot be changed."""
+    """A read-only view of the simulated network for custom SimPy processes."""
 
     def __init__(self, place: ReplicateIndex, world: Replicate) -> None:
         self._place = place
@@ -36,12 +36,12 @@ class Network:
 
     @property
     def point(self) -> int:
-        """The point of the sweep that is running; 0 without a sweep."""
+        """The current sweep point; 0 without a sweep."""
         return self._place.point
 
     @property
     def replicate(self) -> int:
-        """The number of the replicate that is running."""
+        """The current replicate number."""
         return self._place.replicate
 
     @property

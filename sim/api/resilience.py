@@ -38,22 +38,22 @@ def resilience(
     progress: Callbacks | Callable[[StudyProgress], None] | bool | None = None,
     budget: str | None = None,
 ) -> Resilience | StoredAnswer:
-    """Find the fewest groups of validators whose loss halts the chain, and simulate their losses.
+    """Find the fewest validator groups whose outage halts the chain, and simulate the outages.
 
-    Each loss lasts for a whole run of the scenario, which keeps its duration, load and replicates.
-    Its own faults, attacks, expectations and sweep are left out. Further runs, with the group down
-    and cut off, follow the loss until the chain has halted or its quorum has settled.
+    Each outage lasts for a whole run, with the scenario's duration, load and replicates but without
+    its faults, attacks, expectations or sweep. Additional runs, with the group down and with it
+    partitioned, continue until the chain halts or its quorum settles.
 
     Args:
         scenario: A scenario, the path of a file, a shipped name or a dict.
         by: How to group the validators: labels of `validators.file`, `region`, `provider`,
-            `validator`, or `area` if the file has coordinates. By default these are all that divide
-            the validators into groups, except for bookkeeping such as heights, times and addresses.
-        largest: The number of groups of each kind that are shown and lost in a simulation. A
-            smaller group is added if its loss does more harm to the graph of peers.
-        simulate: With False, the answer rests on the weights and the graph of peers alone.
-        out: The folder below which the study of the losses is stored, by default "results".
-            Without a simulation, the answer is stored only if `out` is given.
+            `validator`, or `area` if the file has coordinates. The default is every label that
+            forms groups, except bookkeeping such as heights, times and addresses.
+        largest: The number of groups of each kind to show and take offline. A smaller group is
+            added if its outage does more damage to the peer graph.
+        simulate: If False, the result is computed from the weights and the peer graph alone.
+        out: The parent folder for the outage study, by default "results". Without simulation, the
+            result is stored only if `out` is given.
         workers: As for `sweep`.
         progress: As for `sweep`.
         budget: The wall-clock time after which the simulations stop, such as "10 min". The result

@@ -68,7 +68,7 @@ class VerdictWord(str):
 
     @property
     def lines(self) -> tuple[VerdictLine, ...]:
-        """Each expectation and broken invariant, with its outcome and what was found."""
+        """Each expectation and violated invariant, with its outcome and the observed value."""
         return self._full.lines
 
     @property
@@ -93,7 +93,7 @@ class VerdictWord(str):
 
     @property
     def remarked(self) -> tuple[int, ...]:
-        """The positions of the `lines` which remark that a part of the scenario went untested."""
+        """The indices of the `lines` that flag an untested part of the scenario."""
         return self._full.remarked
 
     @property
@@ -117,15 +117,15 @@ def _method(name: str) -> Callable[..., Answer]:
         return found
 
     call.__name__ = name
-    call.__doc__ = f"Do what `sim.{name}` does, for this result."
+    call.__doc__ = f"Call `sim.{name}` on this result."
     return call
 
 
 @dataclass(frozen=True, repr=False)
 class Result(Answer, Run):
-    """A stored run or study. It displays as a card, and gives frames and plots.
+    """A stored run or study. It displays as a summary card and provides data frames and plots.
 
-    `sim.run`, `sim.sweep` and `sim.open_run` return it. All its data are in the folder `path`.
+    Returned by `sim.run`, `sim.sweep` and `sim.open_run`. All its data is in the folder `path`.
     """
 
     kind = "run"
@@ -134,7 +134,7 @@ class Result(Answer, Run):
 
     @cached_property
     def scenario(self) -> Scenario:
-        """The scenario that was run. Reading it executes none of the code that it names."""
+        """The scenario that was run. Reading it does not execute any custom code."""
         return load_scenario(stored_scenario(self))
 
     @property
@@ -159,7 +159,7 @@ class Result(Answer, Run):
 
     @property
     def exit_code(self) -> int:
-        """The exit code of `creto-sim run`: 0 met, 1 violated or missed, 3 undecided."""
+        """The exit code of `creto-sim run`: 0 met, 1 violated or missed, 3 no clear verdict."""
         return self._outcome.exit_code
 
     @property
@@ -195,7 +195,7 @@ class Result(Answer, Run):
         return found | {"state": self.state, "digest": self.digest}
 
     def frames(self) -> dict[str, pl.DataFrame]:
-        """Return the frames `runs` and `means`, as `frame()` and `means()` give them."""
+        """Return the `runs` and `means` frames, as from `frame()` and `means()`."""
         return {"runs": self.frame(empty=True), "means": self.means()}
 
     def frame(
@@ -207,21 +207,21 @@ class Result(Answer, Run):
         replicate: int | None = None,
         empty: bool = False,
     ) -> pl.DataFrame:
-        """Return one row for each run, with its settings and metrics, or a recorded table.
+        """Return one row per run with its settings and metrics, or a recorded table.
 
-        Absent values are null. Times are in seconds (`_s`) and shares in per cent (`_percent`).
-        A swept quantity has two columns: its text under the setting's path, and its number under
-        that path with a unit. A run that is not complete has no verdict and no metrics here. In a
-        recorded table, a `bucket` of latency also gets `latency_from_s` and `latency_to_s`.
+        Missing values are null. Times are in seconds (`_s`) and shares in per cent (`_percent`). A
+        swept quantity has two columns: a string named after the setting's path, and a number with a
+        unit suffix. Incomplete runs have no verdict or metrics here. Recorded tables with a latency
+        `bucket` also get `latency_from_s` and `latency_to_s`.
 
         Args:
-            table: One of `tables()`, such as `"blocks"`. By default the frame has the runs.
-            metrics: The metrics in the frame of runs. By default it has all that have a value,
-                except mean latencies and percentiles that the scenario does not expect.
+            table: One of `tables()`, such as `"blocks"`. By default the frame lists the runs.
+            metrics: The metrics to include for each run. The default is every metric with a value,
+                except mean latencies and percentiles that are not in the scenario's expectations.
             point: Keep only this point of a sweep.
             replicate: Keep only the replicates with this number.
-            empty: Whether the frame of runs also lists the metrics that are null in every row.
-                Without it, such a column is still found by an operation that names it.
+            empty: Whether to also list metrics that are null in every row. Even if they are not
+                listed, you can still refer to these columns by name.
 
         Raises:
             RunError: If there is no such table, metric, point or replicate.
@@ -232,17 +232,17 @@ class Result(Answer, Run):
         return found if empty or table or metrics else ResultFrame.without_empty(found)
 
     def point_names(self) -> list[str]:
-        """Return a name for each point, for the labels of your own figures.
+        """Return a name for each point, for labelling your own figures.
 
-        These are the sweep's `names`, or else the settings in words. If each point of a zip changes
-        only some settings of the first, that is called `baseline`, and the others by their changes.
+        These are the sweep's `names`, or else the settings in words. If a zip's points each change
+        only some settings of the first, they are named after the changes, and the first `baseline`.
         """
         return point_names(self)
 
     def validator_names(self) -> dict[int, str]:
-        """Return the name that your files give each validator, by its number in the tables.
+        """Return each validator's name from your input files, by its number in the tables.
 
-        A validator without a name has its number as text.
+        An unnamed validator gets its number as a string.
         """
         names = Names(self.scenario)
         recorded = self.table("validators").select(pl.col("validator").max() + 1).collect().item()
@@ -253,15 +253,15 @@ class Result(Answer, Run):
         """Return one row for each point and metric, with the mean over the replicates.
 
         Args:
-            metrics: The names of metrics. By default they are those that the scenario expects.
-            confidence: The confidence of the interval from `lower` to `upper` (Student's t). It
-                covers the error of a figure from a histogram, and for one replicate it is only that
-                error. A lower bound leaves `upper` infinite.
+            metrics: Metric names. The default is the metrics in the scenario's expectations.
+            confidence: The confidence level of the interval from `lower` to `upper` (Student's t).
+                It includes histogram bucket error, which is all it reflects for one replicate. For
+                a lower bound, `upper` is infinite.
         """
         return frames.means_frame(self, _names(metrics) or default_metrics(self), confidence)
 
     def to_latex(self, metrics: Sequence[str] = (), confidence: float = 0.95) -> str:
-        """Return the `means` as a LaTeX table with units and intervals. It needs no package."""
+        """Return the `means` as a LaTeX table with units and intervals. It needs no packages."""
         return latex_table(means_table(self, _names(metrics), confidence))
 
     def to_markdown(self, metrics: Sequence[str] = (), confidence: float = 0.95) -> str:
@@ -284,23 +284,23 @@ class Result(Answer, Run):
         x: str | None = None,
         series: str | None = None,
     ) -> Figure:
-        """Draw a plot of one replicate, or a metric over the whole study; return the figure.
+        """Plot one replicate, or a metric across the whole study, and return the figure.
 
         Args:
             name: One of `plots()`, such as `"latency"`, or any metric: `"block_latency_p50"`. The
                 default is the first of `plots()`.
             ax: Matplotlib axes to draw into. By default the plot gets a figure of its own.
-            kind: How to draw a metric: `curves` of means against a setting, a `heat_map` over two
-                settings, paired `differences` from the first point, the Sobol indices of
-                `sensitivity`, or the single `replicates`. The default suits the sweep.
-            point: The point of a sweep, for a plot of one replicate. Curves and heat maps take from
-                it the values of the settings that are neither `x` nor `series`.
+            kind: How to plot a metric: `curves` of means against a setting, a `heat_map` over two
+                settings, paired `differences` from the first point, Sobol `sensitivity` indices, or
+                individual `replicates`. The default depends on the sweep.
+            point: The sweep point, when plotting one replicate. In curves and heat maps, it fixes
+                the settings other than `x` and `series`.
             replicate: The replicate of that point.
-            confidence: The confidence of the intervals around a metric's means.
-            x: The swept setting on the x axis, such as `"validators.count"`. By default it is one
-                whose values are numbers.
-            series: The swept setting that has a curve for each value. By default it is one whose
-                values are names, such as `"protocol.kind"`.
+            confidence: The confidence level of the intervals around a metric's means.
+            x: The swept setting on the x axis, such as `"validators.count"`. The default is a
+                numeric setting.
+            series: The swept setting that gets one curve per value. The default is a categorical
+                setting, such as `"protocol.kind"`.
 
         Raises:
             RunError: If there is no such plot, or the run has nothing to draw.
@@ -343,16 +343,16 @@ class Result(Answer, Run):
         start: str | None = None,
         end: str | None = None,
     ) -> Viewer:
-        """Write the interactive page of one replicate. A notebook displays the returned value.
+        """Write the interactive viewer for one replicate. Notebooks display the returned value.
 
-        The value has the file as its `path`.
+        Its `path` attribute is the file that was written.
 
         Args:
             file: The file to write. By default it is in the run's folder.
             point: The point of a sweep. By default the page shows the run with the worst verdict.
             replicate: The replicate of that point.
-            start: Show only the time from then, such as `"12 s"`.
-            end: Show only the time until then.
+            start: The start of the time window to show, such as `"12 s"`.
+            end: The end of the time window to show.
 
         Raises:
             RunError: If there is no such point, replicate or time window.
@@ -375,15 +375,15 @@ class Result(Answer, Run):
     ) -> Diagnosis:
         """Return why a replicate stalled, halted or forked (`incidents`), and its `limits`.
 
-        Its `shortfalls` explain unserved users and failed expectations. Causes are found by
+        The `shortfalls` explain unserved users and failed expectations. Causes are found by
         repeating the run without some faults and attacks, and are stored with the run.
 
         Args:
             point: The point of a sweep.
             replicate: The replicate of that point.
-            test: By default, suspects are tested if that takes a few seconds and executes nobody
-                else's code. True tests them at any cost, and executes the run's code, as
-                `creto-sim show RUN --causes` does. False only reads what is stored.
+            test: By default, suspected causes are tested only if that takes a few seconds and
+                executes no third-party code. True always tests them and executes the run's code,
+                like `creto-sim show RUN --causes`. False only reads stored findings.
             progress: Called with a line of text after each repetition.
         """
         return diagnose(self, point, replicate, test=test, progress=progress)
@@ -395,13 +395,13 @@ class Result(Answer, Run):
         return compare(self, *others, metrics=metrics, confidence=confidence)
 
     def cost(self, other: ResultLike | None = None, **options: Any) -> Bill | BillDifference:
-        """Return the monthly bill, or its difference to another one, as `sim.cost` does."""
+        """Return the monthly cost, or the difference from another run, as `sim.cost` does."""
         from sim.api.cost import cost
 
         return cost(self, **options) if other is None else cost(self, other, **options)
 
     def timeline(self, *others: ResultLike) -> pl.DataFrame:
-        """Return when each attack or fault was noticed and punished, as `sim.timeline` does."""
+        """Return when each attack or fault was detected and penalised, as `sim.timeline` does."""
         return timeline(self, *others)
 
     verify = _method("verify")
@@ -455,7 +455,7 @@ def _function(
     first = inspect.Parameter("result", inspect.Parameter.POSITIONAL_ONLY)
     vars(call)["__signature__"] = signature.replace(parameters=[first, *rest])
     call.__name__ = call.__qualname__ = name
-    call.__doc__ = f"Do what `sim.Result.{name}` does, for a result or its folder."
+    call.__doc__ = f"Call `sim.Result.{name}` on a result or its folder."
     return call
 
 
@@ -497,21 +497,20 @@ def compare(
     metrics: Sequence[str] = (),
     confidence: float = 0.95,
 ) -> ComparisonAnswer:
-    """Compare runs or studies that have the same seed, by the paired differences B - A.
+    """Compare runs or studies that share a seed, using the paired differences B - A.
 
-    Points are paired by their values, so `20 ms` equals `0.02 s`, and replicates by their number.
-    The comparison displays as a card, and warns if different versions of creto-sim made them.
+    Points are paired by value, so `20 ms` matches `0.02 s`, and replicates by number. The
+    comparison displays as a card, and warns if the results come from different creto-sim versions.
 
     Args:
-        a: A result, or the folder of one.
-        b: Another one, or several: `compare(a, b, c)` or `compare(a, [b, c])`. Each is compared
-            with A, and the frame then has a column `result` with "B", "C" and so on.
+        a: A result, or its folder.
+        b: One or more other results: `compare(a, b, c)` or `compare(a, [b, c])`. Each is compared
+            with A, and with several, the frame has a `result` column with "B", "C" and so on.
         metrics: The metrics to compare. By default all are compared.
-        confidence: The confidence of the intervals, which need two replicates or more.
+        confidence: The confidence level of the intervals, which need at least two replicates.
 
     Raises:
-        RunError: If the seeds differ, or one has no point or no complete replicate in common with
-            A.
+        RunError: If the seeds differ, or a result shares no point or completed replicate with A.
     """
     others = [b] if isinstance(b, str) or not isinstance(b, Sequence) else b
     if not others:
@@ -522,25 +521,25 @@ def compare(
 
 
 def timeline(*results: ResultLike) -> pl.DataFrame:
-    """Return when each attack or fault was noticed and punished, and when service was back.
+    """Return when each attack or fault was detected and penalised, and when service recovered.
 
-    The frame has one row for each attack and fault that began in a replicate, the earliest first.
-    `source`, `index`, `kind` and `validators` say which it is. `attack_s` counts from the start of
-    the run. The other times count from the attack, and are null if the event never happened.
+    The frame has one row per attack or fault that began in a replicate, earliest first, identified
+    by `source`, `index`, `kind` and `validators`. `attack_s` is measured from the start of the run.
+    The other times are measured from the attack, and are null if the event never happened.
 
-    `detected_s` (the first accusation with proof), `punished_s` and `excluded_s` (the offenders
-    lost their votes) are about the row's own validators. `level_s` (the quorum level rose) and
-    `recovered_s` (the chain committed and the users were served again) are about the whole network,
-    so from `shared_s` on another attack or fault may have caused them. `usual_gap_s` and
-    `longest_gap_s` are the longest times between two commits before any attack, and after this one.
-    If an attack's own victims went unserved, requests that still wait may be late, or the agents
-    went offline during an outage, `recovered_s` is null and `recovery_unknown` says why.
+    `detected_s` (first accusation with proof), `punished_s` and `excluded_s` (offenders lost their
+    voting weight) refer to the row's own validators. `level_s` (quorum level rose) and
+    `recovered_s` (commits and service resumed) refer to the whole network, so after `shared_s` they
+    may be due to another attack or fault. `usual_gap_s` is the longest gap between commits before
+    any attack, and `longest_gap_s` the longest after this one. `recovered_s` is null, with the
+    reason in `recovery_unknown`, if the attack's victims went unserved, pending requests may be
+    late, or agents went offline during an outage.
 
-    `alerted_s` is the first alert that a control run without the row's attack or fault does not
-    fire, and `other_alerts` names the earlier ones that it fires too. Alerts that need the
-    simulator's global view, such as `invariant_broken`, do not count. If `no_control` is not empty,
-    the first alert may have another cause: the control run would have taken too long (`cost`), or
-    the run cannot be repeated here.
+    `alerted_s` is the time of the first alert that does not fire in a control run without this
+    attack or fault, and `other_alerts` lists earlier alerts that fire in both runs. Alerts that
+    need the simulator's global view, such as `invariant_broken`, are ignored. A non-empty
+    `no_control` means that there was no control run, so the first alert may have another cause:
+    either the control would have taken too long (`cost`) or the run cannot be repeated here.
 
     Args:
         results: Results of runs or studies, or their folders.

@@ -29,7 +29,7 @@ ScenarioLike: TypeAlias = Scenario | str | os.PathLike[str] | Mapping[str, Any]
 class Interrupted(KeyboardInterrupt):
     """Raised after Ctrl-C or a notebook's Stop button, once the run is saved.
 
-    `result` is the saved run, which `sim.resume_study(result)` finishes.
+    `result` is the saved run. Finish it with `sim.resume_study(result)`.
     """
 
     def __init__(self, result: Result) -> None:
@@ -55,23 +55,22 @@ def run(
 ) -> Result:
     """Run a scenario in this process, and store it in a new folder.
 
-    Points and replicates run one after the other; `sweep` and `run_study` use all cores.
+    Points and replicates run sequentially; `sweep` and `run_study` use all cores.
 
     Args:
         scenario: A scenario, the path of a file, a shipped name or a dict.
-        out: The folder below which the run's folder is made.
-        progress: By default, notebooks and terminals show a progress bar, and pipes nothing.
-            False shows none. A function is called with the progress instead, four times per
+        out: The parent folder for the run.
+        progress: By default, a progress bar appears in notebooks and terminals, but not in piped
+            output. False hides it. A callback receives the progress instead, four times per
             simulated second.
-        processes: SimPy processes of your own: generator functions that take `(env, network)`.
-            Each starts anew in every replicate, and none changes the run's tables or digests. They
-            are not stored, so `verify`, `replay` and `resume` run without them. A run with
-            processes writes no checkpoints. An exception in a process ends the run as `failed`,
-            and reaches the caller.
+        processes: Custom SimPy processes: generator functions that take `(env, network)`. They
+            restart in every replicate and do not affect tables or digests. They are not stored, so
+            `verify`, `replay` and `resume` run without them. A run with processes writes no
+            checkpoints. Their exceptions mark the run as `failed` and propagate.
         phase: Called with `building`, `compiling`, `simulating` or `writing` as each begins.
         started: Called with the run's folder before the first event.
         detail: Replaces the scenario's level of detail: `rounds`, `blocks` or `messages`.
-        command: The command line to note in the run's manifest.
+        command: The command line to record in the run's manifest.
 
     Raises:
         Interrupted: After Ctrl-C or Stop, once the run is saved.
@@ -118,27 +117,27 @@ def sweep(
     """Run a scenario for several values of some settings, on all cores.
 
     Replicates with the same number use the same random numbers at every point, so differences
-    between points can be paired. Worker processes import the calling script, so a script should
-    call this below `if __name__ == "__main__":`. Without that line, all runs use this process.
+    between points can be paired. Worker processes import the calling script, so guard the call with
+    `if __name__ == "__main__":`. Without the guard, everything runs in this process.
 
     Args:
         scenario: A scenario, the path of a file, a shipped name or a dict.
-        axes: The values of each setting, by its dotted path: `{"validators.count": [4, 7]}`. None
-            leaves a setting out.
+        axes: The values of each setting, by its dotted path: `{"validators.count": [4, 7]}`. A
+            value of None omits the setting.
         replicates: The number of runs per point. By default it is the scenario's own.
-        design: `grid` runs every combination of the values, `zip` takes the lists side by side,
-            and `sobol` samples between two ends for each setting.
-        out: The folder below which the study's folder is made.
-        workers: The number of worker processes, or a `WorkerPool`; 0 runs all in this process.
-            By default there are as many as cores and memory allow.
-        progress: As for `run`. A function is called with the progress of the study.
+        design: `grid` runs every combination of values, `zip` pairs the lists element by element,
+            and `sobol` samples each setting between two bounds.
+        out: The parent folder for the study.
+        workers: The number of worker processes, or a `WorkerPool`; 0 runs everything in this
+            process. By default there are as many as cores and memory allow.
+        progress: As for `run`, but a callback receives the progress of the whole study.
         detail: Replaces the scenario's level of detail: `rounds`, `blocks` or `messages`.
-        names: Names that tables and figures show: one for each point of a zip or of a single
-            setting. A larger grid takes them by path: `{"quorum.adaptive": ["adaptive", "fixed"]}`.
+        names: Point labels for tables and figures, one per point of a zip or single-setting sweep.
+            For a larger grid, give them by path: `{"quorum.adaptive": ["adaptive", "fixed"]}`.
 
     Raises:
         Interrupted: After Ctrl-C or Stop, once the study is saved.
-        ScenarioErrors: If the scenario is not valid at some point. Nothing has run then.
+        ScenarioErrors: If any sweep point is invalid. It is raised before anything runs.
     """
     swept = load_scenario(scenario).with_sweep(
         axes, replicates=replicates, design=design, names=names
@@ -158,19 +157,19 @@ def run_study(
     detail: Detail | None = None,
     command: Sequence[str] = (),
 ) -> Result:
-    """Run the sweep and the replicates that a scenario states, on all cores.
+    """Run a scenario's own sweep and replicates on all cores.
 
-    The folder and its digests are those that `run` gives. If a replicate fails, the others are
-    kept, and the study has the state `failed`.
+    The folder and its digests are the same as with `run`. If a replicate fails, the others are kept
+    and the study is marked `failed`.
 
     Args:
         scenario: A scenario, the path of a file, a shipped name or a dict.
-        out: The folder below which the study's folder is made.
+        out: The parent folder for the study.
         workers: As for `sweep`.
         progress: As for `sweep`.
         started: Called with the study's folder before the first replicate starts.
         detail: Replaces the scenario's level of detail: `rounds`, `blocks` or `messages`.
-        command: The command line to note in the study's manifest.
+        command: The command line to record in the study's manifest.
 
     Raises:
         Interrupted: After Ctrl-C or Stop under IPython or in a notebook, once the study is saved.
@@ -201,9 +200,9 @@ def resume_study(
     progress: Callable[[StudyProgress], None] | bool | None = None,
     started: Callable[[Path], None] | None = None,
 ) -> Result:
-    """Finish a run or a study that was interrupted or paused, or that failed or died.
+    """Resume a run or study that was interrupted, paused, failed or killed.
 
-    Complete replicates are kept. The others continue from their checkpoints, or run again.
+    Completed replicates are kept. The others continue from their checkpoints or restart.
 
     Args:
         path: The result, or its folder.
@@ -213,7 +212,7 @@ def resume_study(
 
     Raises:
         Interrupted: As for `run_study`.
-        RunError: If there is nothing to resume, or another version of creto-sim made the run.
+        RunError: If there is nothing to resume, or the run is from another creto-sim version.
     """
     folder = path.path if isinstance(path, Run) else Path(path)
     pool = runner.pool_of(workers)

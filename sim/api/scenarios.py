@@ -26,57 +26,57 @@ __all__ = ["Scenario", "load_scenario"]
 
 
 class Scenario(model.Scenario, Displayed):
-    """A checked, immutable scenario. Make one with `load_scenario`.
+    """A validated, immutable scenario. Create one with `load_scenario`.
 
-    Each method that changes something returns a new scenario. The result is checked like a file,
-    and `ScenarioErrors` lists everything that is wrong with it. Settings are attributes, with the
-    unit in the name: `scenario.duration_ns`, `scenario.validators.count`.
+    Methods that modify a scenario return a new one, which is validated like a file;
+    `ScenarioErrors` lists every problem. Settings are attributes with the unit in their name:
+    `scenario.duration_ns`, `scenario.validators.count`.
 
-    Values may be NumPy numbers and arrays, ranges, paths and `timedelta`s, but a bare number is
-    neither a duration nor a share. The `stake` that `sim.worst` found and the `headroom` of
-    `sim.capacity` are `sim.Share`s, and can be passed on as they are.
+    Values may be NumPy numbers and arrays, ranges, paths and `timedelta`s, but a bare number is not
+    accepted as a duration or a share. The `stake` from `sim.worst` and the `headroom` from
+    `sim.capacity` are `sim.Share`s and can be passed in directly.
 
-    A class from a notebook cell or a script is copied into a file such as `cell_1a2b3c4d.py`, with
-    the functions, classes, imports and plain constants that it uses. Workers run that file, a run
-    keeps it, and `save` writes it beside the scenario. A class that uses any other value of the
-    session, such as a frame, is refused. The plain `python` prompt may not keep a class's source.
-    Your own single-file modules that the class imports are copied too; packages are not.
+    A class from a notebook cell or script is copied to a file such as `cell_1a2b3c4d.py`, along
+    with the functions, classes, imports and plain constants that it uses. Workers execute that
+    file, runs store it, and `save` writes it next to the scenario. A class that uses other session
+    state, such as a frame, is rejected. The plain `python` prompt may not retain a class's source.
+    Single-file modules of your own that it imports are copied too, but not packages.
 
-    An imported module must agree with its file. If the file is newer than this process, the check
-    executes it once more, so an import should have no side effects.
+    An imported module must match its source file. If the file is newer than this process,
+    validation executes it again, so importing it should have no side effects.
     """
 
     __slots__ = ()
 
     def set(self, changes: Mapping[str, Any] | None = None, /, **keys: Any) -> Scenario:
-        """Return a copy in which some settings are replaced, as by `--set` on the command line.
+        """Return a copy with some settings overridden, like `--set` on the command line.
 
         `changes` maps dotted paths to values: `{"quorum.initial_level": 1, "faults.0.at": "3 s"}`.
         Top-level keys may be keyword arguments: `set(duration="20 s", seed=2)`. A dict or a list
-        replaces the whole setting at its path, and None restores the default, or switches an
-        optional part off. A protocol of your own may be given as its class: `set(protocol=Mine)`.
-        A sweep no longer varies a setting that is replaced.
+        replaces the whole setting at its path, and None restores the default or disables an
+        optional feature. A custom protocol may be given as a class: `set(protocol=Mine)`. An
+        overridden setting is removed from the sweep.
         """
         given = {**(changes or {}), **keys}
         return _public(load.from_values(removal.before_changes(self, given), given))
 
     def with_attack(self, kind: str | type, **settings: Any) -> Scenario:
-        """Return a copy with one more attack, at the end of `adversaries`.
+        """Return a copy with an attack appended to `adversaries`.
 
         `settings` are the attack's keys, as in a file:
         `with_attack("silent", nodes={"stake": "20 %"}, start="2 s")`. Write `from_` for the key
         `from`. The command `creto-sim explain adversaries` lists the kinds and their keys. `kind`
-        may also be a class of your own, from a notebook cell or a module.
+        may also be a custom class from a notebook cell or a module.
         """
         return self._with_item("adversaries", kind, settings)
 
     def with_fault(self, kind: str | type, **settings: Any) -> Scenario:
-        """Return a copy with one more fault, at the end of `faults`.
+        """Return a copy with a fault appended to `faults`.
 
         `settings` are the fault's keys, as in a file:
         `with_fault("crash", nodes={"count": 2}, at="2 s", until="5 s")`. Write `from_` for the key
         `from`. The command `creto-sim explain faults` lists the kinds and their keys. `kind` may
-        also be a class of your own.
+        also be a custom class.
         """
         return self._with_item("faults", kind, settings)
 
@@ -88,13 +88,13 @@ class Scenario(model.Scenario, Displayed):
         design: Literal["grid", "zip", "sobol"] = "grid",
         names: Iterable[str] | Mapping[str, Iterable[str]] | None = None,
     ) -> Scenario:
-        """Return a copy that varies some settings. The sweep replaces any earlier one.
+        """Return a copy that sweeps some settings, replacing any existing sweep.
 
         `axes` maps dotted paths to their values: `{"quorum.initial_level": [0, 1, 2]}`. A `grid`
-        runs every combination, `zip` takes the lists side by side, and `sobol` samples between two
-        ends for each setting. `replicates` is the number of runs per point; None keeps the
-        scenario's own. Empty `axes` give a scenario without a sweep.
-        `names` are as for `sim.sweep`.
+        runs every combination, `zip` pairs the lists element by element, and `sobol` samples each
+        setting between two bounds. `replicates` is the number of runs per point; None keeps the
+        scenario's own. Empty `axes` give a scenario without a sweep. `names` are as for
+        `sim.sweep`.
         """
         if design == "grid" and len(axes) == 1 and not isinstance(names, Mapping | None):
             names = dict.fromkeys(axes, names)
@@ -105,9 +105,9 @@ class Scenario(model.Scenario, Displayed):
     def without(self, *paths: str) -> Scenario:
         """Return a copy without some sections or items: `"agents"`, `"faults.0"`, `"sweep"`.
 
-        Expectations, faults, attacks and sweep axes that need what is removed are removed too. For
-        example, the expectation that offenders are punished goes with the last attack. A removed
-        setting that has a default returns to it, and an optional part is switched off.
+        Expectations, faults, attacks and sweep axes that depend on a removed item are removed with
+        it. For example, removing the last attack drops the expectation that offenders are slashed.
+        A removed setting reverts to its default, and an optional feature is disabled.
         """
         return _public(load.from_values(removal.without(self, paths)))
 
@@ -119,8 +119,8 @@ class Scenario(model.Scenario, Displayed):
     def save(self, path: str | os.PathLike[str]) -> Path:
         """Write all settings, defaults included, to a YAML file, and return its path.
 
-        An existing file is replaced. Paths of other files are written relative to this one, which
-        may change the scenario's digest.
+        An existing file is overwritten. Paths to other files are written relative to the new file,
+        which may change the scenario's digest.
         """
         file = user_path(path)
         plain = seen_from(file.parent, to_plain(self))
@@ -183,21 +183,20 @@ def load_scenario(
     *,
     run_code: bool = True,
 ) -> Scenario:
-    """Load and check a scenario from a file, a shipped name or a dict.
+    """Load and validate a scenario from a file, a shipped name or a dict.
 
     Args:
         path: The path of a YAML file, a name that `creto-sim list` shows (`"threats/eclipse"`), a
             dict with the keys of a file, or a scenario. It needs `validators.count` or
             `validators.file`, which may be a data frame.
-        overrides: Settings to replace, as a dict of dotted paths and values, or as texts of the
-            form `"a.b.c=value"`.
-        seed: Replaces the scenario's seed.
-        replicates: Replaces the scenario's number of replicates.
-        run_code: Whether to check the classes of your own that the scenario names. Checking them
-            runs the code of their files.
+        overrides: Settings to override, as a dict of dotted paths and values or as `"a.b.c=value"`
+            strings.
+        seed: Overrides the scenario's seed.
+        replicates: Overrides the scenario's number of replicates.
+        run_code: Whether to validate the scenario's custom classes, which executes their files.
 
     Raises:
-        ScenarioErrors: With everything that is wrong with the scenario. It is a ValueError.
+        ScenarioErrors: A ValueError that lists every problem in the scenario.
         FileNotFoundError: If there is no such file or name.
     """
     if isinstance(path, model.Scenario):

@@ -31,12 +31,12 @@ def bench(
     *,
     progress: SearchProgress = None,
 ) -> Answer:
-    """Measure how many messages this machine simulates per CPU-second, and the memory needed.
+    """Measure this machine's simulation speed, in messages per CPU-second, and memory use.
 
     Args:
-        agents: The numbers of agents to measure, such as 100_000 or "1M".
-        seconds: The simulated seconds of each measurement.
-        progress: False shows no progress. A function is called with a line for each figure.
+        agents: The agent counts to benchmark, such as 100_000 or "1M".
+        seconds: The simulated seconds per measurement.
+        progress: False hides progress output. A callback receives one line per measurement.
     """
     figures = []
     with Work(0, progress) as work:
@@ -53,7 +53,7 @@ def bench(
 
 @plain_arguments
 def calibrate(file: str | os.PathLike[str] = "costs.json", samples: int = 200) -> Answer:
-    """Time this machine's signatures, and write a cost table for the key `crypto.costs`.
+    """Benchmark signatures on this machine and write a cost table for `crypto.costs`.
 
     Args:
         file: The file to write.

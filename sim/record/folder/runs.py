@@ -269,7 +269,7 @@ class Run:
 
     @property
     def standing(self) -> str:
-        """The state as the end of a sentence that begins with "the run"."""
+        """The state, phrased to complete a sentence that starts with "the run"."""
         return "has died" if self.state == "died" else f"is {self.state}"
 
     @property
@@ -309,7 +309,7 @@ class Run:
 
     @property
     def is_collected(self) -> bool:
-        """Whether the run was collected from the records of real validators, and not simulated."""
+        """Whether the run was collected from real validators rather than simulated."""
         return bool(self.manifest.get("collected"))
 
     @property
@@ -360,7 +360,7 @@ class Run:
     def replicates(self) -> tuple[tuple[int, int], ...]:
         """Return the sorted (point, replicate) pairs. A run without a sweep has only point 0.
 
-        They are those that the manifest lists. An unfinished run also has those that have a folder.
+        These are the pairs in the manifest plus, for an unfinished run, any that have a folder.
         """
         return tuple(self._places(None, None))
 
@@ -381,7 +381,7 @@ class Run:
     def stored_result(self, point: int, replicate: int) -> StoredResult | None:
         """Return the result of a replicate, or None if it has not ended.
 
-        Raises RunError if its `result.json` is missing, damaged or that of another replicate.
+        Raises RunError if its `result.json` is missing, damaged or from another replicate.
         """
         file = self.folder(point, replicate) / RESULT
         stored = read_result(file.parent)
@@ -430,9 +430,9 @@ class Run:
     ) -> pl.LazyFrame:
         """Return a table lazily, with columns `point` and `replicate` before its own.
 
-        It covers all points and replicates unless one is named. For a run that died, it has the
-        rows that were flushed. Raises RunError if the table was not recorded, or if its files
-        differ from the manifest, so an empty table always means that nothing happened.
+        It covers all points and replicates unless you select one. For a run that died, it contains
+        the rows flushed so far. Raises RunError if the table was not recorded or its files do not
+        match the manifest, so an empty table always means that nothing happened.
         """
         refuse_broken_fork()
         table = table_of(name)

@@ -231,8 +231,8 @@ def _worst_region_ppm(shared: SharedMetricData) -> int | None:
 MEASURES: dict[str, tuple[str, str, Measure]] = {
     "agent_availability_ppm": (
         "availability for agents",
-        "share of the online agents that were served, averaged over the run; at each time, that is "
-        "the share of the honest requests offered then that were served within `request_deadline`",
+        "share of online agents that were served, averaged over the run; at each moment, this is "
+        "the share of newly offered honest requests that were served within `request_deadline`",
         SharedFigure(partial(_of_service, "share_ppm")),
     ),
     "worst_region_availability_ppm": (
@@ -247,18 +247,18 @@ MEASURES: dict[str, tuple[str, str, Measure]] = {
     ),
     "agents_cut_off": (
         "most agents without a gateway",
-        "most online agents whose gateways were down or cut off at the same time",
+        "peak number of online agents whose gateways were down or partitioned",
         partial(_of_gateways, "cut_off"),
     ),
     "agents_stranded": (
         "agents left without a gateway",
-        "online agents whose gateways were down or cut off when the run ended",
+        "online agents whose gateways were down or partitioned when the run ended",
         partial(_of_gateways, "stranded"),
     ),
     "agent_recovery_time_ns": (
         "time for agents to be served again",
-        "longest time for which more than 1 % of a region's requests were not served; if that "
-        "was not seen to end, a lower bound",
+        "longest period in which more than 1 % of a region's requests were not served; a lower "
+        "bound if the end of that period was not observed",
         SharedFigure(partial(_of_service, "recovery_ns")),
     ),
 }

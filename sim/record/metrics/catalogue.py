@@ -78,10 +78,10 @@ class RunMetric:
 
 
 _EXPIRED = {
-    "messages": "that were dropped because their receiver stayed offline, or the gateway that held "
+    "messages": "that were dropped because the recipient stayed offline or the gateway holding "
     "them stayed down",
-    "lookups": "whose sender went offline before the answer came",
-    "registrations": "whose sender went offline before the answer came, or no longer needed it",
+    "lookups": "whose sender went offline before the response arrived",
+    "registrations": "whose sender went offline before the response, or no longer needed it",
 }
 """What it means that a request of each group has expired. A transaction never expires."""
 
@@ -91,11 +91,11 @@ def _outcomes(group: str, what: str, served: str, *more: str) -> dict[str, State
     meanings = {
         "offered": "that were offered, whatever their outcome",
         "served": served,
-        "waiting": "that still waited in the network when the run ended",
+        "waiting": "that were still pending in the network when the run ended",
         "held": "that were held for offline agents when the run ended",
-        "refused": "that a gateway refused, for example over a limit or without a registration",
+        "refused": "that a gateway refused, such as those over a limit or without a registration",
         "expired": _EXPIRED.get(group, ""),
-        "failed": "that were lost and not tried again",
+        "failed": "that were lost and not retried",
     }
     stated: dict[str, Stated] = {
         f"{group}_{outcome}": (
@@ -109,7 +109,7 @@ def _outcomes(group: str, what: str, served: str, *more: str) -> dict[str, State
     share = of_requests(group, partial(RequestCounts.share_ppm, outcome="refused"))
     stated[f"{group}_refused_share_ppm"] = (
         f"share of {group} refused",
-        f"share of the {what} that was refused",
+        f"share of {what} that were refused",
         share,
     )
     return stated
@@ -148,7 +148,7 @@ def _metrics(needs: str, **stated: Stated) -> Iterator[RunMetric]:
 _TRANSACTIONS_OFFERED = total(
     "traffic", "messages", lane="agents", kind="transaction", outcome="offered"
 )
-_ADMITTED = "where refused requests are left out and unanswered ones count as late"
+_ADMITTED = "excluding refused requests and counting unanswered ones as late"
 _SLASHED = ("stake_slashed", "attacker_stake_slashed", "victim_stake_slashed")
 _UNITS = {**dict.fromkeys(_SLASHED, "stake units"), "level_max": "level", "level_last": "level"}
 _BETWEEN_REGIONS = pl.col("source_region") != pl.col("destination_region")
@@ -192,13 +192,13 @@ _HONEST_COPIES: dict[str, Stated] = {
 _OF_HONEST_USERS: dict[str, Stated] = {
     "served_in_time_ppm": (
         "honest requests served in time",
-        "share of the honest users' requests that was served within `request_deadline`",
+        "share of honest requests served within `request_deadline`",
         in_time(*GROUPS),
     ),
     **{
         f"{group}_served_in_time_ppm": (
             f"honest {group} served in time",
-            f"share of the honest users' {group} that was served within `request_deadline`",
+            f"share of honest {group} served within `request_deadline`",
             in_time(group),
         )
         for group in GROUPS
@@ -219,23 +219,22 @@ METRICS: tuple[RunMetric, ...] = (
             "blocks that were orphaned, or discarded as the tail of an epoch",
             row_count("blocks", status=["orphaned", "tail"]),
         ),
-        epochs=("epochs", "epochs entered, the first included", distinct("epochs", ["epoch"])),
+        epochs=("epochs", "epochs entered, including the first", distinct("epochs", ["epoch"])),
         **_OUTCOMES["transactions"],
         transactions_committed=(
             "transactions committed",
-            "transactions that at least one honest validator has committed and that no fork has "
-            "undone, each counted once; this can exceed `transactions_served`, which needs a "
-            "quorum",
+            "distinct transactions committed by at least one honest validator and not reverted by "
+            "a fork; this can exceed `transactions_served`, which requires a quorum",
             transactions_committed,
         ),
         commit_share_ppm=(
             "share of transactions committed",
-            "share of the submitted transactions that was committed",
+            "share of submitted transactions that were committed",
             ratio(transactions_committed, _TRANSACTIONS_OFFERED),
         ),
         transactions_pending=(
             "transactions pending",
-            "transactions that were neither committed by a quorum nor given up when the run ended",
+            "transactions that were neither committed by a quorum nor abandoned when the run ended",
             of_requests("transactions", pending),
         ),
         operations_committed=(
@@ -246,13 +245,13 @@ METRICS: tuple[RunMetric, ...] = (
         **_OUTCOMES["messages"],
         messages_expiring=(
             "held messages that will expire",
-            "held messages that will expire before their receivers come back, or whose gateway "
-            "is down at the end",
+            "held messages that will expire before their recipients return, or whose gateway is "
+            "down at the end of the run",
             None,
         ),
         messages_released=(
             "held messages sent on",
-            "held messages that were sent on because their receivers came back",
+            "held messages that were forwarded when their recipients returned",
             of_requests("messages", lambda requests: requests.released),
         ),
         messages_delivered=(
@@ -262,12 +261,12 @@ METRICS: tuple[RunMetric, ...] = (
         ),
         delivery_share_ppm=(
             "share of messages delivered",
-            "share of the direct messages offered that was delivered",
+            "share of offered direct messages that were delivered",
             of_requests("messages", partial(RequestCounts.share_ppm, outcome="served")),
         ),
         messages_pending=(
             "messages pending",
-            "direct messages waiting in the network or held for offline agents at the end",
+            "direct messages still in the network or held for offline agents at the end of the run",
             of_requests("messages", pending),
         ),
         messages_stored=(
@@ -284,7 +283,7 @@ METRICS: tuple[RunMetric, ...] = (
         ),
         retries=(
             "retries",
-            "retries of agents' requests of all kinds",
+            "retries of agent requests of all kinds",
             total("traffic", "messages", lane="agents", outcome="retried"),
         ),
         lost_messages=(
@@ -325,32 +324,32 @@ METRICS: tuple[RunMetric, ...] = (
         ),
         forks=(
             "forks seen",
-            "blocks that a validator saw extended by more than one branch",
+            "blocks at which some validator saw the chain split into more than one branch",
             distinct("forks", ["parent"], event="forked"),
         ),
         offenders_accused=(
             "validators accused",
-            "validators accused with proof",
+            "validators accused of an offence, with proof",
             distinct("evidence", ["offender"], event="accused"),
         ),
         offenders_punished=(
             "validators punished",
-            "validators punished on the committed chain",
+            "validators slashed or jailed for an offence on the committed chain",
             distinct("evidence", ["offender"], event="punished"),
         ),
         stake_slashed=(
             "stake slashed",
-            "stake burned for offences, for many simultaneous offenders and for downtime",
+            "stake burned for offences, correlation penalties and downtime",
             stake_slashed,
         ),
         level_ups=(
             "increases of the quorum",
-            "increases of the quorum level",
+            "number of times the quorum level rose",
             row_count("levels", _RISE > 0),
         ),
         level_downs=(
             "decreases of the quorum",
-            "decreases of the quorum level",
+            "number of times the quorum level fell",
             row_count("levels", _RISE < 0),
         ),
         level_max=(
@@ -365,33 +364,33 @@ METRICS: tuple[RunMetric, ...] = (
         ),
         longest_commit_gap_ns=(
             "longest time without a commit",
-            "longest time without a commit, from the start to the end of the run, unless idle",
+            "longest time without a commit, including both ends of the run but not idle periods",
             unfinished.longest_gap_ns,
         ),
         halted_since_ns=(
             "start of the halt",
-            "time of the last commit, if the chain has lost its quorum for good",
+            "time of the last commit, if the chain has permanently lost its quorum",
             None,
         ),
         stalled_since_ns=(
             "start of the stall",
-            "time of the last commit, if commits have stopped at the end but may resume",
+            "time of the last commit, if the chain is stalled at the end of the run but may resume",
             SharedFigure(lambda shared: shared.stalled_since_ns),
         ),
         machine_overloaded_since_ns=(
             "start of a machine's overload",
-            "when a machine's link, cores, disk or connections were first asked for too much",
+            "when demand first exceeded a machine's link, CPU, disk or connection capacity",
             None,
         ),
         signing_weight_ppm=(
             "voting weight able to sign",
-            "most voting weight that can sign together at the end, or after a scheduled recovery",
+            "maximum weight that can sign together at the end, or after a scheduled recovery",
             None,
         ),
         quorum_weight_ppm=(
             "least weight that reaches the quorum",
-            "least voting weight with which whole validators reach the quorum at the end, to "
-            "within 0.001 %: for 67 %, or more than two thirds, four of five equal ones have 80 %",
+            "smallest weight of any validator set that forms a quorum at the end, to within 0.001 "
+            "%; with five equal validators and a 67 % or two-thirds quorum, it is 80 %",
             None,
         ),
         attacker_weight_ppm=(
@@ -406,66 +405,66 @@ METRICS: tuple[RunMetric, ...] = (
         ),
         victim_weight_ppm=(
             "victims' voting weight",
-            "voting weight of the validators that attacks aim at, at the end",
+            "voting weight of the targeted validators at the end of the run",
             None,
         ),
         victim_stake_slashed=(
             "victims' stake slashed",
-            "stake that the validators that attacks aim at lost",
+            "stake that the targeted validators lost",
             None,
         ),
         victims_jailed=(
             "victims jailed",
-            "validators that attacks aim at and that are in jail at the end",
+            "targeted validators that are jailed at the end of the run",
             None,
         ),
         victim_blocks_behind=(
             "largest lag of a victim in blocks",
-            "most blocks that a validator that attacks aim at has yet to commit at the end",
+            "largest number of blocks by which a targeted validator lags at the end of the run",
             None,
         ),
         victim_operation_wait_ns=(
             "longest wait of a victim's operation",
-            "longest wait of an operation of a validator that attacks aim at",
+            "longest wait of an operation submitted by a targeted validator",
             None,
         ),
         victim_transactions_committed=(
             "victims' transactions committed",
-            "committed transactions of the agents and gateways that `censor` names",
+            "committed transactions from the agents and gateways that `censor` targets",
             None,
         ),
         victim_transaction_wait_ns=(
             "longest wait of a victim's transaction",
-            "longest wait of a batched transaction of an agent or gateway that `censor` names",
+            "longest wait of a batched transaction from an agent or gateway that `censor` targets",
             None,
         ),
         victim_block_share_ppm=(
             "victims' share of the blocks",
-            "share of the committed blocks whose proposer is a validator that attacks aim at",
+            "share of committed blocks proposed by targeted validators",
             None,
         ),
         victim_requests=(
             "requests addressed to victims",
-            "honest messages to the agents that `eclipse` or `agent_spam` aims at, and honest "
-            "lookups of them, except those that fail because an agent is offline or unregistered; "
-            "of several attacks, the one whose victims are served worst counts",
+            "honest messages to, and lookups of, the agents that `eclipse` or `agent_spam` "
+            "targets, excluding those that fail because an agent is offline or unregistered; with "
+            "several attacks, it covers the one whose victims get the worst service",
             None,
         ),
         victim_served_in_time_ppm=(
             "share of the requests to victims served in time",
-            "share of `victim_requests` that was served within `request_deadline`; it is a range "
-            "if some still wait, and their deadline has not passed",
+            "share of `victim_requests` served within `request_deadline`; this is a range if some "
+            "are still pending within their deadline",
             None,
         ),
         mean_honest_wait_ns=(
             "mean wait at honest validators",
-            "mean time for which the transactions that enter at honest validators wait for their "
-            "commit under `message_rules`; those that still wait count with their age",
+            "mean time to commit under `message_rules` for transactions submitted to honest "
+            "validators; pending transactions count with their current age",
             None,
         ),
         overloaded_since_ns=(
             "start of the overload",
-            "time from which more transactions were admitted than committed, until the end",
+            "time from which more transactions were admitted than committed until the run ended",
             of_requests("transactions", lambda requests: requests.overloaded_since_ns),
         ),
         **_latencies(
@@ -479,17 +478,17 @@ METRICS: tuple[RunMetric, ...] = (
         "batches",
         batches_sent=(
             "message batches sent",
-            "batches of messages between gateways",
+            "message batches sent between gateways",
             total("batches", "batches"),
         ),
         batches_across=(
             "message batches between regions",
-            "batches of messages between gateways in different regions",
+            "message batches sent between gateways in different regions",
             total("batches", "batches", _BETWEEN_REGIONS),
         ),
         batches_across_bytes=(
             "batch traffic between regions",
-            "bytes on the wire of the batches between regions",
+            "wire size of the cross-region batches",
             total("batches", "bytes", _BETWEEN_REGIONS),
         ),
     ),
@@ -503,12 +502,12 @@ METRICS: tuple[RunMetric, ...] = (
         ),
         lookup_crossings=(
             "routing messages between regions",
-            "routing messages of directory queries that went between regions",
+            "cross-region routing messages sent for directory queries",
             total("lookups", "crossings"),
         ),
         lookup_timeouts=(
             "routing timeouts",
-            "routing requests of directory queries that got no answer",
+            "routing requests for directory queries that got no response",
             total("lookups", "timeouts"),
         ),
         lookups_poisoned=(
@@ -518,17 +517,17 @@ METRICS: tuple[RunMetric, ...] = (
         ),
         lookup_success_ppm=(
             "success rate of directory queries",
-            "share of the directory queries that found their host or, without a DHT, got an "
-            "answer; failed queries are retried, so `lookups_served` says what agents get",
+            "share of directory queries that found their host or, without a DHT, got a response; "
+            "failed queries are retried, so `lookups_served` shows what agents experience",
             lookup_success,
         ),
         **_latencies(
             "directory_latency",
-            "time from a gateway's directory read or write until its answer",
+            "time from a gateway's directory read or write until its response",
         ),
         directory_region_latency_p99_ns=(
             "99th percentile directory latency within a region",
-            "99th percentile of the directory latency of reads within one region",
+            "99th percentile latency of directory reads within one region",
             quantile(
                 990_000,
                 "lookup_latency",
@@ -538,12 +537,12 @@ METRICS: tuple[RunMetric, ...] = (
         ),
         stale_answers_ppm=(
             "share of stale directory answers",
-            "share of the reads that were answered without the newest version",
+            "share of directory reads that did not return the latest version",
             share_of("registry", "count", pl.col("event") == "stale", pl.col("event") == "read"),
         ),
         registrations_limited=(
             "registration attempts over a limit",
-            "registration attempts that a limit refused",
+            "registration attempts refused because they exceeded a limit",
             total("registry", "count", event="limited"),
         ),
         registrations_lost=(
@@ -553,18 +552,18 @@ METRICS: tuple[RunMetric, ...] = (
         ),
         agents_re_homed=(
             "moves of agents to another gateway",
-            "moves of agents to another gateway",
+            "number of times an agent moved to another gateway",
             total("registry", "count", event="re_homed"),
         ),
         agents_failed_over=(
             "moves of agents in a failover",
-            "moves of agents to a new gateway because their own did not serve them",
+            "agent failovers to a new gateway because their own did not serve them",
             total("registry", "count", event="failed_over"),
         ),
         **availability.MEASURES,
         shards_taken_over=(
             "directory shards taken over",
-            "shards that another host took over, or got back",
+            "shards taken over by another host or handed back",
             total("registry", "count", event="taken_over"),
         ),
         records_moved_bytes=(
@@ -574,12 +573,12 @@ METRICS: tuple[RunMetric, ...] = (
         ),
         routing_short_ppm=(
             "share of underfilled routing buckets",
-            "share of the visited DHT buckets with fewer than k contacts though more nodes fit",
+            "share of visited DHT buckets with fewer than k contacts despite more eligible nodes",
             None,
         ),
         routing_stale_ppm=(
             "share of stale routing contacts",
-            "share of the encountered DHT contacts that had left",
+            "share of the DHT contacts encountered that had already left",
             None,
         ),
     ),
@@ -592,7 +591,7 @@ METRICS: tuple[RunMetric, ...] = (
         ),
         lookup_hops_p99=(
             "99th percentile hops of a DHT lookup",
-            "99th percentile of that hop count",
+            "99th percentile hop count of the directory queries that reached a replica",
             hops_quantile(_TAIL_PPM),
         ),
     ),
@@ -600,7 +599,7 @@ METRICS: tuple[RunMetric, ...] = (
         "dht_records",
         records_unreachable=(
             "records that became unreachable",
-            "times that a record became unreachable in the DHT, as checked once per second",
+            "number of times a DHT record became unreachable, checked once per second",
             total("dht_records", "became_unreachable"),
         ),
         longest_unreachable_ns=(
@@ -610,7 +609,7 @@ METRICS: tuple[RunMetric, ...] = (
         ),
         replicas_bytes=(
             "memory of the DHT's replicas",
-            "most memory that the replicas of all agents' records took at once",
+            "peak memory used by the replicas of all agent records",
             replicas_bytes,
         ),
     ),
@@ -639,10 +638,10 @@ METRICS: tuple[RunMetric, ...] = (
     ),
     *_metrics(
         "audit",
-        audit_records=("audit records", "records of the audit log", row_count("audit")),
+        audit_records=("audit records", "records in the audit log", row_count("audit")),
         audit_acts=(
             "actions audited",
-            "actions that the audit log's records cover",
+            "actions covered by the audit log",
             total("audit", "acts"),
         ),
         audit_denials=(
@@ -657,12 +656,12 @@ METRICS: tuple[RunMetric, ...] = (
         ),
         acts_stale=(
             "actions allowed after revocation",
-            "actions that were allowed from the cache although the right was revoked",
+            "actions allowed from the cache after the permission was revoked",
             total("access", "acts", decision="stale"),
         ),
         heads_cosigned=(
             "audit log co-signatures",
-            "co-signatures on heads of the audit log",
+            "co-signatures on the audit log's tree heads",
             total("heads", "cosigned"),
         ),
         heads_refused=(
@@ -672,37 +671,37 @@ METRICS: tuple[RunMetric, ...] = (
         ),
         insider_acts=(
             "insider actions",
-            "actions of insiders",
+            "actions taken by insiders",
             row_count("insiders", pl.col("outcome") != "nothing"),
         ),
         insider_found=(
             "insider actions detected",
-            "insiders' actions that were detected",
+            "insider actions that were detected",
             row_count("insiders", outcome="found"),
         ),
         insider_stopped=(
             "insider actions denied",
-            "insiders' actions that were denied",
+            "insider actions that were denied",
             row_count("insiders", outcome="stopped"),
         ),
         insider_undetectable=(
             "undetectable insider actions",
-            "insiders' actions that nobody can detect; the table `insiders` says why",
+            "insider actions that cannot be detected; the `insiders` table gives the reason",
             row_count("insiders", outcome="undetectable"),
         ),
         requests_done=(
             "data subject requests served",
-            "requests of data subjects served",
+            "data subject requests that were served",
             row_count("requests", outcome="done"),
         ),
         requests_refused=(
             "data subject requests refused",
-            "requests of data subjects refused",
+            "data subject requests that were refused",
             row_count("requests", outcome="refused"),
         ),
         requests_open=(
             "data subject requests still open",
-            "requests of data subjects open at the end",
+            "data subject requests still open at the end of the run",
             row_count("requests", outcome="open"),
         ),
         erasures_done=(
@@ -712,7 +711,7 @@ METRICS: tuple[RunMetric, ...] = (
         ),
         erasures_incomplete=(
             "incomplete erasures",
-            "confirmed erasures whose data some key, even a backed-up one, can still decrypt",
+            "confirmed erasures whose data can still be decrypted with some key, including backups",
             row_count("requests", pl.col("left") > 0, kind="erasure", outcome="done"),
         ),
         rows_left=(
@@ -727,12 +726,12 @@ METRICS: tuple[RunMetric, ...] = (
         ),
         reads_late=(
             "reads after consent was withdrawn",
-            "reads of personal data after a withdrawal that had not reached the replica",
+            "reads of personal data after a consent withdrawal that had not reached the replica",
             total("processing", "reads", outcome="late"),
         ),
         reads_refused=(
             "reads of personal data refused",
-            "reads refused for lack of consent, of a current replica, of a right or of a record",
+            "reads refused for lack of consent or permission, a stale replica or an unwritable log",
             total("processing", "reads", outcome=["no_consent", "stale", "denied", "refused"]),
         ),
         breaches_late=(
@@ -752,7 +751,7 @@ METRICS: tuple[RunMetric, ...] = (
         ),
         privileges_unused=(
             "unused privileges",
-            "rights granted and never used",
+            "permissions that were granted but never used",
             row_count("privileges"),
         ),
         insider_found_max_ns=(
@@ -781,12 +780,12 @@ METRICS: tuple[RunMetric, ...] = (
         ),
         reads_late_max_ns=(
             "longest use of data after a withdrawal",
-            "longest time after a withdrawal at which data was still processed",
+            "longest time that data was still processed after consent was withdrawn",
             largest("processing", pl.col("lag_ns"), outcome="late"),
         ),
         acts_stale_max_ns=(
             "longest use of a revoked right",
-            "longest time after a revocation at which the right was still used",
+            "longest time that a permission was still used after its revocation",
             largest("access", pl.col("lag_ns"), decision="stale"),
         ),
         containment_max_ns=(
@@ -817,7 +816,7 @@ METRICS: tuple[RunMetric, ...] = (
         "trail",
         trail_records=(
             "cloud audit records",
-            "records of the cloud providers' audit trails",
+            "records in the cloud providers' audit trails",
             row_count("trail"),
         ),
         trail_unseen=(
@@ -837,12 +836,12 @@ METRICS: tuple[RunMetric, ...] = (
         ),
         trail_gap_ns=(
             "longest gap in the cloud audit trail",
-            "longest period whose audit trail had not completely left a region when it was lost",
+            "longest stretch of audit trail not yet fully exported when its region failed",
             largest("trail_losses", pl.col("time_ns") - pl.col("complete_ns")),
         ),
         trail_gap_acts=(
             "actions lost from the cloud audit trail",
-            "actions whose records had not left their region when it was lost",
+            "actions whose records had not been exported when their region failed",
             total("trail_losses", "unseen"),
         ),
     ),
@@ -850,13 +849,13 @@ METRICS: tuple[RunMetric, ...] = (
         "rejoins",
         rejoin_time_ns=(
             "longest time to rejoin",
-            "longest time from the restart of a validator that needed a snapshot to its first "
-            "vote; without that vote, the time until the run ended",
+            "longest time from restart to first vote for a validator that needed a snapshot, or "
+            "to the end of the run if it never voted",
             rejoin_time,
         ),
         validators_rejoined=(
             "validators that rejoined",
-            "times that a validator took part again after it had needed a snapshot",
+            "number of times a validator rejoined after needing a snapshot",
             row_count("rejoins", outcome="rejoined"),
         ),
         validators_not_rejoined=(
@@ -874,29 +873,29 @@ METRICS: tuple[RunMetric, ...] = (
         "replication",
         recovery_time_ns=(
             "recovery time (RTO)",
-            "longest time from the loss of a region with a standby until a block proposed after it "
-            "is committed and the clients are served again (RTO); if that never happens, "
-            "the time until the run ended",
+            "longest time from the outage of a region with a standby until a newly proposed block "
+            "is committed and clients are served again (RTO), or until the end of the run if that "
+            "never happens",
             SharedFigure(recovery_time),
         ),
         recovery_point_ns=(
             "recovery point (RPO)",
-            "greatest age of the newest record at a standby site when its region was lost (RPO)",
+            "maximum age of the newest record at a standby site when its region failed (RPO)",
             largest("recovery", pl.col("value_ns"), step="lost"),
         ),
         replication_age_max_ns=(
             "longest replication lag",
-            "greatest age of the newest record at a standby site at the end of any second",
+            "maximum age of the newest record at a standby site, sampled at the end of each second",
             largest("replication", pl.col("age_ns")),
         ),
         validators_promoted=(
             "failovers to a standby site",
-            "times that a validator started at its region's standby site",
+            "number of times a validator started at its region's standby site",
             row_count("recovery", step="promoted"),
         ),
         validators_moved_back=(
             "returns from a standby site",
-            "times that a validator moved back to its own region",
+            "number of times a validator failed back to its own region",
             row_count("recovery", step="moved_back"),
         ),
     ),
@@ -904,7 +903,7 @@ METRICS: tuple[RunMetric, ...] = (
         "",
         violations=(
             "invariants violated",
-            "kinds of invariants that were violated",
+            "number of distinct invariants that were violated",
             row_count("violations"),
         ),
     ),

@@ -40,7 +40,7 @@ RATES_AND_HOPS = (
     RunMetric(
         _HOPS,
         "count",
-        "mean length of the chain of DHT referrals, among the queries that found their host",
+        "mean length of the DHT referral chain, over the queries that found their host",
         None,
         title="hops per lookup",
     ),
@@ -50,8 +50,8 @@ _MEANS = {
         median,
         name=median.name.replace("_p50_", "_mean_"),
         title=median.title.replace("median", "mean", 1),
-        meaning=f"mean of the completed waits among those of `{median.name}`; it is a lower bound "
-        "if the 99th percentile is one",
+        meaning=f"mean of the latencies behind `{median.name}`, excluding unfinished ones; it is "
+        "a lower bound if the 99th percentile is a lower bound",
         measure=None,
     )
     for median in METRICS

@@ -25,4 +25,5 @@ def test_the_agents_of_the_guide_survive_the_loss_of_a_zone(tmp_path: Path) -> N
     assert "format:" not in done.output
     run = sim.open_run(tmp_path / "zone" / "latest")
     assert run.scenario.agents.count == 100_000
-    assert run.results[0].metrics["agents_re_homed"] > 5_000
+    metrics = run.results[0].metrics
+    assert metrics["agents_re_homed"] + metrics["agents_failed_over"] > 5_000

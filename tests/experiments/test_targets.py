@@ -61,11 +61,11 @@ def test_the_exit_code_follows_the_targets_that_count():
     assert scorecard({"agent_query": 10**9, "recovery_time": None}).exit_code == 1
 
 
-def test_the_headline_counts_the_targets_and_names_those_not_met():
+def test_the_headline_names_the_targets_that_are_not_met_and_adds_nothing_up():
     found = scorecard({"agent_query": 10**9, "recovery_time": None, "recovery_point": 1})
     assert found.headline == (
-        "It meets 1 of 3 targets of the Phase 7 document. Missed: Agent query. "
-        "Unclear: Recovery time (RTO)."
+        "Missed in simulation: Agent query. Unclear: Recovery time (RTO). "
+        "Every other target of Phase 7 is met."
     )
 
 
@@ -79,7 +79,8 @@ def test_each_target_has_one_row_that_fits_the_terminal(capsys):
     print_card(Console(width=80, highlight=False), targets_answer(found).card())
     lines = capsys.readouterr().out.splitlines()
     for target in TARGETS.values():
-        assert sum(line.startswith(f" {target.title} *") for line in lines) == 1
+        (row,) = (line for line in lines if line.startswith(f" {target.title}  "))
+        assert row.rstrip().endswith("benchmarked")
 
 
 @pytest.mark.slow
@@ -87,7 +88,7 @@ def test_a_users_scenario_is_judged_by_their_limits(monkeypatch, capsys, tmp_pat
     own = "--limit agents=200 --limit recovery-time=off --limit Recovery_Point=off --workers 0"
     assert exit_code_of(f"mine.yaml {own}", monkeypatch) == 0
     said = capsys.readouterr().out
-    assert "It meets all 3 targets, with your own limits. Not checked: Recovery" in said
+    assert "Every target is met, with your own limits. Not checked: Recovery" in said
     rows = pl.read_parquet("results/targets/scorecard.parquet").filter("counts")
     assert rows["key"].to_list() == ["agents", "agent_query", "fork_detection"]
     page = (tmp_path / "results/targets/targets.html").read_text("utf-8")
@@ -105,6 +106,9 @@ def test_the_regions_that_are_lost_are_the_scenarios_own():
     found = sim.targets("mine.yaml", workers=0, progress=False)
     recovery = found.frame().filter(target="multi-region recovery")
     assert recovery.filter("is_main")["verdict"].to_list() == ["missed", "missed"]
+    assert recovery.filter("is_main")["basis"].to_list() == ["assumed", "assumed"]
+    assert found.scorecard.headline.startswith("In simulation, the chain halts if one ")
+    assert "Missed under the scenario's assumptions: Recovery time" in found.scorecard.headline
     assert recovery.filter(is_main=False).height == 3
     assert recovery["note"].str.ends_with("mine").all()
     assert found.exit_code == sim.open("results/targets").exit_code == 1

@@ -42,12 +42,20 @@ _NOTABLE_SHARE = 0.01
 wrong by a factor of two to move the total by one per cent."""
 _FEW_REQUESTS = 400
 """With fewer random arrivals, the 95 % interval of their rate is wider than 10 % on each side."""
+PRICE_ERROR = 0.25
+"""The range of an estimate lets the prices that have no source be off by this share."""
 _LEFT_OUT = "NAT, logs, audit trails, support, taxes and discounts"
 
 
 def dollars(usd: float) -> str:
     """Format an amount in whole dollars, or in cents if it is small: `$1,234`, `$0.42`."""
     return f"{'-' if usd < 0 else ''}${abs(usd):,.{2 if 0 < abs(usd) < 100 else 0}f}"
+
+
+def rounded_dollars(usd: float) -> str:
+    """Format an amount with two significant digits: `$1.1 million`, `$43,000`."""
+    usd = float(f"{usd:.2g}")
+    return f"${usd / 1e6:g} million" if usd >= 1e6 else dollars(usd)
 
 
 def priced_usd(lines: Iterable[BillLine]) -> float:
@@ -158,6 +166,20 @@ class MonthlyCosts(Displayed):
             rate = number_text(self.usage.transactions_per_s, 3)
             text += f", {least}{dollars(each)} per million transactions at {rate} per second"
         return text
+
+    @property
+    def estimate(self) -> str:
+        """The total as a rounded range, with its largest items. An incomplete one has no range."""
+        if not (self.is_complete and self.total_usd):
+            return self.headline
+        error = PRICE_ERROR * self.assumed_usd
+        least, most = (rounded_dollars(self.total_usd + each) for each in (-error, error))
+        text = f"about {least} per month"
+        if least != most:
+            text = f"{least} to {most} per month, if assumed prices are within {PRICE_ERROR:.0%}"
+        largest = sorted(self.by_item().items(), key=lambda item: -item[1])[:3]
+        drivers = ", ".join(f"{item} ({usd / self.total_usd:.0%})" for item, usd in largest)
+        return f"{text}; mainly {drivers}".replace("%", " %")
 
     @property
     def notes(self) -> list[str]:

@@ -11,24 +11,28 @@ import polars as pl
 
 from sim.analysis.card import Card, TextTable, title_of
 from sim.analysis.cost.bill import MonthlyCosts
-from sim.analysis.formatting import capitalise, number_text, plural
+from sim.analysis.formatting import capitalise, number_text
 from sim.answers.answer import FAILED, INCONCLUSIVE, MET
 from sim.experiments.base import PlainAnswer
 from sim.experiments.scorecard.catalogue import TARGETS, DesignTarget, TargetLimits
-from sim.experiments.scorecard.verdicts import JudgedFigure, Verdict, checks_frame
+from sim.experiments.scorecard.verdicts import Basis, JudgedFigure, Verdict, checks_frame
 from sim.plots.style import can_draw
 from sim.plots.targets import MarginBar, margins
 from sim.protocol.units import PPM
 from sim.scenario.model import Scenario
 
 _VERDICT_TEXTS: dict[Verdict, str] = {"met": "yes", "missed": "no", "open": "unclear"}
-_HEADS = ("target", "met", "limit", "found", "margin")
+_HEADS = ("target", "met", "limit", "found", "margin", "basis")
+_BASIS_TEXTS: dict[Basis, str] = {
+    "simulated": "in simulation",
+    "benchmarked": "in a benchmark",
+    "assumed": "under the scenario's assumptions",
+}
 _FARTHEST = 10
 """A nearly idle resource says little about what fills first, so no larger headroom is named."""
-_MARK = "*"
 _MACHINE_NOTE = (
-    f"{_MARK} This figure depends on the machine. It is the CPU time or the memory of our Python "
-    "code, and not of CretoAI's."
+    "A benchmarked figure is the CPU time or memory of our Python code on this machine, and not "
+    "that of CretoAI's code."
 )
 
 
@@ -66,14 +70,17 @@ class Scorecard:
 
     @property
     def headline(self) -> str:
-        """How many targets are met, and which are not."""
-        met = len(self.having("met"))
-        count = "all" if met == len(self.main) > 1 else f"{met} of"
-        whose = ", with your own limits" if self.limits.own else " of the Phase 7 document"
-        sentences = [f"It meets {count} {plural(len(self.main), 'target')}{whose}."]
-        for label, verdict in (("Missed", "missed"), ("Unclear", "open")):
-            if titles := [row.target.title for row in self.main if row.verdict == verdict]:
-                sentences.append(f"{label}: {', '.join(titles)}.")
+        """Any simulated halt, and the targets that are not met, by what their figures rest on."""
+        sentences = [row.figure.finding for row in self.main if row.figure.finding]
+        for basis, words in _BASIS_TEXTS.items():
+            if titles := [r.target.title for r in self.having("missed") if r.figure.basis == basis]:
+                sentences.append(f"Missed {words}: {', '.join(titles)}.")
+        if titles := [row.target.title for row in self.having("open")]:
+            sentences.append(f"Unclear: {', '.join(titles)}.")
+        if met := self.having("met"):
+            which = "Every target" if len(met) == len(self.main) else "Every other target"
+            whose = "is met, with your own limits" if self.limits.own else "of Phase 7 is met"
+            sentences.append(f"{which} {whose}.")
         documented = (each for each in TARGETS.values() if each.is_documented)
         if titles := [each.title for each in documented if each.key not in self.limits.by_key]:
             sentences.append(f"Not checked: {', '.join(titles)}.")
@@ -90,7 +97,7 @@ class Scorecard:
             notes=_reasons([row for row in self.further if row.verdict != "met"]),
             title="Further targets from CretoAI's tests of scale, which do not count",
         )
-        bill = [] if self.bill is None else [self.bill.headline, *self.bill.warnings]
+        bill = [] if self.bill is None else [self.bill.estimate, *self.bill.warnings]
         return Card(
             title=title_of(self.scenario),
             answer=self.headline,
@@ -109,9 +116,9 @@ class Scorecard:
             and row.figure.value == row.figure.agents
         ):
             found = "fewer"
-        title = f"{target.title} {_MARK}" if row.figure.is_of_this_machine else target.title
         verdict = verdict_text(row.verdict, is_impossible=row.is_impossible)
-        return [title, verdict, target.text(row.limit), found, margin_text(target, row.margin)]
+        margin = margin_text(target, row.margin)
+        return [target.title, verdict, target.text(row.limit), found, margin, row.figure.basis]
 
     def frame(self) -> pl.DataFrame:
         """Return the rows of `main` and `further`, with the column `counts`."""
@@ -119,7 +126,8 @@ class Scorecard:
         columns = ("key", "verdict", "limit", "value", "unit", "margin", "is_impossible", "reason")
         titles = pl.Series([row.target.title for row in rows])
         counts = pl.Series([self.limits.counts(row.target) for row in rows])
-        return checks_frame(rows).select(titles.alias("target"), *columns, counts=counts)
+        named = (titles.alias("target"), *columns, counts.alias("counts"), "basis")
+        return checks_frame(rows).select(named)
 
 
 def verdict_text(verdict: Verdict, *, is_impossible: bool = False) -> str:
@@ -132,7 +140,7 @@ def margin_text(target: DesignTarget, margin: float | None) -> str:
     if margin is None:
         return "-"
     if target.unit == "agents":
-        times = f"over {_FARTHEST}x" if margin > _FARTHEST else f"about {_factor(margin)}"
+        times = f"> {_FARTHEST}x" if margin > _FARTHEST else _factor(margin)
         return f"{times} the load"
     return f"{_factor(margin)} under" if margin >= 1 else f"{_factor(1 / margin)} over"
 
@@ -171,6 +179,7 @@ class TargetsAnswer(PlainAnswer):
             "figure": self._figure_html() if can_draw() else "",
             "workload": found.workload,
             "bill": found.bill and found.bill.card(),
+            "estimate": found.bill and capitalise(found.bill.estimate),
             "checks": _checks_table(found.rows),
             "scenario": found.scenario.to_yaml(),
         }
@@ -196,9 +205,9 @@ def _checks_table(rows: Sequence[JudgedFigure]) -> TextTable:
         found = row.target.text(figure.value)
         verdict = verdict_text(row.verdict, is_impossible=row.is_impossible)
         texts = (row.target.title, part, figure.note, verdict)
-        cells.append((*texts, figure.statistic, found, covers))
-    heads = ("target", "reading", "measured on", "met", "statistic", "found", "covers")
-    return TextTable(heads, cells, labels=5)
+        cells.append((*texts, figure.basis, figure.statistic, found, covers))
+    heads = ("target", "reading", "measured on", "met", "basis", "statistic", "found", "covers")
+    return TextTable(heads, cells, labels=6)
 
 
 def _bar(row: JudgedFigure) -> MarginBar:

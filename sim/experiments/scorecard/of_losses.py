@@ -71,6 +71,7 @@ def _slowest(times: list[Figure]) -> Figure:
         doubt=next((each.doubt for each in reversed(times) if each.doubt), ""),
         cause="; ".join(dict.fromkeys((surely_slowest.cause, slowest.cause))),
         reservation=next((each.reservation for each in reversed(times) if each.reservation), ""),
+        finding=next((each.finding for each in times if each.finding), ""),
     )
 
 
@@ -91,8 +92,13 @@ def _recovery_time(
         lucky_ns = _worst(map(_service_times_ns, _drawn_by_place(scenario, lucky)))
     notes = "; ".join(map(str.strip, notes_on(survivals, scope)))
     has_halts = any(found.chain != GOES_ON for found in survivals.values())
+    agents_wait = any(found.agents_recovery_ns is None for found in survivals.values())
+    halts = (found for found in survivals.values() if found.stops and found.is_confirmed)
+    worst = max(halts, key=lambda found: found.severity, default=None)
     return Figure(
         key="recovery_time",
+        is_assumed=has_halts or agents_wait,
+        finding=f"In simulation, the chain {worst.verb} if one {scope} fails." if worst else "",
         part=f"RTO, {scope} lost",
         is_main=False,
         note=_note(scenario, scope),
@@ -132,7 +138,7 @@ def _at_best(found: LossSurvival) -> LossSurvival:
 def _recovery_point(scenario: Scenario, drawn: list[pl.DataFrame]) -> Figure:
     ages_ns = _worst(map(recovery.lost_ages_ns, drawn))
     age_ns = recovery.quantile(ages_ns, _P95)
-    figure = Figure(key="recovery_point", part="RPO", value=None, statistic="p95")
+    figure = Figure(key="recovery_point", part="RPO", value=None, statistic="p95", is_assumed=True)
     if scenario.protocol.kind != "creto":
         return replace(figure, doubt="only the main protocol can have standbys")
     busiest = next(iter(standby_streams(scenario)), None)
@@ -146,7 +152,7 @@ def _recovery_point(scenario: Scenario, drawn: list[pl.DataFrame]) -> Figure:
     known = _interval(ages_ns)
     is_backup = scenario.clouds is not None and scenario.clouds.recovery.standby == "backup"
     setting = "clouds.backups.every" if is_backup else "clouds.recovery.lag"
-    cause = f"this is assumed, not simulated: it follows from `{setting}`; {busiest}"
+    cause = f"it follows from the assumed `{setting}`; {busiest}"
     bounds = known.lower, known.upper
     return replace(figure, value=age_ns, bounds=bounds, cause=cause, reservation=cause)
 

@@ -154,7 +154,8 @@ def _with_reason(figure: Figure, found: LookupTimes, near: LookupTimes | None) -
         return figure
     others = f", and the others within {time_text(near.p99_ns, 2)}" if near else ""
     cause = f"{percent(far_share)} of the lookups are answered in another region{others}"
-    return replace(figure, cause=cause)
+    advice = "that depends on where `agents.directory` places the replicas"
+    return replace(figure, cause=f"{cause}; {advice}")
 
 
 def _too_few(count: int, noun: str) -> str:

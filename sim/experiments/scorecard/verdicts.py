@@ -12,6 +12,7 @@ from sim.experiments.scorecard.catalogue import TARGETS, DesignTarget, TargetLim
 from sim.world.network.links import FOREVER_NS
 
 Verdict: TypeAlias = Literal["met", "missed", "open"]
+Basis: TypeAlias = Literal["simulated", "benchmarked", "assumed"]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -27,6 +28,10 @@ class Figure:
     """Whether this is the reading by which the target is judged."""
     is_of_this_machine: bool = False
     """Whether it is the CPU time or the memory of our own code, and not a simulated figure."""
+    is_assumed: bool = False
+    """Whether it is sampled from delays that the scenario assumes, rather than simulated."""
+    finding: str = ""
+    """A simulated result that matters more than the value, such as a halt of the chain."""
     statistic: str = ""
     """How repeated measurements were summed up, such as p99."""
     share_ppm: int | None = None
@@ -49,6 +54,13 @@ class Figure:
     """For the agents served: how many times the load would fill the busiest resource."""
     light_ns: int = 0
     """The value if messages travelled in a straight line at the speed of light."""
+
+    @property
+    def basis(self) -> Basis:
+        """What the value rests on."""
+        if self.is_of_this_machine:
+            return "benchmarked"
+        return "assumed" if self.is_assumed else "simulated"
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,6 +164,7 @@ def checks_frame(rows: Iterable[JudgedFigure]) -> pl.DataFrame:
             "margin": row.margin,
             "is_impossible": row.is_impossible,
             "reason": row.reason,
+            "basis": row.figure.basis,
         }
         for row in rows
     ]

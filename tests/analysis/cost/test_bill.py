@@ -160,6 +160,17 @@ def test_a_price_without_a_source_is_an_assumption() -> None:
     ]
 
 
+def test_an_estimate_is_a_rounded_range_that_only_assumed_prices_widen() -> None:
+    """Two machines cost $1,413 each at a sourced price, and two $701 each at an assumed one."""
+    bill = bill_of(validators={"count": 4, "placement": [GOV, "az:usgovtexas"]})
+    machines = replace(bill, lines=tuple(bill.grouped()["machines"]))
+    assert machines.estimate == (
+        "$3,900 to $4,600 per month, if assumed prices are within 25 %; mainly machines (100 %)"
+    )
+    sourced = replace(bill, lines=tuple(each for each in machines.lines if not each.is_assumed))
+    assert sourced.estimate == "about $2,800 per month; mainly machines (100 %)"
+
+
 def test_every_region_of_aws_and_azure_has_all_prices() -> None:
     prices, scenario = price_table(), sim.load_scenario(TINY)
     for table in prices.tables:

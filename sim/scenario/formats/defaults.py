@@ -189,56 +189,56 @@ DEFAULTS = (
         value="2025",
         off="2024",
         formerly="latencies of 2024",
-        reason="The edition of 2024 has measurements for few regions.",
-        source="The built-in measurements, which `creto-sim regions --edition 2025` lists.",
+        reason="The 2024 edition has measurements for only a few regions.",
+        source="The built-in measurements, listed by `creto-sim regions --edition 2025`.",
     ),
     FormatDefault(
         "network.connections.retransmission",
         _retransmission,
-        value="`{}`, except in `lockstep`, and in a random `mesh`, which would be slow to simulate",
+        value="`{}`, except in `lockstep` or a random `mesh` (where it is slow to simulate)",
         off="null",
         formerly="plain connections",
-        reason="A real connection resumes only some time after its link has healed.",
-        source="The timers of Linux's TCP.",
+        reason="A real connection takes time to resume after its link heals.",
+        source="Linux TCP timers.",
     ),
     FormatDefault(
         "network.connections.reconnect",
         _reconnect,
-        value="`{give_up_after: 30 s}` if there is `retransmission`",
+        value="`{give_up_after: 30 s}` if `retransmission` is enabled",
         off="null",
         formerly="plain connections",
         reason="Otherwise a healed link can stay silent for two minutes.",
-        source="The default idle timeout of quic-go.",
+        source="quic-go's default idle timeout.",
     ),
     FormatDefault(
         "consensus.store_blocks",
         _store_blocks,
-        value="100,000, except for programs, and for the built-in DAG protocols, which would need "
-        "too much memory",
+        value="100,000, except for external programs and for the built-in DAG protocols (which "
+        "would need too much memory)",
         off="1024",
         formerly="a short history",
-        reason="A history of minutes understates disks, and makes a short outage need a snapshot.",
-        source="An assumption. By default, CometBFT's evidence expires once it is both 100,000 "
+        reason="Minutes of history understate disk use and force state sync after short outages.",
+        source="An assumption. By default, CometBFT evidence expires once it is both 100,000 "
         "blocks and 48 hours old.",
     ),
     FormatDefault(
         "clients.costs",
         _costs,
-        value="`{}`, except for programs and in `lockstep`",
+        value="`{}`, except for external programs and in `lockstep`",
         off="null",
         formerly="free transactions",
-        reason="Transactions that take no CPU time overstate the throughput.",
-        source="Our own measurements, which `creto-sim explain clients.costs` describes.",
+        reason="Ignoring the CPU cost of transactions overstates throughput.",
+        source="Our own measurements, described by `creto-sim explain clients.costs`.",
     ),
     FormatDefault(
         "agents.workload",
         lambda _: WORKLOAD,
-        value="0.1 messages and 0.01 transactions per agent and second, as Poisson arrivals",
+        value="0.1 messages and 0.01 transactions per agent per second, as Poisson arrivals",
         off="",
         formerly="",
-        reason="A first scenario needs only the number of agents. A stated workload replaces this "
-        "one as a whole.",
-        source="An assumption. CretoAI's design states no workload.",
+        reason="A minimal scenario then needs only an agent count. An explicit workload replaces "
+        "this one entirely.",
+        source="An assumption. CretoAI's design specifies no workload.",
     ),
     FormatDefault(
         "agents.retries.jitter",
@@ -246,9 +246,9 @@ DEFAULTS = (
         value="40 % of `timeout`",
         off="0 s",
         formerly="plain retries",
-        reason="Agents that failed together do not retry together.",
+        reason="Jitter prevents synchronised retries after a shared failure.",
         source="An assumption. gRPC varies each wait by 20 % in either direction, so its jitter "
-        "grows with the backoff. Ours is fixed.",
+        "grows with the backoff, whereas ours is fixed.",
     ),
     FormatDefault(
         "agents.retries.budget",
@@ -256,9 +256,9 @@ DEFAULTS = (
         value="`{}`",
         off="null",
         formerly="plain retries",
-        reason="Retries without a budget can keep an overload going after its cause has ended.",
-        source="An assumption. Tower's default budget also allows retries for 20 % of the "
-        "requests, but grants 10 more per second, which would never restrain an agent.",
+        reason="Without a budget, retries can sustain an overload after its cause has ended.",
+        source="An assumption. Tower's default budget also allows retries for 20 % of "
+        "requests, but adds 10 per second, so it would never limit a single agent.",
     ),
     FormatDefault(
         "agents.failover",
@@ -266,7 +266,7 @@ DEFAULTS = (
         value="`{}` if there are several gateways",
         off="null",
         formerly="no failover",
-        reason="Agents do not wait for gateways that are lost.",
+        reason="Otherwise agents keep waiting for failed gateways.",
         source="An assumption, as are its timers.",
     ),
     FormatDefault(
@@ -275,17 +275,17 @@ DEFAULTS = (
         value="`true` if there are several gateways",
         off="false",
         formerly="no re-homing",
-        reason="An agent whose retry reaches its secondary gateway need not wait for its failover.",
+        reason="An agent whose retry reaches its secondary gateway need not wait for failover.",
         source="An assumption.",
     ),
     FormatDefault(
         "agents.directory.replicas",
         _replicas,
-        value="3, or as many regions as are sure to have a gateway if those are fewer",
+        value="3, capped at the number of regions guaranteed to have a gateway",
         off="1",
         formerly="one replica",
-        reason="With one copy, a lost host makes its agents unreachable.",
-        source="The replication factor of Cassandra in production, as Apigee documents it.",
+        reason="With one replica, a host failure makes the agents recorded there unreachable.",
+        source="Cassandra's production replication factor, as documented by Apigee.",
     ),
     FormatDefault(
         "agents.directory.writes",
@@ -293,26 +293,26 @@ DEFAULTS = (
         value="`quorum` if there are three or more replicas and no `replication_lag`",
         off="one",
         formerly="writes without a quorum",
-        reason="A crash then loses no acknowledged registration. Of two replicas, a quorum would "
-        "need both.",
+        reason="A crash then loses no acknowledged registration. With two replicas, a quorum "
+        "would need both.",
         source="An assumption.",
     ),
     FormatDefault(
         "agents.directory.routing",
         _routing,
-        value="`{kind: hierarchical}` if there are several gateways, and nothing names a shard",
+        value="`{kind: hierarchical}` if there are several gateways and no setting refers to shards",
         off="{kind: one_hop}",
         formerly="no DHT",
-        reason="The design names hierarchical routing tables and discovery through a DHT.",
-        source="CretoAI's status document. That the gateways are its nodes is an assumption.",
+        reason="The design specifies hierarchical routing tables and DHT-based discovery.",
+        source="CretoAI's status document. Using the gateways as DHT nodes is our assumption.",
     ),
     FormatDefault(
         "agents.directory.routing.refresh",
         _refresh_ns,
-        value="10 s, unless the agents are the nodes",
+        value="10 s, unless the agents are the DHT nodes",
         off="1 h",
         formerly="an hourly refresh",
-        reason="With an hourly refresh, lookups keep asking lost gateways and miss restarted ones.",
+        reason="With an hourly refresh, lookups query failed gateways and miss restarted ones.",
         source="An assumption.",
     ),
     FormatDefault(
@@ -321,19 +321,19 @@ DEFAULTS = (
         value="2 s with a DHT",
         off="1 s",
         formerly="short lookups",
-        reason="Within 1 s, a lookup cannot get past two contacts in a region that is cut off.",
+        reason="1 s is too short for a lookup to get past two contacts in a partitioned region.",
         source="An assumption.",
     ),
 )
 
 LEFT_AS_THEY_ARE = {
-    "`weights`, `quorum` and `ledger`": "They are CretoAI's documented rules, which are the "
-    "subject of study.",
-    "`consensus.leader_reputation` and the other defences": "They are repairs, and not part of "
+    "`weights`, `quorum` and `ledger`": "These are CretoAI's documented rules, which the "
+    "simulator is meant to evaluate.",
+    "`consensus.leader_reputation` and the other defences": "These are mitigations, not part of "
     "the documented design.",
-    "`consensus.min_block_interval` and the view timers": "Chains differ too widely in them.",
-    "Slow start and congestion control": "Operators tune them in different ways.",
-    "`clouds.tunnels` and `validators.machine`": "They are purchases, for which no value is usual.",
+    "`consensus.min_block_interval` and the view timers": "They vary too widely between chains.",
+    "Slow start and congestion control": "Operators tune them differently.",
+    "`clouds.tunnels` and `validators.machine`": "Purchasing decisions have no typical value.",
     "`clients.costs.execute`": "It depends on the application.",
 }
 """The settings that have the same default in both formats, each with the reason."""

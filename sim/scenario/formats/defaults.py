@@ -300,7 +300,7 @@ DEFAULTS = (
     FormatDefault(
         "agents.directory.routing",
         _routing,
-        value="`{kind: hierarchical}` if there are several gateways and no setting refers to shards",
+        value="`{kind: hierarchical}` if there are several gateways and no setting uses shards",
         off="{kind: one_hop}",
         formerly="no DHT",
         reason="The design specifies hierarchical routing tables and DHT-based discovery.",

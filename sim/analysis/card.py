@@ -137,7 +137,7 @@ class Displayed:
     __slots__ = ()
 
     def card(self) -> Card:
-        """Return the summary that is displayed."""
+        """Return the summary card."""
         raise NotImplementedError
 
     def __repr__(self) -> str:

@@ -50,18 +50,18 @@ _LONGEST_VALUE = 60
 
 @dataclass(frozen=True, slots=True, repr=False)
 class Comparison(Displayed):
-    """The paired differences of runs or studies B, C and so on from A. It displays as a card.
+    """Paired differences between a baseline A and runs or studies B, C, etc. Displays as a card.
 
     Attributes:
-        differences: One entry for each point, metric and result that differs in some pair.
-        unchanged: One entry for each point, metric and result that is equal in every pair.
-        left_only: The settings of the points that A has and another result lacks.
-        right_only: The settings of the points that A lacks.
+        differences: One entry per point, metric and result that differs in at least one pair.
+        unchanged: One entry per point, metric and result that is equal in every pair.
+        left_only: The settings of points in A that another result lacks.
+        right_only: The settings of points missing from A.
         pairs: The number of paired replicates.
-        unpaired: The number of complete replicates that have no partner.
-        caveats: What can explain a difference besides the settings, such as different versions.
+        unpaired: The number of complete replicates without a partner.
+        caveats: Other possible causes of a difference, such as different simulator versions.
         runs: A, B and any further results.
-        confidence: The confidence of the intervals.
+        confidence: The confidence level of the intervals.
     """
 
     differences: Sequence[Difference]
@@ -80,7 +80,7 @@ class Comparison(Displayed):
         return len(self.unchanged)
 
     def frame(self) -> pl.DataFrame:
-        """Return one row for each point and metric: both means, the difference and its interval."""
+        """Return one row per point and metric: both means, their difference and its interval."""
         rows = sorted([*self.differences, *self.unchanged], key=lambda row: row.point)
         frames = {
             side: differences_frame(run, [row for row in rows if row.side == side])
@@ -97,7 +97,7 @@ class Comparison(Displayed):
         return TextTable(_HEADS_OF_SEVERAL, [_cells(row, row.side) for row in rows], 2)
 
     def point_tables(self) -> dict[str, TextTable]:
-        """Return the differences as one table of text for each point, by its settings."""
+        """Return a text table of differences for each point, keyed by the point's settings."""
         rows: dict[str, list[Difference]] = {}
         named = dict(zip(self.runs[0].settings, named_settings(self.runs[0]), strict=True))
         for row in self.differences:
@@ -105,7 +105,7 @@ class Comparison(Displayed):
         return {settings: self._table(found) for settings, found in rows.items()}
 
     def whole_table(self) -> TextTable:
-        """Return the differences of all points as one table of text."""
+        """Return the differences at all points as one text table."""
         table = self._table(self.differences)
         if len(self.runs[1].settings) == 1:
             return table
@@ -115,7 +115,7 @@ class Comparison(Displayed):
         return TextTable(["settings", *table.heads], rows, table.labels + 1)
 
     def card(self) -> Card:
-        """Return the summary that is displayed."""
+        """Return the summary card."""
         table = self.whole_table()
         rest = len(self.differences) - _CARD_ROWS
         more = [f"{plural(rest, 'more difference')} in frame()"] if rest > 0 else []
@@ -132,7 +132,7 @@ class Comparison(Displayed):
         )
 
     def notes(self) -> Iterator[str]:
-        """Yield the sentences that explain the table, and what it leaves out."""
+        """Yield notes that explain the table and what it omits."""
         rows = self.differences
         yield f"{plural(self.pairs, 'pair')} of replicates with the same random numbers"
         if intervals := sum(row.difference.n > 1 for row in rows):

@@ -30,7 +30,7 @@ INCONCLUSIVE = 3
 
 
 class Answer(Displayed):
-    """A result with a card, frames, a plot, a report, an exit code and a JSON form.
+    """A result with a summary card, data frames, a plot, a report, an exit code and a JSON form.
 
     A subclass sets `kind`, has a `path`, and defines `card`, `frames` and `plot`.
     """
@@ -49,15 +49,15 @@ class Answer(Displayed):
 
     @property
     def exit_code(self) -> int:
-        """The command's exit code: 0 if all is well, 1 for a bad finding, 3 if it is undecided."""
+        """The command's exit code: 0 for success, 1 if a problem was found, 3 if inconclusive."""
         return MET
 
     def values(self) -> dict[str, Any]:
-        """Return the main findings by name, as plain numbers and texts."""
+        """Return the main findings by name, as plain numbers and strings."""
         return {}
 
     def frames(self) -> dict[str, pl.DataFrame]:
-        """Return all data by name, the main frame first."""
+        """Return all data frames by name, with the main frame first."""
         raise NotImplementedError
 
     def frame(self, name: str | None = None, /) -> pl.DataFrame:
@@ -71,17 +71,17 @@ class Answer(Displayed):
         return frames[name]
 
     def plot(self) -> Figure:
-        """Draw the answer, and return the figure."""
+        """Plot the result and return the figure."""
         raise NotImplementedError
 
     def report(self, file: str | os.PathLike[str] | None = None) -> Path:
-        """Write the answer as one HTML page, by default into its folder; return the file."""
+        """Write a one-page HTML report, by default to the result's folder, and return its path."""
         path = (self.path or Path()) / "report.html" if file is None else user_path(file)
         write_text(path, self._page())
         return path
 
     def to_json(self) -> str:
-        """Return the whole answer as JSON, in the format `creto-sim-answer/1`."""
+        """Return the full result as JSON, in the `creto-sim-answer/1` format."""
         frames = {name: json.loads(frame.write_json()) for name, frame in self.frames().items()}
         head = {"format": FORMAT, "kind": self.kind, "path": self.path and str(self.path)}
         return json.dumps(head | summary_of(self) | {"frames": frames}, ensure_ascii=False)

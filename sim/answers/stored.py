@@ -65,7 +65,7 @@ def newest_request(folder: Path) -> Path:
 
 @dataclass(frozen=True, repr=False)
 class StoredAnswer(Answer):
-    """An answer as its folder holds it. Its `values` are also its attributes."""
+    """A result loaded from its folder. Its `values` are also available as attributes."""
 
     path: Path
     kind: str
@@ -78,7 +78,7 @@ class StoredAnswer(Answer):
 
     @property
     def exit_code(self) -> int:
-        """The exit code that the command had."""
+        """The exit code of the original command."""
         return self._exit_code
 
     def card(self) -> Card:
@@ -90,7 +90,7 @@ class StoredAnswer(Answer):
         return dict(self._values)
 
     def frames(self) -> dict[str, pl.DataFrame]:
-        """Return the stored frames by name, the main one first."""
+        """Return the stored frames by name, with the main frame first."""
         frames: dict[str, pl.DataFrame] = {}
         for file in self._files:
             if file.suffix in (".parquet", ".csv") and file.stem not in frames:
@@ -102,7 +102,7 @@ class StoredAnswer(Answer):
         return frames
 
     def plot(self) -> Figure:
-        """Return the stored picture as a figure."""
+        """Return the stored image as a figure."""
         from sim.plots.simple import note, picture
 
         file = self._picture(".png")

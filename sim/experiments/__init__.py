@@ -1,6 +1,6 @@
-"""Fixed experiments. Each `measure_` function returns a Polars frame that a `plot_` one draws.
+"""Predefined experiments. `measure_` functions return Polars frames, and `plot_` ones draw them.
 
-The names are imported on first use, so importing this package costs nothing.
+Names are imported lazily, so importing this package is cheap.
 """
 
 from __future__ import annotations

@@ -27,21 +27,21 @@ def measure_attacks(scenarios: Iterable[Scenario | str | Path]) -> pl.DataFrame:
     """Run each scenario with and without its attackers, and return one row per scenario.
 
     Args:
-        scenarios: Scenarios with attacks and without a sweep, as objects, paths or shipped
-            names. The first replicate of each is run twice, in a temporary folder.
+        scenarios: Scenarios with attacks and no sweep, as objects, paths or shipped names. The
+            first replicate of each runs twice, in a temporary folder.
 
     Returns:
-        The metrics of the attacked run, and these columns: `attackers` and `validators` (counts),
-        and `weight_percent` (the attackers' share of the voting weight), all in the first epoch in
-        which the attackers have their seats; `lost_percent` (the share of their stake that was
-        burned); `blocks_per_s` and `gap_ns` (the longest time without a commit) from the start of
-        the first attack to the end of the last; and `served_percent` (the share of the honest
-        requests of the whole run that was served in time). The columns that begin with `calm_`
-        cover the same time in the run without attackers. An attack by agents has 0 `attackers`.
-        `lower_bounds` names the columns whose true value may be larger.
+        The metrics of the attacked run, plus these columns. `attackers` and `validators` (counts)
+        and `weight_percent` (the attackers' share of voting weight) refer to the first epoch in
+        which the attackers are members. `lost_percent` is the share of their stake that was burned.
+        `blocks_per_s` and `gap_ns` (the longest commit gap) cover the time from the start of the
+        first attack to the end of the last. `served_percent` is the share of the whole run's honest
+        requests served within the deadline. The `calm_` columns cover the same period of the
+        attack-free run. `attackers` is 0 for an attack by agents. `lower_bounds` lists the columns
+        whose true value may be larger.
 
     Raises:
-        ValueError: A scenario has a sweep, or no attack takes place during its run.
+        ValueError: A scenario has a sweep, or no attack occurs during its run.
     """
     loaded = [scenario_of(each) for each in scenarios]
     for each in loaded:

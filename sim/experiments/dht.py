@@ -422,31 +422,31 @@ def measure_dht(
     offline: str | None = None,
     shape: float | None = None,
 ) -> pl.DataFrame:
-    """Measure lookups in a distributed hash table, without the rest of the network.
+    """Measure DHT lookups in isolation from the rest of the network.
 
     Args:
-        study: "cost" (CPU time and memory by size), "depth" (hops against theory), "hierarchy"
-            (flat against regional tables), "churn" or "attack".
-        nodes: The number of nodes, or the largest number. Each study has its own default sizes.
-        lookups: The number of lookups for each point and replicate.
-        replicates: The number of independent networks for each point.
-        seed: The seed of the ids, sources, keys and delays.
+        study: "cost" (CPU time and memory by size), "depth" (hop counts vs. theory), "hierarchy"
+            (flat vs. regional tables), "churn" or "attack".
+        nodes: The number of nodes, or the largest size to test. Each study has its own defaults.
+        lookups: The number of lookups per point and replicate.
+        replicates: The number of independent networks per point.
+        seed: The seed for ids, sources, keys and delays.
         k: The number of contacts per bucket. The default is 20, except in "cost" and "depth".
-        alpha: The number of parallel requests of an iterative lookup. The default is 3.
-        replicas: The number of nodes that store a record, whatever the style of the lookups. The
-            default is 20 in "churn", and otherwise 1.
+        alpha: The number of parallel requests in an iterative lookup. The default is 3.
+        replicas: The number of nodes that store each record, for any lookup style. The default is
+            20 in "churn", otherwise 1.
         timeout: How long a lookup waits for one contact, such as "1 s". The default is 500 ms.
-        deadline: The time after which a whole lookup has failed. By default there is none.
-        online: The mean length of a session in "churn", such as "30 min". The default is Kad's.
-        offline: The mean time between two sessions. The default is Kad's.
-        shape: The Weibull shape of both lengths; 1 makes them exponential. The default is Kad's.
+        deadline: The time limit for a whole lookup. By default there is none.
+        online: The mean session length in "churn", such as "30 min". The default is Kad's.
+        offline: The mean time between sessions. The default is Kad's.
+        shape: The Weibull shape of both durations (1 is exponential). The default is Kad's.
 
     Returns:
-        One row of totals per point and replicate. Divide by `lookups` for means. If any of the
-        last eight arguments is given, the column `settings` states them.
+        One row of totals per point and replicate. Divide by `lookups` for means. The `settings`
+        column lists any of the last eight arguments that were given.
 
     Raises:
-        ValueError: If an argument is out of range, or has no effect in the study.
+        ValueError: An argument is out of range or has no effect in this study.
     """
     stated: dict[str, Any] = {"k": k, "alpha": alpha, "timeout": timeout, "deadline": deadline}
     stated |= {"online": online, "offline": offline, "shape": shape, "replicas": replicas}

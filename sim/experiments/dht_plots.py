@@ -319,7 +319,7 @@ def dht_answer(study: str, data: pl.DataFrame) -> PlainAnswer:
 
 @style()
 def plot_dht(name: str, data: pl.DataFrame) -> Figure:
-    """Draw the frame that `measure_dht` returned for the study `name`."""
+    """Plot the result of `measure_dht` for the study `name`."""
     if name not in FIGURES:
         raise ValueError(f"there is no study {name!r}; choose one of {', '.join(FIGURES)}")
     return FIGURES[name](data)

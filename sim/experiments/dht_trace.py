@@ -22,23 +22,23 @@ _COLUMNS = {
 
 
 def trace_lookups(scenario: Scenario, lookups: int = 20) -> pl.DataFrame:
-    """Follow lookups for random agents through a scenario's DHT, without faults or attacks.
+    """Trace lookups for random agents through a scenario's DHT, without faults or attacks.
 
     This uses the slow reference model, so keep the DHT to a few thousand nodes. Scenarios that
-    differ only in their routing get the same askers and keys, and all records are just published.
+    differ only in routing get the same requesters and keys. All records are freshly published.
 
     Args:
         scenario: A scenario whose `agents.directory.routing` is a DHT.
         lookups: The number of lookups.
 
     Returns:
-        One row for the asking node of each `lookup`, with `hop` 0, and one for each request. It has
-        the receiving `node` and its `region`, the `sender`, the `ring` that was being searched, the
-        number of leading bits that the node shares with the key, and whether it `is_replica`.
-        `nodes` is the size of the DHT.
+        For each `lookup`, one row for the requester (`hop` 0) and one per request. A row has the
+        receiving `node` and its `region`, the `sender`, the `ring` being searched, the length of
+        the node's common prefix with the key in bits, and whether it `is_replica`. `nodes` is the
+        size of the DHT.
 
     Raises:
-        ValueError: If the scenario has no DHT.
+        ValueError: The scenario has no DHT.
     """
     if scenario.agents is None or scenario.agents.directory.routing.kind == "one_hop":
         raise Unworkable("the scenario has no DHT in `agents.directory.routing`")

@@ -15,15 +15,15 @@ EARLIER_DATA = DATA / "earlier"
 
 
 def example(name: str) -> Path:
-    """Return the path of a stored result that the shipped notebooks read.
+    """Return the path of a stored result used by the shipped notebooks.
 
     Args:
-        name: The run "main_run", "hidden_attackers" or "phase7", the study "halt_repairs" or
-            "retry_remedies", or the folder "evidence" with the manual's measurements. A name from
-            an earlier release, such as "first_run", gives a result of an earlier version.
+        name: A run ("main_run", "hidden_attackers", "phase7"), a study ("halt_repairs",
+            "retry_remedies") or "evidence", the folder of measurements. Names from earlier
+            releases, such as "first_run", return results from those versions.
 
     Raises:
-        ValueError: There is no such example. The message lists the names.
+        ValueError: There is no such example. The message lists the valid names.
     """
     current = {path.name: path for path in sorted(DATA.iterdir()) if path != EARLIER_DATA}
     known = {path.name: path for path in EARLIER_DATA.iterdir()} | current

@@ -85,16 +85,16 @@ class GrowingPause:
 
 
 def measure_healing(seed: int = 1, lengths_ns: Sequence[int] = LENGTHS_NS) -> pl.DataFrame:
-    """Partition seven validators into three and four, and measure how soon they commit again.
+    """Partition seven validators into three and four, and measure how soon commits resume.
 
     Args:
-        seed: The seed of the first length. Each further length takes the next seed.
-        lengths_ns: The lengths of the partition. The default is 49 lengths from 1 s to 1,000 s.
+        seed: The seed for the first duration. Each further duration uses the next seed.
+        lengths_ns: The partition durations. The default is 49 values from 1 s to 1,000 s.
 
     Returns:
-        One row per length (`cut_ns`), number of validators `down`, and `pace` at which timeouts
-        are repeated ("steady" is the protocol's own). `waited_ns` runs from the end of the
-        partition to the first commit of a new block, and `bound_ns` is its bound at a steady pace.
+        One row per duration (`cut_ns`), number of validators `down`, and `pace` at which timeouts
+        are resent (the protocol uses "steady"). `waited_ns` is the time from healing to the first
+        commit of a new block, and `bound_ns` is its upper bound at the steady pace.
     """
     return pl.DataFrame(list(_waits(lengths_ns, seed)))
 
@@ -158,7 +158,7 @@ LOOKS = (
 
 @style()
 def plot_healing(data: pl.DataFrame, seed: int = 1) -> Figure:
-    """Draw the frame of `measure_healing`. `seed` is the one that it was measured with."""
+    """Plot the result of `measure_healing`. Pass the `seed` used for the measurement."""
     shortest_s = CONSENSUS.timer_base_ns // NS
     longest_s = CONSENSUS.longest_timer_ns // NS
     caption = (

@@ -182,17 +182,17 @@ def phase_frame(validators: int, runs: int, seed: int, starmap: Starmap) -> pl.D
 def measure_phase(
     validators: int = 7, *, runs: int = 3, seed: int = 1, workers: int = 1
 ) -> pl.DataFrame:
-    """Simulate which number of Byzantine validators breaks safety or halts the chain.
+    """Measure how many Byzantine validators it takes to violate safety or halt the chain.
 
     Args:
-        validators: The number of validators, from 4 to 200. All have the same weight.
-        runs: The number of runs for each outcome, quorum level and number of attackers.
+        validators: The number of equally weighted validators, from 4 to 200.
+        runs: The number of runs per outcome, quorum level and attacker count.
         seed: The root seed.
-        workers: The number of processes that share the runs.
+        workers: The number of worker processes.
 
     Returns:
-        One row per cell of the diagram. `hits` of `runs` had the `outcome`, and `expected` is 1
-        if counting the votes predicts it. `line_ppm` is the limit 2q - 1 or 1 - q.
+        One row per cell of the diagram. `hits` out of `runs` produced the `outcome`, and `expected`
+        is 1 if quorum arithmetic predicts it. `line_ppm` is the threshold, 2q - 1 or 1 - q.
     """
     problems = phase_problems(validators, runs)
     with ExperimentWork(workers if workers > 1 else 0, False, None, problems) as work:

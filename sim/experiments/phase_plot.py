@@ -85,7 +85,7 @@ def _certainty(data: pl.DataFrame) -> Iterator[str]:
 
 
 def plot_phase(data: pl.DataFrame) -> Figure:
-    """Draw the frame of `measure_phase`, with one panel for safety and one for liveness."""
+    """Plot the result of `measure_phase`, with one panel for safety and one for liveness."""
     return draw(data, data["seed"][0])
 
 

@@ -125,17 +125,17 @@ def measure_protocols(
     seed: int = 1,
     progress: Callable[[str], None] | None = None,
 ) -> pl.DataFrame:
-    """Measure what a block costs in Creto, HotStuff, PBFT, Tendermint, Streamlet and Simplex.
+    """Measure the per-block cost of Creto, HotStuff, PBFT, Tendermint, Streamlet and Simplex.
 
     Args:
-        sizes: The numbers of validators. The default, 4 to 512, takes minutes.
+        sizes: The validator counts. The default, 4 to 512, takes minutes.
         delay_ms: The one-way delay between any two validators.
-        seed: The seed of the signing times.
-        progress: A function that is called with a line of text after each measurement.
+        seed: The seed for signing times.
+        progress: A callback that receives a line of text after each measurement.
 
     Returns:
-        One row per size and protocol, with the mean `latency_ns` from a proposal to its commit by
-        a quorum, and the `messages` and `bytes` sent per block.
+        One row per size and protocol, with the mean `latency_ns` from proposal to commit by a
+        quorum, and the `messages` and `bytes` sent per block.
     """
     rows = []
     for job in ProtocolComparison(sizes, round(delay_ms * MS), seed).jobs():
@@ -270,7 +270,7 @@ def summary(data: pl.DataFrame) -> TextTable:
 
 @style()
 def plot_protocols(data: pl.DataFrame) -> Figure:
-    """Draw the frame of `measure_protocols`: latency, messages and bytes per block, by size."""
+    """Plot the result of `measure_protocols`: latency, messages and bytes per block, by size."""
     seed, delay_ns = data.select("seed", "delay_ns").row(0)
     caption = f"seed {seed}; one-way delay {delay_ns / MS:g} ms; ML-DSA-87; empty blocks"
     figure, panels = new_figure(caption, 1, 3, (9.0, 3.4))

@@ -235,20 +235,20 @@ def _weight_needed(trials: Trials, place: Loss, survival: LossSurvival) -> int:
 def measure_recovery(
     scenarios: Iterable[Scenario | str | Path], draws: int = 2_000
 ) -> pl.DataFrame:
-    """Estimate how soon networks recover from the loss of a zone, a region or a provider.
+    """Estimate recovery time and data loss after a zone, region or provider outage.
 
-    Runs show first whether the chain goes on without each place, and when its agents have moved.
+    Runs first establish whether the chain survives each outage and when its agents fail over.
 
     Args:
         scenarios: The topologies to compare, as objects, paths or shipped names.
-        draws: The number of losses that are drawn for each of the three scopes.
+        draws: The number of outages sampled for each of the three scopes.
 
     Returns:
-        One row per loss, with the time of each stage of recovery and their sum `rto_ns`.
-        `chain_lost_ns` and `records_lost_ns` are the age of the data that is lost. The latter is
-        -1 if no copy is left. `rto_ns` describes the chain. `agents_cut_off` counts the agents
-        that lose both gateways, and `agents_rto_ns` is the time until agents are served again. If a
-        run cannot tell whether they are, they count as waiting for the lost validators.
+        One row per outage, with the duration of each recovery stage and their sum, `rto_ns`, which
+        is the chain's RTO. `chain_lost_ns` and `records_lost_ns` are the age of the lost data; the
+        latter is -1 if no replica survives. `agents_cut_off` counts agents that lose both gateways,
+        and `agents_rto_ns` is the time until agents are served again. If a run is inconclusive on
+        that, they are assumed to wait for the failed validators.
     """
     named = by_name([scenario_of(each) for each in scenarios]).items()
     return pl.concat(recoveries(s, draws).with_columns(scenario=pl.lit(name)) for name, s in named)

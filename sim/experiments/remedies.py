@@ -34,20 +34,20 @@ def measure_remedies(
     scenario: Scenario | str | Path = "retry_storm",
     remedies: Mapping[str, Mapping[str, Any]] | None = None,
 ) -> pl.DataFrame:
-    """Run a scenario once with each remedy for a retry storm, and measure every second.
+    """Run a scenario once per retry-storm mitigation, and return per-second request counts.
 
     Args:
-        scenario: A scenario with agents and without a sweep, as an object, a path or a name.
-        remedies: The settings that each remedy changes, by its name, such as
-            `{"one retry": {"agents.retries.limit": 1}}`. The default has no remedy, a steeper
-            backoff, jitter, a retry budget, deadline propagation and short queues.
+        scenario: A scenario with agents and no sweep, as an object, a path or a name.
+        remedies: Maps each mitigation's name to the settings it changes, such as
+            `{"one retry": {"agents.retries.limit": 1}}`. The default compares no mitigation,
+            steeper backoff, jitter, a retry budget, deadline propagation and short queues.
 
     Returns:
-        The columns `remedy` and `second`, and the honest requests that were `offered`, `served`
-        within `request_deadline`, `retried`, `lost`, and `waiting` at the end of that second.
+        One row per `remedy` and `second`, counting the honest requests `offered`, `served` within
+        `request_deadline`, `retried`, `lost`, and still `waiting` at the end of that second.
 
     Raises:
-        ValueError: The scenario has no agents or has a sweep, or a remedy is not valid.
+        ValueError: The scenario has no agents or has a sweep, or a mitigation is invalid.
     """
     loaded = scenario_of(scenario)
     if loaded.agents is None or loaded.sweep is not None:
@@ -65,7 +65,7 @@ def measure_remedies(
 
 @style()
 def plot_remedies(data: pl.DataFrame) -> Figure:
-    """Draw the new requests, the retries and the requests served in time, for each remedy.
+    """Plot new requests, retries and requests served within the deadline, for each mitigation.
 
     Args:
         data: The result of `measure_remedies`.

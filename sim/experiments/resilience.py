@@ -83,7 +83,7 @@ class LossMeasurement(NamedTuple):
 
 @dataclass(frozen=True, repr=False)
 class Resilience(Answer):
-    """What a chain depends on. It displays as a table; `frame` has the data and `plot` draws it."""
+    """The outages that a chain can survive. Displays as a table; see also `frame` and `plot`."""
 
     scenario: Scenario
     groupings: tuple[Grouping, ...]
@@ -105,7 +105,7 @@ class Resilience(Answer):
 
     @classmethod
     def of(cls, scenario: Scenario, by: Sequence[str], largest: int) -> Resilience:
-        """Return the shares of weight of a scenario without a sweep, before any simulation."""
+        """Compute each group's share of weight for a scenario with no sweep, without simulating."""
         resolved = resolve(scenario, Chance(scenario.seed, 0))
         census = resolved.census
         quorum = resolved.first.quorum
@@ -125,7 +125,7 @@ class Resilience(Answer):
         return cls(scenario, tuple(found), total, quorum, largest, {}, left_out=left_out)
 
     def losses(self) -> dict[object, list[dict[str, Any]]]:
-        """Return the `faults` of each loss to simulate, by its `key`. The first has none."""
+        """Return the `faults` of each outage to simulate, by `key`. The first is fault-free."""
         faults: dict[object, list[dict[str, Any]]] = {(): []}
         for grouping in self.groupings:
             for group in self._largest(grouping):
@@ -189,7 +189,7 @@ class Resilience(Answer):
         return replace(found, down=chain, basis=BY_RUN)
 
     def fewest(self, by: str) -> list[str]:
-        """Return the fewest groups whose loss halts the chain, such as `fewest("hoster")`."""
+        """Return the fewest groups whose outage halts the chain, as in `fewest("hoster")`."""
         for grouping in self.groupings:
             if grouping.by == by:
                 cut = grouping.groups[0]
@@ -202,11 +202,11 @@ class Resilience(Answer):
         raise ValueError(f"the validators were not grouped by `{by}`, but by {known}")
 
     def values(self) -> dict[str, Any]:
-        """Return the fewest groups whose loss halts the chain, for each grouping.
+        """Return the fewest groups whose outage halts the chain, for each grouping.
 
-        For the cuts of a graph, and for an answer that is only an upper bound, `at_least` is the
-        number below which the graph is proven to keep a quorum. `left_out` has the labels that
-        were not grouped by, each with the reason.
+        For graph cuts and results that are only upper bounds, `at_least` is a proven lower bound:
+        with fewer failures, the graph keeps a quorum. `left_out` lists the labels not used for
+        grouping, each with the reason.
         """
         values: dict[str, Any] = {"fewest": {g.by: self.fewest(g.by) for g in self.groupings}}
         cuts = {g.by: c.at_least for g in self.groupings if isinstance(c := g.groups[0], CutOff)}
@@ -215,12 +215,12 @@ class Resilience(Answer):
         return values | {name: value for name, value in further.items() if value}
 
     def frames(self) -> dict[str, pl.DataFrame]:
-        """Return one row for each group, after a first row without any loss.
+        """Return a fault-free baseline row, followed by one row per group.
 
-        `among_fewest` marks the fewest groups whose joint loss halts the chain, and `chain` says
-        what the loss of the group alone does. `basis` says whether that rests on a run, and `load`
-        whether the load is still carried. Simulated values are null for the smaller groups.
-        A latency that `is_bound` is a lower bound, because the run ended before it was known.
+        `among_fewest` marks the fewest groups whose joint outage halts the chain, and `chain` gives
+        the effect of losing that group alone. `basis` says whether this was simulated, and `load`
+        whether the load is still sustained. Simulated values are null for the smaller groups.
+        `is_bound` marks a latency that is only a lower bound because the run ended too soon.
         """
         duration_s = self.scenario.duration_ns / SECOND_NS
         rows = []
@@ -252,7 +252,7 @@ class Resilience(Answer):
         return {"resilience": pl.DataFrame(rows, schema=schema, orient="row")}
 
     def plot(self) -> Figure:
-        """Draw the shares of weight, and throughput and latency after each simulated loss."""
+        """Plot the weight shares, and the throughput and latency after each simulated outage."""
         from sim.plots.resilience import plot_resilience
 
         share = self._trials.stated_quorum.share or self.quorum_weight / self.total_weight
@@ -262,7 +262,7 @@ class Resilience(Answer):
         return plot_resilience(named, 100 * (1 - share), self._caption())
 
     def card(self) -> Card:
-        """Return the answer, the table of losses, and what to keep in mind about them."""
+        """Return a card with the result, the table of outages and the caveats."""
         loss = self._trials.stated_quorum.halting_loss or f"more than {self._share(self._spare)}"
         limit = f"when {loss} of the voting weight is lost"
         if self._safe < self._spare:

@@ -148,16 +148,16 @@ def _write_machine(folder: Path, runs: Sequence[Run]) -> Path:
 
 
 def measure_targets(*runs: Run, topology: Scenario | str | Path = TOPOLOGY) -> pl.DataFrame:
-    """Check the performance targets of the Phase 7 design, and store nothing.
+    """Check the Phase 7 performance targets without storing any results.
 
     Args:
-        runs: Runs with agents, for the rows about capacity and latencies. Without any, these rows
+        runs: Runs with agents, used for the capacity and latency rows. Without runs, those rows
             stay "open".
-        topology: The scenario whose places are lost for the rows about recovery.
+        topology: The scenario in which outages are simulated for the recovery rows.
 
     Returns:
-        One row per reading of a target, with its `limit` and `value` in `unit`, and the `verdict`.
-        `is_main` marks the reading by which the target is judged, from the first run.
+        One row per interpretation of a target, with its `limit` and `value` in `unit`, and the
+        `verdict`. `is_main` marks the interpretation that decides the target, from the first run.
     """
     lost = scenario_of(topology)
     limits = limits_of()

@@ -1,7 +1,7 @@
-"""Plots of runs and studies, in one shared style: `sim.plots.latency(run)`.
+"""Plots of runs and studies in a common style, such as `sim.plots.latency(run)`.
 
-Each function returns a Matplotlib figure. `Result.plot` draws the same plots by name, and those of
-a study's metrics; `Result.plot_data` returns their data.
+Each function returns a Matplotlib figure. `Result.plot` draws the same plots by name, as well as
+plots of a study's metrics, and `Result.plot_data` returns their data.
 """
 
 from __future__ import annotations

@@ -56,11 +56,11 @@ def block_tree(
     point: int = 0,
     replicate: int = 0,
 ) -> Figure | None:
-    """Draw blocks by time and height, each joined to its parent, with faults and attacks shaded.
+    """Plot the block tree by time and height, with faults and attacks shaded.
 
     Args:
         data: The result of a run or a study.
-        most: The number of blocks to draw, from the start of the run.
+        most: The maximum number of blocks to draw, from the start of the run.
         ax: The axes to draw on.
         point: The point of a sweep.
         replicate: The replicate of that point.
@@ -117,10 +117,10 @@ def attackers(data: RunData) -> list[int]:
 def owned_share(data: RunData | Run) -> pl.DataFrame:
     """Return the attackers' share of the voting weight in each epoch, in parts per million.
 
-    The columns are `epoch`, `share_ppm`, and `seated`, the number of attackers that have a vote.
-    Identities that register during the run have none in its first epoch. If the run has kept its
-    epochs, `limit_ppm` is the share that the epoch's quorum can do without: more silent weight than
-    that halts the chain.
+    The columns are `epoch`, `share_ppm` and `seated`, the number of attackers with voting rights.
+    Identities that register during the run cannot vote in its first epoch. If the run recorded its
+    epochs, `limit_ppm` is the epoch's liveness threshold: the chain halts if a larger share of the
+    weight stops voting.
     """
     data = _replicate(data)
     weight = pl.col("weight")
@@ -138,12 +138,12 @@ def owned_share(data: RunData | Run) -> pl.DataFrame:
 def attackers_weight(
     runs: Mapping[str, RunData | Run], limit_ppm: int | None = None, *, ax: Axes | None = None
 ) -> Figure:
-    """Draw the attackers' share of the weight by epoch, against the share that halts the chain.
+    """Plot the attackers' share of the weight by epoch, against the share that halts the chain.
 
     Args:
-        runs: The runs by title. Each gets a panel.
-        limit_ppm: The limit to draw for a run that has not kept its epochs. Otherwise the limit
-            follows the quorum of each epoch.
+        runs: The runs, keyed by title. Each gets a panel.
+        limit_ppm: The threshold to draw for a run that did not record its epochs. Otherwise the
+            threshold follows each epoch's quorum.
         ax: The axes to draw on, for a single run.
     """
     replicates = {name: _replicate(data) for name, data in runs.items()}
@@ -219,7 +219,7 @@ def attack_table(runs: Mapping[str, RunData]) -> pl.DataFrame:
 
 
 def plot_attacks(table: pl.DataFrame) -> Figure:
-    """Draw the frame of `measure_attacks`: how each attack slows the chain, and what it costs."""
+    """Plot the result of `measure_attacks`: each attack's slowdown and its cost to the attacker."""
     seeds = " or ".join(map(str, table["seed"].unique().sort()))
     return attacks(table, seeds)
 

@@ -9,10 +9,10 @@ from sim.plots.style import COLOURS, HOUSE_STYLE
 
 
 def use_notebook_style() -> None:
-    """Give all later Matplotlib figures and Polars tables the look of the shipped notebooks.
+    """Apply the shipped notebooks' style to all subsequent Matplotlib figures and Polars tables.
 
-    The colours `C0` to `C6` become a palette for colour-blind readers. Text in figures is shown as
-    it is, so a dollar sign in a validator's name starts no formula.
+    Colours `C0` to `C6` become a colour-blind-safe palette. Figure text is rendered literally, so a
+    dollar sign in a validator's name does not start a formula.
     """
     try:
         import matplotlib.pyplot as plt

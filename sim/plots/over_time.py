@@ -97,7 +97,7 @@ def _dispensable(lane: EventLane) -> int:
 
 @style()
 def events(data: RunData, ax: Axes | None = None) -> Figure | None:
-    """Draw faults, attacks, forks, level changes, punishments and alerts on one time axis."""
+    """Plot faults, attacks, forks, quorum changes, penalties and alerts on one timeline."""
     found = lanes(data)
     if not found:
         return None

@@ -15,11 +15,11 @@ _MOST_PERCENT = 50
 
 @style()
 def attack_prices(prices: pl.DataFrame) -> Figure:
-    """Draw the price of each goal, with one panel per goal and one bar per design.
+    """Plot the minimum attack stake, with one panel per goal and one bar per design.
 
     Args:
-        prices: The rows of `sim.price_attacks`. A column `design` names the design of each row, if
-            there are several.
+        prices: The result of `sim.price_attacks`. To compare several designs, add a `design` column
+            that names each row's design.
     """
     rows = prices.to_dicts()
     goals = list(dict.fromkeys(row["goal"] for row in rows))

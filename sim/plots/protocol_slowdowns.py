@@ -22,14 +22,14 @@ _APART = 1.1
 
 @style()
 def slowdowns(frame: pl.DataFrame, *, ax: Axes | None = None) -> Figure:
-    """Draw a frame of `sim.worst_slowdowns`: protocols down, and sizes of attacker across.
+    """Plot the result of `sim.worst_slowdowns`, with a row per protocol and a panel per attacker.
 
-    A bar is the mean wait of honest users under the worst attack that was found, as a multiple of
-    that in a calm run. A diamond is the same if the attackers only crash.
+    Each bar is honest users' mean wait under the worst attack found, as a multiple of the
+    fault-free wait. Diamonds show the same ratio when the attackers merely crash.
 
     Args:
-        frame: One such frame, or several that `polars.concat` has joined.
-        ax: Matplotlib axes whose place the panels divide. By default they get a figure.
+        frame: One such result, or several joined with `polars.concat`.
+        ax: Matplotlib axes to subdivide into panels. By default a new figure is created.
     """
     protocols = frame["protocol"].unique(maintain_order=True).to_list()
     panels = frame.partition_by("attackers", maintain_order=True)

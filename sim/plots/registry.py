@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 @style()
 def registry(data: RunData, ax: Axes | None = None) -> Figure | None:
-    """Draw the agent registry's reads, writes and failures per second, and its load by host."""
+    """Plot the agent registry's reads, writes and failures per second, and its load by host."""
     rows = registry_load(data)
     if rows.is_empty():
         return None

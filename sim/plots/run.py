@@ -59,7 +59,7 @@ _SERVED = {"message": "Messages delivered", "transaction": "Transactions committ
 
 @style()
 def throughput(data: RunData, ax: Axes | None = None) -> Figure | None:
-    """Draw the messages delivered and the transactions committed per second, attackers' apart."""
+    """Plot message and transaction throughput, with attacker traffic shown separately."""
     rows = series.throughput(data)
     if rows.is_empty():
         return None
@@ -95,7 +95,7 @@ def _draw_demand(axis: Axes, edges: F64, rows: pl.DataFrame) -> float:
 
 @style()
 def consensus(data: RunData, ax: Axes | None = None) -> Figure | None:
-    """Draw the latency of each committed block, and the quorum, over time."""
+    """Plot each committed block's latency and the quorum over time."""
     blocks = series.block_latencies(data)
     if blocks.is_empty():
         return None
@@ -163,7 +163,7 @@ def _colours(names: Iterable[str]) -> list[str]:
 
 @style()
 def latency(data: RunData, ax: Axes | None = None) -> Figure | None:
-    """Draw the cumulative distribution of latency for blocks and each kind of request."""
+    """Plot the latency CDF for blocks and for each kind of request."""
     rows = series.latency_distribution(data)
     if rows.is_empty():
         return None
@@ -200,7 +200,7 @@ def latency(data: RunData, ax: Axes | None = None) -> Figure | None:
 
 @style()
 def weights(data: RunData, ax: Axes | None = None) -> Figure | None:
-    """Draw the validators' shares of the voting weight in the first and the last epoch."""
+    """Plot the validators' shares of voting weight in the first and last epochs."""
     rows = series.voting_weights(data)
     if rows.is_empty():
         return None
@@ -231,7 +231,7 @@ def _batches_note(data: RunData, is_recorded: bool) -> str:
 
 @style()
 def stations(data: RunData, ax: Axes | None = None) -> Figure | None:
-    """Draw the utilisation of each kind of resource at the validator where it is highest."""
+    """Plot the utilisation of each kind of resource at its busiest validator."""
     loads = series.resource_loads(data)
     if loads.is_empty():
         return None
@@ -264,7 +264,7 @@ def stations(data: RunData, ax: Axes | None = None) -> Figure | None:
 
 @style()
 def traffic(data: RunData, ax: Axes | None = None) -> Figure | None:
-    """Draw the bit rate between validators, and below it that of agents' and clients' requests."""
+    """Plot the bit rate between validators and, below it, that of agent and client requests."""
     rows = series.bit_rates(data)
     if rows.is_empty():
         return None
@@ -298,12 +298,12 @@ def _stack_bit_rates(data: RunData, axis: Axes, kinds: Sequence[pl.DataFrame]) -
 
 
 def region_medians(data: RunData, ax: Axes | None = None) -> Figure | None:
-    """Draw the median latency of direct messages for each pair of regions."""
+    """Plot the median direct-message latency for each pair of regions."""
     return _region_pairs(data, ax, 50, "Median latency of messages")
 
 
 def region_tails(data: RunData, ax: Axes | None = None) -> Figure | None:
-    """Draw the 99th percentile of the latency of direct messages for each pair of regions."""
+    """Plot the 99th-percentile direct-message latency for each pair of regions."""
     return _region_pairs(data, ax, 99, "Latency of messages, 99th percentile")
 
 

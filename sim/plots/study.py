@@ -381,11 +381,11 @@ def sensitivity(study: Study, metric: RunMetric, ax: Axes | None = None) -> Figu
 def draw_indices(
     found: Sequence[Sensitivity], metric: str, caption: str = "", ax: Axes | None = None
 ) -> Figure:
-    """Draw Sobol indices with their intervals.
+    """Plot Sobol indices with their confidence intervals.
 
     Args:
         found: The indices, from `sim.stats.sobol_indices` or `sim.stats.sobol_of`.
-        metric: The name of the metric that they explain, for the title.
+        metric: The metric's name, for the title.
         caption: A line below the plot, such as the seed.
         ax: Matplotlib axes to draw into. By default the plot gets a figure of its own.
     """

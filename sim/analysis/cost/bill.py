@@ -81,17 +81,17 @@ class MonthlyCosts(Displayed):
 
     @property
     def total_usd(self) -> float:
-        """The sum of the lines that have a price. It is a lower bound unless `is_complete`."""
+        """The sum of the priced line items, which is a lower bound unless `is_complete`."""
         return priced_usd(self.lines)
 
     @property
     def is_complete(self) -> bool:
-        """Whether every line has a price."""
+        """Whether every line item has a price."""
         return all(line.usd is not None for line in self.lines)
 
     @property
     def assumed_usd(self) -> float:
-        """The part of the total that rests on prices without a source."""
+        """The part of the total that is based on assumed (unsourced) prices."""
         return priced_usd(line for line in self.lines if line.is_assumed)
 
     @property
@@ -101,7 +101,7 @@ class MonthlyCosts(Displayed):
         return self.total_usd / millions if millions else None
 
     def grouped(self, by: str = "item") -> dict[str, list[BillLine]]:
-        """Return the lines by `item` in the order of a bill, or by `region` or `traffic`."""
+        """Return the line items grouped by `item` (in billing order), `region` or `traffic`."""
         if by not in GROUPINGS:
             raise ValueError(f"by={by!r}: expected one of {', '.join(GROUPINGS)}")
         groups = defaultdict[str, list[BillLine]](list)
@@ -111,11 +111,11 @@ class MonthlyCosts(Displayed):
         return {name: groups[name] for name in (groups if by == "item" else dearest)}
 
     def by_item(self) -> dict[str, float]:
-        """Return the sum of the priced lines of each item. An item without any is left out."""
+        """Return the cost per item, omitting items with no priced lines."""
         return self._sums("item")
 
     def by_region(self) -> dict[str, float]:
-        """Return the sum of the priced lines of each region. A region without any is left out."""
+        """Return the cost per region, omitting regions with no priced lines."""
         return self._sums("region")
 
     def _sums(self, by: str) -> dict[str, float]:
@@ -134,7 +134,7 @@ class MonthlyCosts(Displayed):
         return pl.DataFrame(columns, schema).with_columns(date=pl.Series(dates, dtype=pl.String))
 
     def price_frame(self) -> pl.DataFrame:
-        """Return the prices that the bill uses as a price table. A missing price is null."""
+        """Return the prices used, as a price table. Missing prices are null."""
         rows: dict[tuple[object, ...], None] = {}
         for line in self.lines:
             place = (line.priced_as, line.machine_type, line.region, line.to)
@@ -149,7 +149,7 @@ class MonthlyCosts(Displayed):
 
     @property
     def headline(self) -> str:
-        """The total, and the total per million transactions."""
+        """The monthly total and the cost per million transactions, as text."""
         least = "" if self.is_complete else "at least "
         if all(line.usd is None for line in self.lines):
             return "unknown, because no line has a price"
@@ -161,7 +161,7 @@ class MonthlyCosts(Displayed):
 
     @property
     def notes(self) -> list[str]:
-        """Sentences on the prices, and on what the bill leaves out; none without an amount."""
+        """Notes on the prices and on what is excluded. Empty if the total is zero."""
         if not self.total_usd:
             return []
         dates = sorted(tier.date for line in self.lines for tier in line.tiers if tier.date)
@@ -190,7 +190,7 @@ class MonthlyCosts(Displayed):
 
     @property
     def fleet_lines(self) -> list[str]:
-        """A line for each machine type, and one that explains machines beyond the validators."""
+        """One line per instance type, plus one explaining any non-validator machines."""
         validators = self.scenario.validators.count
         hours = sum(line.quantity for line in self.lines if line.item == items.MACHINES)
         nodes = sum(group.count for group in self.machines)
@@ -205,7 +205,7 @@ class MonthlyCosts(Displayed):
         return own + [f"{line}, as edge gateways" for line in edges]
 
     def table(self, by: str = "item") -> TextTable:
-        """Return the amounts by `item`, `region` or `traffic`, with their total."""
+        """Return the costs by `item`, `region` or `traffic`, with their total."""
         rows = []
         groups = self.grouped(by)
         places = place_texts(groups)
@@ -226,7 +226,7 @@ class MonthlyCosts(Displayed):
         return TextTable(heads, rows)
 
     def card(self) -> Card:
-        """Return the total, the machines, the disk and the amounts by item."""
+        """Return a card with the total, the machines, the disk and the cost per item."""
         return Card(
             title=f"Monthly bill of {title_of(self.scenario)}",
             warnings=[("warning", text) for text in self.warnings],

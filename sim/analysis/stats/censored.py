@@ -87,21 +87,20 @@ def survival(
     ended_count: ArrayLike | None = None,
     pending_count: ArrayLike | None = None,
 ) -> Survival:
-    """Return the Kaplan-Meier estimate of a distribution of durations.
+    """Return the Kaplan-Meier estimate of a distribution of right-censored durations.
 
-    It assumes that being cut off says nothing about a duration, which holds for the end of a run
-    but not for a dropped request. At equal times, durations that ended count first. Source: Kaplan
-    and Meier, "Nonparametric estimation from incomplete observations", JASA 53 (1958); Greenwood
-    (1926).
+    It assumes non-informative censoring, which holds for the end of a run but not for a dropped
+    request. In a tie, completed durations count first. Source: Kaplan and Meier, "Nonparametric
+    estimation from incomplete observations", JASA 53 (1958); Greenwood (1926).
 
     Args:
-        ended: The durations that ended.
-        pending: The ages of those that had not ended.
-        ended_count: How often each of `ended` occurred; by default once.
-        pending_count: How often each of `pending` occurred; by default once.
+        ended: The completed durations.
+        pending: The censored durations, that is, the ages of those still pending.
+        ended_count: The frequency of each value in `ended`. The default is 1.
+        pending_count: The frequency of each value in `pending`. The default is 1.
 
     Raises:
-        ValueError: If there are no times at all.
+        ValueError: There are no durations.
     """
     ends = np.asarray(ended, np.float64)
     cut = np.asarray(pending, np.float64)
@@ -127,15 +126,15 @@ def survival(
 
 
 def survival_of(times: Times) -> Survival:
-    """Return the Kaplan-Meier estimate for the `times` that `transaction_times` returns."""
+    """Return the Kaplan-Meier estimate for `times` from `transaction_times`."""
     return survival(times.ended, times.pending, times.ended_count, times.pending_count)
 
 
 def transaction_times(run: Run, point: int = 0, replicate: int = 0) -> Times:
-    """Return a replicate's commit latencies, and the ages of its uncommitted transactions.
+    """Return a replicate's commit latencies and the ages of its uncommitted transactions.
 
-    Times are in nanoseconds, and ages are known to one second. A latency that was not recorded
-    exactly is the upper limit of its bucket. Raises RunError if a table is missing or damaged.
+    Times are in nanoseconds, and ages have one-second resolution. A bucketed latency is given as
+    its bucket's upper bound. Raises RunError if a table is missing or damaged.
     """
 
     def tables(name: str) -> pl.LazyFrame:

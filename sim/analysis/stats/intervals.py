@@ -29,9 +29,9 @@ _LOPSIDED = 1.1
 
 @dataclass(frozen=True, slots=True)
 class Interval:
-    """An `estimate` from `n` values, with its confidence interval from `lower` to `upper`.
+    """An `estimate` from `n` values, with a confidence interval from `lower` to `upper`.
 
-    The ends are NaN if there are too few values to estimate the spread, and infinite if the
+    A bound is NaN if there are too few values to estimate the variance, and infinite if the
     interval is unbounded on that side.
     """
 
@@ -113,12 +113,12 @@ def _flat(values: ArrayLike) -> F64:
 def mean_interval(values: ArrayLike, confidence: float = 0.95) -> Interval:
     """Return the mean of independent values with its Student's t interval.
 
-    The interval is exact for normal values, and close for a few dozen mildly skewed ones. For a
-    single value its ends are NaN. Source: "Student", "The probable error of a mean", Biometrika 6
-    (1908).
+    The interval is exact for normally distributed values, and a good approximation for a few dozen
+    mildly skewed ones. Its bounds are NaN for a single value. Source: "Student", "The probable
+    error of a mean", Biometrika 6 (1908).
 
-    A list of metrics as runs store them may hold estimates and lower bounds. The interval then
-    covers their ranges too.
+    Metrics stored by runs may be estimates or lower bounds, in which case the interval widens to
+    cover their ranges.
     """
     return bounded_interval(_as_bounds(values), confidence)
 
@@ -159,9 +159,8 @@ def _t_interval(flat: F64, confidence: float) -> Interval:
 def paired_interval(left: ArrayLike, right: ArrayLike, confidence: float = 0.95) -> Interval:
     """Return the mean of the pairwise differences `right` - `left`, with its t interval.
 
-    If the two values of a pair use the same random numbers, the noise that they share cancels.
-    Raises ValueError if the lengths differ. Source: Law, "Simulation Modeling and Analysis", 5th
-    ed., section 10.2.1.
+    If each pair uses common random numbers, their shared noise cancels. Raises ValueError if the
+    lengths differ. Source: Law, "Simulation Modeling and Analysis", 5th ed., section 10.2.1.
     """
     ours = _as_bounds(left)
     theirs = _as_bounds(right)
@@ -173,9 +172,9 @@ def paired_interval(left: ArrayLike, right: ArrayLike, confidence: float = 0.95)
 def proportion_interval(successes: int, trials: int, confidence: float = 0.95) -> Interval:
     """Return the proportion of `successes` in `trials`, with its exact Clopper-Pearson interval.
 
-    The bounds are rounded outwards to multiples of 1e-6. Up to 400 trials they are computed in
-    integers. For more, which would take minutes, they are quantiles of the beta distribution and
-    one step wider at each end. Raises ValueError for counts that are not possible.
+    The bounds are rounded outwards to multiples of 1e-6. Up to 400 trials, they are computed in
+    integer arithmetic. Beyond that this would take minutes, so beta quantiles are used instead,
+    widened by one step at each end. Raises ValueError for impossible counts.
     """
     level = checked(confidence)
     if trials <= MANY_TRIALS:
@@ -222,8 +221,8 @@ def quantile_ranks(n: int, q: float, confidence: float = 0.95) -> tuple[int, int
 def quantile_interval(values: ArrayLike, q: float, confidence: float = 0.95) -> Interval:
     """Return the sample `q`-quantile of independent values, with a distribution-free interval.
 
-    The quantile is the smallest value that a share `q` of the values does not exceed. The ends of
-    the interval are order statistics; an end is infinite if there are too few values for it.
+    The quantile is the smallest value at or below which a share `q` of the values lie. The bounds
+    are order statistics, or infinite if the sample is too small.
     """
     flat = np.sort(_flat(values))
     lower, upper = quantile_ranks(flat.size, q, confidence)

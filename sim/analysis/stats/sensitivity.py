@@ -22,8 +22,8 @@ from sim.world.chance import Chance
 class Sensitivity:
     """The Sobol indices of the setting at `path`, each with a bootstrap interval.
 
-    `first` is the share of the metric's variance that the setting explains by itself. `total` is
-    the share in which it takes part, including its interactions with other settings.
+    `first` is the first-order index: the share of the metric's variance explained by this setting
+    alone. `total` also includes its interactions with other settings.
     """
 
     path: str
@@ -46,16 +46,16 @@ def sobol_indices(
     first <= total <= 1. The intervals are bootstrap percentiles over the base points.
 
     Args:
-        values: The metric at each point, in the order of the sweep.
-        paths: The settings, in the order of the sweep.
-        chance: The source of random numbers for the bootstrap. By default it has the seed 1.
-        confidence: The confidence of the intervals.
+        values: The metric at each point, in sweep order.
+        paths: The settings, in sweep order.
+        chance: The random number source for the bootstrap. The default uses seed 1.
+        confidence: The confidence level of the intervals.
         resamples: The number of bootstrap samples.
-        errors: By how much each value may be off, as a percentile from a histogram is. They widen
-            the intervals.
+        errors: The maximum error of each value, for example of a percentile read from a histogram.
+            Errors widen the intervals.
 
     Raises:
-        ValueError: If the metric is constant, or the number of values does not fit the design.
+        ValueError: The metric is constant, or the number of values does not match the design.
     """
     flat = np.asarray(values, dtype=np.float64)
     count = len(paths)
@@ -123,10 +123,10 @@ def _estimates(blocks: F64) -> F64:
 
 
 def sobol_of(run: Run, metric: str, confidence: float = 0.95) -> list[Sensitivity]:
-    """Return the Sobol indices of a metric from a study that has `sweep: {sobol: ...}`.
+    """Return the Sobol indices of a metric from a study with `sweep: {sobol: ...}`.
 
-    Each point counts with the mean of its replicates. Raises RunError if the study has another kind
-    of sweep, or if any point has no value.
+    Each point's value is the mean of its replicates. Raises RunError if the study has a different
+    kind of sweep, or if any point has no value.
     """
     name = metric_of(metric).name
     swept = stored_scenario(run).sweep

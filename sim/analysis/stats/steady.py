@@ -91,10 +91,10 @@ def overlapping_batch_means(
 
 
 def steady_mean(values: ArrayLike, confidence: float = 0.95) -> Steady:
-    """Drop the warm-up of a series (MSER-5), and return the mean of the rest with its interval.
+    """Discard a series' warm-up (MSER-5) and return the steady-state mean with its interval.
 
-    The interval comes from overlapping batch means. Raises NoSteadyState if there are fewer than
-    100 values, or if the series had not settled.
+    The interval uses overlapping batch means. Raises NoSteadyState if there are fewer than 100
+    values or the series has not reached a steady state.
     """
     series = np.asarray(values, dtype=np.float64)
     start = mser5(series)

@@ -93,11 +93,11 @@ def table(*frames: pl.DataFrame) -> pl.DataFrame:
 
 
 def validation_table(data: pl.DataFrame) -> pl.DataFrame:
-    """Sum up the frame of `measure_validation` in one row per kind of comparison.
+    """Summarise the result of `measure_validation` in one row per kind of comparison.
 
-    A value agrees if it lies within 4.5 standard errors of the expected one, plus a stated slack.
-    `furthest_standard_errors` is the largest distance. `tolerance_percent` is the widest band of
-    agreement as a share of the expected value, which says how sharp the comparison is.
+    A value agrees if it is within 4.5 standard errors of the expected value, plus a stated slack.
+    `furthest_standard_errors` is the largest deviation. `tolerance_percent` is the widest tolerance
+    band as a share of the expected value, which shows how tight the comparison is.
     """
     names = {"hold": "agree", "furthest": "furthest_standard_errors", "band": "tolerance_percent"}
     return table(data).rename(names).with_columns(pl.col("part").replace(PART_NAMES))

@@ -33,15 +33,15 @@ def _check_topic(topic: str) -> str:
 
 
 def measure_validation(topics: Iterable[str] = tuple(_TOPICS)) -> pl.DataFrame:
-    """Compare the simulator with closed forms and published results, in about half a minute.
+    """Compare the simulator with closed-form and published results, in about half a minute.
 
     Args:
         topics: Any of "queues", "delays", "races", "protocols", "attacks", "shortfalls" and
-            "registry". The rows of "attacks" take minutes, so they are read from a shipped file.
+            "registry". The "attacks" rows take minutes, so they are read from a shipped file.
 
     Returns:
         One row per comparison, with the `expected` value, the value `found` and its standard
-        `error`. `validation_table` sums them up.
+        `error`. `validation_table` summarises them.
     """
     return pl.concat(
         measure().with_columns(topic=pl.lit(topic), series=pl.lit(number))
@@ -53,12 +53,12 @@ def measure_validation(topics: Iterable[str] = tuple(_TOPICS)) -> pl.DataFrame:
 def plot_validation(
     data: pl.DataFrame, topic: str | None = None, *, ax: Axes | None = None
 ) -> Figure:
-    """Draw one topic of `measure_validation`, or how far every comparison is off.
+    """Plot one topic from `measure_validation`, or the deviations of all comparisons.
 
     Args:
-        data: The frame that `measure_validation` returned.
-        topic: The topic to draw. Without one, all comparisons are drawn in standard errors.
-        ax: The axes to draw on, only without a topic: the topics have several panels.
+        data: The result of `measure_validation`.
+        topic: The topic to plot. By default, all deviations are plotted in standard errors.
+        ax: The axes to draw on. Not allowed with `topic`, because topics have several panels.
     """
     if topic is None:
         return plots.draw_all(data, ax=ax)

@@ -400,17 +400,17 @@ EQUAL = {"table": pl.String, "rows": pl.Int64, "equal": pl.Int64}
 
 
 def compare_with_reference(scenario: Scenario | str | Path | None = None) -> pl.DataFrame:
-    """Simulate agents with the fast model and with the reference model, and count equal rows.
+    """Simulate agents with both the fast and the reference model, and count identical rows.
 
-    The reference model has one SimPy process per message, so at most 2,000 agents are simulated,
+    The reference model uses one SimPy process per message, so this simulates at most 2,000 agents
     for 10 s, without validators, faults or attacks.
 
     Args:
-        scenario: The scenario whose agents and network are used. The default is a small network
-            whose gateways are 90 % busy.
+        scenario: The scenario that supplies the agents and network. The default is a small network
+            with gateways at 90 % utilisation.
 
     Returns:
-        For each `table`, its number of `rows` and how many are `equal`, times included.
+        For each `table`, the number of `rows` and how many are `equal`, including timestamps.
     """
     # Kernels compile when they are first imported.
     from sim.world.agents.model import AgentModel

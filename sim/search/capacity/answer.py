@@ -62,16 +62,16 @@ _LABELS = {"knee": "capacity", "fails by": "why it fails", "odd": "unexpected"}
 
 
 class Capacity(SearchResult, Answer):
-    """A finished capacity search. It prints as its answer, and displays as a card in a notebook."""
+    """A finished capacity search. Prints as a summary, and displays as a card in a notebook."""
 
     __slots__ = ()
     kind = "capacity"
 
     @property
     def exit_code(self) -> int:
-        """0 if the unchanged scenario holds, 1 if it does not, and 3 if that is undecided.
+        """0 if the unchanged scenario passes, 1 if it fails, and 3 if that is inconclusive.
 
-        If a recovery was asked for, the scenario must also be at most the amount that recovered.
+        With `recover_from`, the scenario must also be within the limit at which it recovers.
         """
         own = self.trial(self.own)
         if own is None or own.is_undecided:
@@ -80,7 +80,7 @@ class Capacity(SearchResult, Answer):
         return MET if own.held and recovers else FAILED
 
     def values(self) -> dict[str, Any]:
-        """Return the amounts that held and failed, the headroom, and the confirmed bottleneck."""
+        """Return the amounts that passed and failed, the headroom and the confirmed bottleneck."""
         ends = {"held": self.bracket.held, "failed": self.bracket.failed}
         if self.recovery is not None:
             ends["recovers"] = self.recovery.bracket.held
@@ -94,13 +94,13 @@ class Capacity(SearchResult, Answer):
 
     @property
     def title(self) -> str:
-        """The scenario's title, the resource that was varied, and the size of a trial."""
+        """The scenario's title, the varied resource and the trial size."""
         plan = self.plan
         runs = f"{plural(plan.replicates, 'run')} of {time_text(plan.duration_ns)} per trial"
         return f"{title_of(self.scenario)}: {_SOUGHT[plan.of]}, {runs}"
 
     def answer(self) -> list[str]:
-        """Return the limit, whether it can be bought, how the scenario fails there, and why."""
+        """Return sentences on the limit, whether it can be provisioned, and the failure mode."""
         of = self.plan.of
         edge = self.bracket
         if edge.held is None:
@@ -223,7 +223,7 @@ class Capacity(SearchResult, Answer):
                 yield "unlimited", unlimited_link(self.scenario, rate, f" at {where}")
 
     def facts(self) -> list[tuple[str, str]]:
-        """Return the findings as (label, text): the capacity, labelled "knee", then the others."""
+        """Return the findings as (label, text), starting with the capacity, labelled "knee"."""
         of = self.plan.of
         edge = self.bracket
         facts = [("knee", self._limit())]
@@ -258,15 +258,15 @@ class Capacity(SearchResult, Answer):
         return facts + [("odd", f"{each} failed although a harder trial held") for each in odd]
 
     def frames(self) -> dict[str, pl.DataFrame]:
-        """Return `capacity`, with one row per trial in the order run, and `extrapolated`.
+        """Return the frames `capacity` (one row per trial, in run order) and `extrapolated`.
 
         The first column is the amount, named after the resource: `load` (a multiple of the
         scenario's), `agents`, `validators` or `bandwidth` (bits per second). `doubled` names the
-        setting that was doubled to confirm a bottleneck, and `missed` says why a trial failed.
-        The last columns are latencies in seconds; those of an overloaded trial are lower bounds.
+        setting doubled to confirm a bottleneck, and `missed` says why a trial failed. The last
+        columns are latencies in seconds, which are lower bounds in an overloaded trial.
 
-        If a recovery was asked for, the frame `recovery` has a row for each of its trials, with the
-        requests per second that were offered and served in time, before and after the disturbance.
+        With `recover_from`, a `recovery` frame has one row per recovery trial, with the request
+        rates offered and served within the deadline, before and after the disturbance.
         """
         of = self.plan.of
         latencies = [f"{name}_p{rank}" for name in self.latencies for rank in (50, 99)]
@@ -300,11 +300,11 @@ class Capacity(SearchResult, Answer):
         return frames
 
     def forecast_frame(self) -> pl.DataFrame:
-        """Return the utilisation of each resource, extrapolated to 10 and 100 million agents.
+        """Return each resource's utilisation, extrapolated to 10 and 100 million agents.
 
-        The columns are `resource`, `agents`, `utilisation_percent`, and `lower_percent` and
-        `upper_percent` of the 95 % prediction interval. A resource whose utilisation does not
-        clearly rise with the population is left out.
+        The columns are `resource`, `agents`, `utilisation_percent`, and the bounds of the 95 %
+        prediction interval, `lower_percent` and `upper_percent`. Resources whose utilisation does
+        not clearly grow with the population are omitted.
         """
         names = {load.name: load.resource for trial in self.trials for load in trial.loads}
         rows = [
@@ -318,14 +318,14 @@ class Capacity(SearchResult, Answer):
         return pl.DataFrame(rows, schema=schema, orient="row")
 
     def plot(self, ax: Axes | None = None) -> Figure:
-        """Draw the busiest resources and the latency in each trial; into `ax`, only the former.
+        """Plot each trial's busiest resources and latency, or only the resources if given `ax`.
 
-        If a recovery was asked for, this draws the served against the offered load instead.
+        With `recover_from`, this plots served against offered load instead.
         """
         return draw(self, ax=ax) if self.recovery is None else draw_recovery(self, ax=ax)
 
     def card(self) -> Card:
-        """Return the summary that is printed, and displayed in a notebook."""
+        """Return the summary card shown in the terminal and in notebooks."""
         return Card(
             title=self.title,
             answer=" ".join(self.answer()),

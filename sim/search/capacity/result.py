@@ -109,7 +109,7 @@ class SearchResult:
 
     @property
     def headroom(self) -> Share | None:
-        """The distance from the scenario's amount to the limit: 0.5 means 50 % more."""
+        """The headroom between the scenario's amount and the limit: 0.5 means 50 % more."""
         if self.bracket.held is None:
             return None
         ratio = self.bracket.held / self.own
@@ -122,27 +122,27 @@ class SearchResult:
 
     @property
     def has_failed(self) -> bool:
-        """Whether the trial beyond the limit has clearly failed. Otherwise more might hold."""
+        """Whether the trial beyond the limit clearly failed. If not, capacity may be higher."""
         beyond = self.trial(self.bracket.failed)
         return beyond is not None and not beyond.is_undecided
 
     @property
     def provider_limit(self) -> str:
-        """The limits of providers or disks, if only they fail the trial beyond the capacity."""
+        """The provider or disk limits, if they alone fail the trial beyond the capacity."""
         beyond = self.trial(self.bracket.failed)
         return beyond.beyond_limits if beyond and beyond.reason == "provider" else ""
 
     @property
     def beyond_mark(self) -> str:
-        """The words with which tables and figures mark the trial beyond the limit."""
+        """The label that tables and figures give to the trial beyond the limit."""
         return "fails" if self.has_failed else "is undecided"
 
     @property
     def suspects(self) -> list[ClassLoad]:
-        """The resources that may set the limit, the most likely first.
+        """The candidate bottlenecks, most likely first.
 
-        A mempool shows only in a trial in which it was full. It comes after the busy resources,
-        because any of them fills it too. With a spike, the highest use counts and not the mean.
+        A mempool appears only if it was full in a trial. It ranks below the busy resources, because
+        any of them also fills it. With a spike, ranking uses peak rather than mean utilisation.
         """
         loads = list(self.at_limit.loads if self.at_limit else ())
         if spikes_of(self.scenario):
@@ -154,19 +154,19 @@ class SearchResult:
         return loads
 
     def pressure(self, load: ClassLoad) -> float:
-        """Return how near a suspect is to limiting the varied amount, from 0 to 1."""
+        """Return how close a candidate bottleneck is to limiting the varied amount, from 0 to 1."""
         if grows(self.plan.of) and not load.follows_load and load.station != "connections":
             return 0.0
         return (load.peak_ppm if spikes_of(self.scenario) else load.sustained_ppm) / PPM
 
     @property
     def bottlenecks(self) -> tuple[ClassLoad, ...]:
-        """The confirmed bottleneck, or all resources that bind together; empty if unconfirmed."""
+        """The confirmed bottleneck, or all jointly limiting resources. Empty if unconfirmed."""
         return self.reliefs[-1].loads if self.confirmed else ()
 
     @property
     def relieved(self) -> Relieved | None:
-        """The test that confirmed the bottleneck: the search repeated with that resource doubled.
+        """The test that confirmed the bottleneck by repeating the search with it doubled.
 
         If no doubling moved the limit, this is the test of the busiest resource.
         """
@@ -190,25 +190,25 @@ class SearchResult:
 
     @property
     def set_aside(self) -> tuple[str, ...]:
-        """The events and expectations that the trials are too short for."""
+        """The events and expectations skipped because the trials are too short."""
         scenario, late = resources.without_late_events(self.scenario, self.plan.duration_ns)
         return (*late, *resources.expectations(scenario, 1.0, self.plan.duration_ns).set_aside)
 
     def trial(self, amount: int | None, setting: str = "") -> Trial | None:
-        """Return the trial of an amount, or None if that amount was not tried."""
+        """Return the trial for an amount, or None if that amount was not tried."""
         found = [t for t in self.trials if t.amount == amount and t.setting == setting]
         return found[0] if found else None
 
     @property
     def latencies(self) -> tuple[str, ...]:
-        """The latencies that the trials measured: those of requests, or else that of blocks."""
+        """The latencies that the trials measured: request latencies if any, else block latency."""
         names = ("commit_latency", "delivery_latency", "block_latency")
         found = [n for n in names if any(trial.latency_s(f"{n}_p50") for trial in self.trials)]
         return tuple(found[:-1] if found[1:] and found[-1] == "block_latency" else found)
 
     @property
     def odd(self) -> tuple[Trial, ...]:
-        """Trials that failed although a harder one held, against the search's assumption."""
+        """Trials that failed although a harder one passed, violating assumed monotonicity."""
         held = self.bracket.held
         if held is None:
             return ()
@@ -232,7 +232,7 @@ class SearchResult:
 
     @property
     def forecasts(self) -> tuple[Forecast, ...]:
-        """Extrapolations to the populations of `AHEAD`, by lines through the unsaturated trials."""
+        """Linear extrapolations from the unsaturated trials to the populations in `AHEAD`."""
         if not grows(self.plan.of) or self.scenario.agents is None:
             return ()
         series: dict[str, list[tuple[float, float]]] = {}

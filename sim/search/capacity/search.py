@@ -107,32 +107,32 @@ def capacity(
     workers: Workers = None,
     progress: SearchProgress = True,
 ) -> Capacity | StoredAnswer:
-    """Find the highest load that a scenario sustains, and the resource that limits it.
+    """Find the highest load that a scenario sustains, and its bottleneck.
 
-    The same call continues a search that was stopped, and returns a finished one at once.
+    Repeating the call resumes an interrupted search, or returns a finished one immediately.
 
     Args:
         scenario: A scenario without a sweep, as an object, a path or a shipped name.
-        of: "load" or "agents" to find the most that holds, "validators" or "bandwidth" to find
-            the least.
-        duration: The simulated time of a trial, such as "20 s". The default and the maximum is
-            the scenario's duration.
-        replicates: The number of runs in each trial.
-        precision: The search ends when the amounts that held and failed are within this many
-            per cent of each other.
-        recover_from: A spike or an outage: "3x for 5 s", "outage for 10 s" or "outage of REGION
-            for 10 s". The search then also finds the highest load from which the network recovers
-            within 60 s. Add "within 2 min" to allow another time.
-        out: The folder below which the search is stored.
+        of: "load" or "agents" to find the maximum that passes, or "validators" or "bandwidth" to
+            find the minimum.
+        duration: The simulated time per trial, such as "20 s". The scenario's duration is both the
+            default and the maximum.
+        replicates: The number of runs per trial.
+        precision: The search stops when the passing and failing amounts are within this percentage
+            of each other.
+        recover_from: A spike or an outage: "3x for 5 s", "outage for 10 s" or "outage of REGION for
+            10 s". The search then also finds the highest load at which the network recovers within
+            60 s. Append "within 2 min", for example, to change that limit.
+        out: The parent folder for the results.
         budget: The wall-clock time after which the search stops and lists what it has tried, such
             as "10 min". `sim.resume` continues it.
         workers: The number of worker processes, or a `WorkerPool` with a Dask scheduler. The
             default is one per core, and 0 runs everything in this process.
-        progress: Whether to print a line after each trial, or a function that takes these lines.
+        progress: Whether to print a line after each trial, or a callback that receives each line.
 
     Raises:
-        ValueError: An argument is out of range, or the scenario cannot be searched this way.
-        KeyboardInterrupt: The search was stopped. The finished trials are kept.
+        ValueError: An argument is out of range, or this search does not support the scenario.
+        KeyboardInterrupt: The search was interrupted. Finished trials are kept.
     """
     loaded = scenario_of(scenario)
     resource = next((name for name in resources.RESOURCES if name == of), None)

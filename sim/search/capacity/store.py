@@ -45,13 +45,13 @@ def write_request(path: Path, plan: CapacityRequest) -> None:
 
 
 def open_capacity(path: str | Path) -> Capacity:
-    """Open a stored capacity search. The folders of its trials need not be there.
+    """Open a stored capacity search. Its trial folders are not required.
 
     Args:
-        path: The folder that `creto-sim capacity` printed, or `Capacity.path`.
+        path: The folder printed by `creto-sim capacity`, or `Capacity.path`.
 
     Raises:
-        RunError: The folder holds no finished search, or one of its files cannot be read.
+        RunError: The folder contains no finished search, or one of its files is unreadable.
     """
     where = user_path(path)
     if not is_capacity(where):

@@ -122,7 +122,7 @@ def _uncapped_notes(traces: Sequence[Trace]) -> list[str]:
 
 @dataclass(frozen=True, repr=False)
 class Curves(Answer):
-    """Curves of latency against committed throughput, as `sim.curve` returns them."""
+    """Curves of latency against committed throughput, as returned by `sim.curve`."""
 
     kind = "curve"
     points: dict[str, tuple[CurvePoint, ...]]
@@ -140,7 +140,7 @@ class Curves(Answer):
 
     @property
     def bottlenecks(self) -> dict[str, str | None]:
-        """The resource whose doubling lifted each curve; None if none was confirmed."""
+        """Each curve's bottleneck, confirmed by doubling the resource; None if unconfirmed."""
         found = {label: confirming_test(self.reliefs.get(label, ())) for label in self.points}
         return {
             label: " and ".join((test.resource, *test.others)) if test else None
@@ -155,23 +155,23 @@ class Curves(Answer):
 
     @property
     def is_violated(self) -> bool:
-        """Whether any run broke an invariant."""
+        """Whether any run violated an invariant."""
         return any(s.violated for each in self.points.values() for p in each for s in p.samples)
 
     @property
     def exit_code(self) -> int:
-        """1 if a run broke an invariant, and otherwise 0."""
+        """1 if a run violated an invariant, otherwise 0."""
         return FAILED if self.is_violated else MET
 
     def values(self) -> dict[str, Any]:
-        """Return the `knees`, the `statistic` that decides them, and the `bottlenecks`."""
+        """Return the `knees`, the `statistic` used to find them, and the `bottlenecks`."""
         return {"knees": self.knees, "statistic": self.statistic, "bottlenecks": self.bottlenecks}
 
     def frames(self) -> dict[str, pl.DataFrame]:
-        """Return the frame `curve`, with one row for each simulated or measured point.
+        """Return the `curve` frame, with one row per simulated or measured point.
 
-        The columns `low` and `high` hold the 95 % confidence interval of a simulated point, and the
-        range of the runs of a measured one. `judgement` is `carried`, `overloaded` or `unclear`.
+        `low` and `high` are the 95 % confidence interval of a simulated point, or the range across
+        runs of a measured one. `judgement` is `carried`, `overloaded` or `unclear`.
         """
         rows: list[tuple[object, ...]] = []
         for label, points in self.points.items():
@@ -192,7 +192,7 @@ class Curves(Answer):
         return {"curve": frame.with_columns(pl.col(pl.Float64).round(3))}
 
     def plot(self, ax: Axes | None = None) -> Figure:
-        """Draw the curves at the width of a paper's column, or into the Matplotlib axes `ax`."""
+        """Plot the curves in a column-width figure, or into the Matplotlib axes `ax`."""
         lines = [simulated_line(*each, look) for look, each in enumerate(self.points.items())]
         for series, look in self.beside.items():
             # Points in the colour of their curve share one entry of the legend.
@@ -201,7 +201,7 @@ class Curves(Answer):
         return plot_curves(lines, STATISTICS[self.statistic], ax)
 
     def summary(self) -> list[tuple[str, str]]:
-        """Return the label of each curve, with a sentence about its knee."""
+        """Return each curve's label with a sentence about its knee."""
         found = [
             (label, _knee_text(points, self.reliefs.get(label, ())))
             for label, points in self.points.items()
@@ -230,7 +230,7 @@ class Curves(Answer):
         return TextTable(heads, rows, labels=2)
 
     def card(self) -> Card:
-        """Return the summary that a notebook displays."""
+        """Return the summary card."""
         return Card(
             title="Latency against throughput",
             warnings=[("note", note) for note in self.notes],

@@ -49,7 +49,7 @@ _MOST_DELAY = 0.5
 
 @dataclass(frozen=True, repr=False)
 class Fit(Answer):
-    """Costs that were fitted to measured points, and their errors, as `sim.fit` returns them."""
+    """Costs fitted to measured points, with their errors, as returned by `sim.fit`."""
 
     kind = "fit"
     costs_ns: dict[str, int]
@@ -71,23 +71,23 @@ class Fit(Answer):
 
     @property
     def unseen(self) -> list[Check]:
-        """The checks of the values that the fit did not see."""
+        """The checks on held-out values."""
         return [each for each in self.checks if not each.seen]
 
     @property
     def knee_ranges(self) -> dict[str, tuple[float, float]]:
-        """The lowest and highest knee by network, where the points cannot tell two costs apart."""
+        """The knee's range per network, where the points cannot distinguish two costs."""
         return {each.network: each.range for each in self.checks if each.range}
 
     def values(self) -> dict[str, Any]:
-        """Return the fitted costs, and the `knee_ranges`."""
+        """Return the fitted costs and the `knee_ranges`."""
         window = {"window_bytes": self.window_bytes} if self.window_bytes else {}
         return {"costs_ns": self.costs_ns, **window, "knee_ranges": self.knee_ranges}
 
     def frames(self) -> dict[str, pl.DataFrame]:
-        """Return the frame `fit`, with one row for each check.
+        """Return the `fit` frame, with one row per check.
 
-        `simulated_low` and `simulated_high` hold the range of a knee that has one.
+        `simulated_low` and `simulated_high` give a knee's range, if it has one.
         """
         rows = [
             {
@@ -111,7 +111,7 @@ class Fit(Answer):
         return {"fit": frame.with_columns(pl.col(pl.Float64).round(1))}
 
     def plot(self, ax: Axes | None = None) -> Figure:
-        """Draw the simulated curves and the measured points, or draw them into the axes `ax`."""
+        """Plot the simulated curves and measured points, optionally into the axes `ax`."""
         fitted = {each.network for each in self.checks if each.seen}
         lines = []
         for look, (series, points) in enumerate(self.curves.items()):
@@ -123,7 +123,7 @@ class Fit(Answer):
         return plot_curves(lines, STATISTICS[next(iter(self.curves)).statistic], ax)
 
     def summary(self) -> list[tuple[str, str]]:
-        """Return the costs, the errors of the fit and of mere copying, and the numbers of runs."""
+        """Return the costs, the errors of the fit and of a copied curve, and the run counts."""
         costs = [f"{name}: {amount(ns, 'ns')}" for name, ns in self.costs_ns.items()]
         costs += [f"window: {self.window_bytes / 1000:,g} kB"] if self.window_bytes else []
         return [
@@ -146,7 +146,7 @@ class Fit(Answer):
         return TextTable(("network", "value", "measured", "simulated", "error", "", ""), rows, 2)
 
     def card(self) -> Card:
-        """Return the summary that a notebook displays."""
+        """Return the summary card."""
         return Card(
             title=f"Costs fitted for {self.scenario.name}",
             warnings=[("note", note) for note in self.notes],

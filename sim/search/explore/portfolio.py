@@ -88,36 +88,36 @@ def explore(
     out: str | os.PathLike[str] | None = None,
     progress: SearchProgress = True,
 ) -> Explored | ProgramExplored:
-    """Search a protocol for forks, stalls and livelocks within the fault model that it declares.
+    """Search a protocol for forks, stalls and livelocks within its declared fault model.
 
-    The search stops at the first violation, shortens its schedule and explains it. Ctrl-C ends it
-    early, with the result so far. With `faults`, `views`, `monitors` or `epoch_blocks`, it uses one
-    strategy on one network: the exhaustive one, or the random one if `strategies` says so.
+    The search stops at the first violation, then shrinks and explains its schedule. Ctrl-C returns
+    the result so far. Passing `faults`, `views`, `monitors` or `epoch_blocks` limits it to one
+    network and one strategy: exhaustive, or random if `strategies` selects it.
 
     Args:
         protocol: "creto", a baseline such as "pbft", a class or "FILE.py:Class", a scenario or its
-            file, or the values of a scenario's section `protocol`. A scenario's validators are
-            tried too, with their stakes, if they are at most 13 and none is a quorum by itself.
-        minutes: The budget in minutes, if there is no `budget`.
-        budget: The time to search for: "10 min" on the wall clock, or "10 min CPU" over all
-            workers. The default is two minutes, or none for all schedules of up to `faults` faults.
-        seed: The seed of the search and of the order of leaders.
-        nodes: The number of validators, from 4 to 13, or 3 for a program. By default the smallest
-            network that tolerates a fault is tried, and larger ones; one strategy alone tries four.
-        paced: Whether leaders wait for a timer before they propose.
-        strategies: Some or all of "exhaustive", "random", "timed", "guided", "near_miss", "held".
-        faults: The largest number of faults in a schedule; 2 by default.
-        views: Faults strike for the time that so many views take without any; 3 by default.
-        monitors: Whether to check each schedule with all monitors too, which is far slower.
-        epoch_blocks: The blocks per epoch of "creto", which must be fewer than `views`.
-        workers: The number of cores, or a `WorkerPool`. The default is all cores. This process is
-            one of the workers, so 0 and 1 start no other.
-        shorten: Whether to leave the faults that a violation does not need out of its schedule.
-        out: A folder for a counterexample and the search, which the same request then continues.
-        progress: False shows no progress. A function is called with one line at each step.
+            file, or the values of a `protocol` section. A scenario's validators and stakes are also
+            tried, if there are at most 13 and none forms a quorum alone.
+        minutes: The budget in minutes, if `budget` is not given.
+        budget: "10 min" of wall-clock time, or "10 min CPU" summed over workers. The default is two
+            minutes, or unlimited when enumerating all schedules with up to `faults` faults.
+        seed: The seed for the search and the leader order.
+        nodes: The number of validators: 4 to 13, or 3 for a program. The default is the smallest
+            network that tolerates a fault plus larger ones, or four with a single strategy.
+        paced: Whether leaders wait for a timer before proposing.
+        strategies: Any of "exhaustive", "random", "timed", "guided", "near_miss" and "held".
+        faults: The maximum number of faults per schedule. The default is 2.
+        views: How long faults may occur, in fault-free view durations. The default is 3.
+        monitors: Whether to also check each schedule with all monitors, which is much slower.
+        epoch_blocks: The blocks per epoch for "creto". Must be less than `views`.
+        workers: The number of cores, or a `WorkerPool`. The default is all cores. This process
+            counts as a worker, so 0 and 1 start no others.
+        shorten: Whether to remove unnecessary faults from a violating schedule.
+        out: A folder for the counterexample and search state. Repeating the call resumes from it.
+        progress: False to hide progress, or a callback that receives a line at each step.
 
     Raises:
-        ValueError: An argument is wrong, or the protocol cannot be loaded.
+        ValueError: An argument is invalid, or the protocol cannot be loaded.
     """
     asked: dict[str, Any] = {"seed": seed, "nodes": nodes, "paced": paced, "strategies": strategies}
     asked |= {"faults": faults, "views": views, "monitors": monitors, "epoch_blocks": epoch_blocks}

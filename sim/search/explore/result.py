@@ -74,7 +74,7 @@ def model_text(model: FaultModel) -> str:
 
 @dataclass(repr=False)
 class Explored(Answer):
-    """The result of a search. Printing it gives the counterexample, or what was covered."""
+    """The result of `sim.explore`. Prints as the counterexample, or else the search's coverage."""
 
     request: ExploreRequest
     model: FaultModel
@@ -105,7 +105,7 @@ class Explored(Answer):
 
     @property
     def finding(self) -> str:
-        """The kind of the violation, such as "conflict", "standstill" or "livelock", or ""."""
+        """The kind of violation, such as "conflict", "standstill" or "livelock", or "" if none."""
         return self.counterexample.broke if self.counterexample else ""
 
     @property
@@ -120,7 +120,7 @@ class Explored(Answer):
 
     @property
     def faults(self) -> int:
-        """The number of faults in the shortened counterexample."""
+        """The number of faults in the shrunk counterexample."""
         return fault_count(self.counterexample.schedule) if self.counterexample else 0
 
     @property
@@ -130,23 +130,23 @@ class Explored(Answer):
 
     @property
     def schedules(self) -> int:
-        """The number of schedules that were played to their end."""
+        """The number of schedules run to completion."""
         return sum(each.schedules.total() for each in self.lanes)
 
     @property
     def cpu_s(self) -> float:
-        """The CPU time of the search on all cores."""
+        """The search's CPU time, summed over all cores."""
         return sum(each.cpu_s for each in self.lanes)
 
     @property
     def unfired(self) -> list[str]:
-        """The rules that fired in no drawn schedule, each with its file and line."""
+        """The rules that never fired in a sampled schedule, each with its file and line."""
         first, *others = (each.unfired for each in self.lanes)
         return [str(site) for site in first if all(site in each for each in others)]
 
     @property
     def unreached(self) -> list[str] | None:
-        """The protocol's statements and branches that never ran, or None if that is unknown."""
+        """The protocol statements and branches that never ran, or None if unknown."""
         return None if self._gaps is None else [str(each) for each in self._gaps]
 
     @property
@@ -156,30 +156,30 @@ class Explored(Answer):
 
     @property
     def rival_certificates(self) -> dict[str, int]:
-        """The number of schedules with certificates for two blocks of one view, by their phase."""
+        """The number of schedules that certified two blocks in one view, by phase."""
         return dict(sum((each.rival_certificates for each in self.lanes), Counter[str]()))
 
     @property
     def complete(self) -> int:
-        """The number of faults up to which all schedules were tried, or -1."""
+        """The largest fault count for which all schedules were tried, or -1."""
         return max(each.complete for each in self.lanes)
 
     @property
     def is_complete(self) -> bool:
-        """Whether the search has found a counterexample, or has tried what it was asked to."""
+        """Whether the search found a counterexample or finished the requested work."""
         if self.request.is_finite:
             return self.counterexample is not None or self.complete == self.request.faults
         return self.counterexample is not None or (self.schedules > 0 and not self.interrupted)
 
     @property
     def exit_code(self) -> int:
-        """1 with a counterexample, 130 after Ctrl-C, 3 if the search is incomplete, or else 0."""
+        """1 with a counterexample, 130 after Ctrl-C, 3 if the search is incomplete, else 0."""
         if self.counterexample is not None:
             return FAILED
         return MET if self.is_complete else INTERRUPTED if self.interrupted else INCONCLUSIVE
 
     def save(self, folder: str | os.PathLike[str]) -> SavedCounterexample:
-        """Save the counterexample as a scenario, run that scenario, and draw the run."""
+        """Save the counterexample as a scenario, run it and plot the run."""
         if self.counterexample is None:
             raise ValueError("there is no counterexample to save")
         self.saved = self.counterexample.store(user_path(folder))
@@ -224,7 +224,7 @@ class Explored(Answer):
         return text
 
     def coverage(self) -> list[str]:
-        """Return lines that say what the search has covered, and what it has not."""
+        """Return lines describing what the search did and did not cover."""
         lines = [f"  {_NAMES[each]:<21} {self._scope_of(each)}" for each in self.request.strategies]
         lines += self._rivals()
         if attacked := sum(each.ongoing_attacks for each in self.lanes):
@@ -392,7 +392,7 @@ class Explored(Answer):
         yield from (f"  {site}" for site in self.unfired)
 
     def card(self) -> Card:
-        """Return the counterexample and its files, or else what the search has covered."""
+        """Return a card with the counterexample and its files, or else the search's coverage."""
         found = self.counterexample
         files = []
         if self.saved is not None:
@@ -432,7 +432,7 @@ class Explored(Answer):
         return frames
 
     def plot(self) -> Figure:
-        """Draw the counterexample as a space-time diagram, or else the numbers of schedules."""
+        """Plot the counterexample as a space-time diagram, or else the schedule counts."""
         if self.counterexample is not None:
             return self.counterexample.plot()
         counts = {f"{_NAMES[s]}, {n} validators": c for s, n, c in self.frame().iter_rows()}

@@ -416,28 +416,28 @@ def fuzz(
     out: str | os.PathLike[str] = "results/fuzz",
     progress: SearchProgress = True,
 ) -> Fuzzed:
-    """Run random scenarios until an invariant breaks, and shrink each failure to a few lines.
+    """Run random scenarios to find invariant violations, and shrink each failure to a few lines.
 
-    The first failure of each monitor is shrunk and saved as a scenario that `sim.run` reproduces.
-    Ctrl-C ends the campaign with the result so far. The same request continues it.
+    Each monitor's first failure is shrunk and saved as a scenario that `sim.run` reproduces. Ctrl-C
+    returns the result so far, and repeating the call resumes the campaign.
 
     Args:
-        protocol: A protocol as for `sim.explore`; by default the main one. A scenario also gives
-            its user-defined attacks, faults and monitors.
-        runs: The number of scenarios. Give this, a `budget`, or both.
-        budget: The time after which no further scenario starts: "10 min" on the wall clock, or
-            "10 min CPU" over all workers.
-        minutes: That time in minutes, if there is no `budget`.
-        seed: The seed of the random scenarios.
-        first: The number of the first scenario.
-        most_failures: No further scenario starts once so many different monitors have failed.
-        workers: The number of processes, 0 for this one, or a `WorkerPool`. The default is one
-            process per core.
-        out: The folder for the failing scenarios, and for the folder of the campaign.
-        progress: False shows no progress. A function is called with one line for each finding.
+        protocol: A protocol, as for `sim.explore`. The default is the main protocol. A scenario
+            also supplies its custom attacks, faults and monitors.
+        runs: The number of scenarios. Pass this, `budget` or both.
+        budget: The time after which no new scenario starts: "10 min" of wall-clock time, or
+            "10 min CPU" summed over workers.
+        minutes: The same limit in minutes, if `budget` is not given.
+        seed: The seed for generating scenarios.
+        first: The index of the first scenario.
+        most_failures: No new scenario starts once this many distinct monitors have failed.
+        workers: The number of worker processes, or a `WorkerPool`. The default is one per core, and
+            0 runs everything in this process.
+        out: The folder for the failing scenarios and the campaign's own subfolder.
+        progress: False to hide progress, or a callback that receives one line per finding.
 
     Raises:
-        ValueError: An argument is wrong, or the protocol cannot be loaded.
+        ValueError: An argument is invalid, or the protocol cannot be loaded.
     """
     asked: dict[str, Any] = {"runs": runs, "seed": seed, "first": first}
     asked["most_failures"] = most_failures

@@ -163,17 +163,17 @@ def shrink(
     budget: str | None = None,
     progress: SearchProgress = True,
 ) -> Shrunk:
-    """Minimise a scenario that breaks an invariant, by delta debugging, in this process.
+    """Minimise a scenario that violates an invariant, using delta debugging in this process.
 
     Args:
-        scenario: A scenario, the path of a file, or a shipped name.
-        out: The file to which the smallest scenario is written.
+        scenario: A scenario, a file path or a shipped name.
+        out: The file to write the minimised scenario to.
         monitor: The monitor that must keep failing. The default is the first that fails.
-        budget: The wall-clock time after which the smallest scenario so far is the result.
-        progress: False shows no progress. A function is called with one line when shrinking begins.
+        budget: The wall-clock limit, after which the smallest scenario so far is returned.
+        progress: False to hide progress, or a callback that receives a line when shrinking begins.
 
     Raises:
-        ValueError: No invariant breaks, or `monitor` holds.
+        ValueError: No invariant is violated, or `monitor` does not fail.
     """
     loaded = scenario if isinstance(scenario, Scenario) else load_scenario(scenario)
     with Work(0, progress, budget) as work:

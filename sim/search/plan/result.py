@@ -51,9 +51,9 @@ _TEXTS = ("demand", "rank", "machines", "test", "fails_because", "binds_first")
 
 @dataclass(frozen=True, slots=True, repr=False)
 class Plan(Answer):
-    """The cheapest deployment for each demand. It prints as its answer.
+    """The cheapest deployment for each demand level. Prints as a summary.
 
-    `demands` has the findings by name: `expected`, and `low` and `high` if they were asked for.
+    `demands` has the results by name: `expected`, plus `low` and `high` if requested.
     """
 
     kind = "plan"
@@ -64,7 +64,7 @@ class Plan(Answer):
 
     @property
     def title(self) -> str:
-        """The title of the scenario that was planned for."""
+        """The plan's title, which includes the scenario's."""
         return f"Deployment plan: {title_of(self.scenario)}"
 
     @property
@@ -74,7 +74,7 @@ class Plan(Answer):
 
     @property
     def exit_code(self) -> int:
-        """1 if a demand has no deployment, 3 if the runs cannot tell that, and otherwise 0."""
+        """1 if no deployment meets some demand, 3 if the runs are inconclusive, otherwise 0."""
         unmet = [each for each in self.demands.values() if each.best is None]
         if not unmet:
             return MET
@@ -85,7 +85,7 @@ class Plan(Answer):
         return {"usd_per_month": {k: e.best and e.best.cost.usd for k, e in self.demands.items()}}
 
     def plot(self) -> Figure:
-        """Draw the monthly cost of the best deployment for the expected demand, by item."""
+        """Plot the monthly cost of the best deployment for the expected demand, by item."""
         items = sorted(self.best.cost.items.items() if self.best else (), key=lambda e: -e[1])
         return bars(self.title, "US dollars per month", {name: usd for name, usd in items if usd})
 
@@ -100,11 +100,11 @@ class Plan(Answer):
         return Wording(self.scenario, plan.sized_for(self.request), plan, self.request.headroom_ppm)
 
     def answer(self, demand: str = "expected") -> list[str]:
-        """Return the answer for one demand in a few sentences."""
+        """Summarise the result for one demand in a few sentences."""
         return self.wording(demand).answer()
 
     def best_scenario(self, demand: str = "expected") -> Scenario:
-        """Return the scenario of the best deployment at a demand, without the headroom.
+        """Return the best deployment for a demand as a scenario, without the headroom.
 
         Raises ValueError if no deployment was found.
         """
@@ -127,11 +127,11 @@ class Plan(Answer):
         return TextTable(heads, rows, 3)
 
     def frames(self) -> dict[str, pl.DataFrame]:
-        """Return the frame `plan`: the best, the next best and the failed deployments.
+        """Return the `plan` frame: the best deployments, the runners-up and the failed ones.
 
-        `rank` is `best`, `second`, `third` or `failed`, and `test` is the last test that it had.
-        A second or third whose `test` is `arithmetic` is untested, and has no `binds_first`.
-        The columns that begin with `usd` are monthly costs at the demand, without the headroom.
+        `rank` is `best`, `second`, `third` or `failed`, and `test` is the last test applied. A
+        runner-up whose `test` is `arithmetic` was not simulated and has no `binds_first`. The `usd`
+        columns are monthly costs at the demand, without the headroom.
         """
         rows = [row for plan in self.demands.values() for row in self._rows(plan)]
         texts = {name: pl.String for name in _TEXTS if any(name in row for row in rows)}
@@ -186,7 +186,7 @@ class Plan(Answer):
         }
 
     def card(self, demand: str = "expected") -> Card:
-        """Return the summary that is printed, and displayed in a notebook."""
+        """Return the summary card shown in the terminal and in notebooks."""
         wording = self.wording(demand)
         options = wording.options() if wording.plan.best else wording.turned_down()
         return Card(
@@ -219,13 +219,13 @@ def is_plan(path: str | Path) -> bool:
 
 
 def open_plan(path: str | Path) -> Plan:
-    """Open a stored plan. The folders of its runs need not be there.
+    """Open a stored plan. Its run folders are not required.
 
     Args:
-        path: The folder that `creto-sim plan` printed, or `Plan.path`.
+        path: The folder printed by `creto-sim plan`, or `Plan.path`.
 
     Raises:
-        RunError: The folder holds no finished plan, or one of its files cannot be read.
+        RunError: The folder contains no finished plan, or one of its files is unreadable.
     """
     from pydantic import TypeAdapter
 

@@ -218,9 +218,9 @@ class Attempt:
 
 @dataclass(frozen=True, slots=True, kw_only=True, repr=False)
 class Worst(Answer):
-    """The cheapest attack that a search found, or with a given stake the most damaging one.
+    """The cheapest attack found or, for a given stake, the most damaging one.
 
-    Its stake is an upper bound on the true price: a cheaper attack may exist.
+    Its stake is an upper bound, because a cheaper attack may exist.
     """
 
     kind = "worst"
@@ -254,22 +254,22 @@ class Worst(Answer):
 
     @property
     def stake(self) -> Share | None:
-        """The share of all stake, from 0 to 1, that reached the goal at full size, or None."""
+        """The share of total stake (0 to 1) that achieved the goal at full size, or None."""
         return Share(self.best.stake) if self.best is not None and self.best.reached else None
 
     @property
     def exit_code(self) -> int:
-        """1 if an attack reached the goal, 0 if none was found, and 3 if that is undecided."""
+        """1 if an attack achieved the goal, 0 if none was found, and 3 if inconclusive."""
         if self.stake is not None:
             return FAILED
         is_unconfirmed = self.best is None and self.candidate is not None
         return INCONCLUSIVE if is_unconfirmed or self.errors or not self.is_complete else MET
 
     def values(self) -> dict[str, Any]:
-        """Return the goal, the stake that reached it, the attack, and the attack's conditions.
+        """Return the goal, the stake that achieved it, the attack and its preconditions.
 
-        The last two are as a scenario states them. `conditions` has the scenario's faults and other
-        events that the attack relies on, and is empty if it needs none.
+        The last two use scenario syntax. `conditions` lists the scenario's faults and other events
+        that the attack relies on, and is empty if there are none.
         """
         return {
             "goal": self.request.goal,
@@ -279,7 +279,7 @@ class Worst(Answer):
         }
 
     def answer(self) -> str:
-        """Return the result in a few sentences, which describe one attack."""
+        """Summarise the result in a few sentences that describe one attack."""
         if self.slowdowns and self.best is None:
             return f"{self._price()} {self._slowest.summary()}"
         return self._price()
@@ -354,7 +354,7 @@ class Worst(Answer):
         )
 
     def frame(self, what: str | None = "curve") -> pl.DataFrame:
-        """Return the frame `curve` (damage over stake), `tried`, `front`, `history` or `rules`."""
+        """Return the frame `curve` (damage vs. stake), `tried`, `front`, `history` or `rules`."""
         return Answer.frame(self, what)
 
     def frames(self) -> dict[str, pl.DataFrame]:
@@ -365,7 +365,7 @@ class Worst(Answer):
         return frames | {"rules": pl.DataFrame([each.row() for each in self.slowdowns])}
 
     def front(self) -> list[Attempt]:
-        """Return the successes at full size that no other undercuts in all parts of its price."""
+        """Return the Pareto front of successful full-size attacks, over all cost components."""
         if self.best is None:
             return []
         found = [each for each in (*self.history, *self.tried) if not each.aims_at_halt]
@@ -380,7 +380,7 @@ class Worst(Answer):
         return [each for place, each in enumerate(points) if each not in points[:place]]
 
     def plot(self, *, ax: Axes | None = None) -> Figure:
-        """Draw the damage over the stake, or the slowdowns if only rules were searched."""
+        """Plot damage against stake, or the slowdowns if only rule-based attacks were searched."""
         from sim.search.worst.plot import BY_NODES, BY_SPAMMERS, BY_STAKE, draw, draw_rules
 
         judged = [each for each in self.tried if not each.aims_at_halt]
@@ -402,7 +402,7 @@ class Worst(Answer):
         return draw(tried, self.frame(), title, caption, price, BY_STAKE, ax=ax)
 
     def card(self) -> Card:
-        """Return the summary that a notebook displays and the command prints."""
+        """Return the summary card shown in the terminal and in notebooks."""
         lines = [("answer", self.answer())]
         shown = self.best or self.candidate
         if shown is not None:

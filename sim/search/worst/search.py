@@ -62,36 +62,36 @@ def worst(
     progress: SearchProgress = True,
     status: Callable[[str], None] | None = None,
 ) -> Worst:
-    """Find the least stake with which an attacker reaches a goal.
+    """Find the minimum stake with which an attacker achieves a goal.
 
-    The known attacks come first, so a short budget gives their price. Attacks are tried on a small
-    copy of the validators, and confirmed at full size. The same call continues a stopped search.
+    Known attacks are tried first, so even a short budget gives their cost. Attacks run on a
+    scaled-down validator set and are confirmed at full size. Repeating the call resumes a search.
 
     Args:
-        scenario: A scenario without a sweep. The search runs its `adversaries` as they are, and
-            tries attacks of your own among them beside the shipped ones.
+        scenario: A scenario without a sweep. The search runs its `adversaries` unchanged, and tries
+            any custom attacks among them alongside the built-in ones.
         goal: "halt", "fork", "censor", "slow", "isolate" or "deny". A halt also slows and denies.
-        stake: A share of all stake, such as "10 %". The search then looks for the most damage.
-        grant: Powers beyond stake: "partition" to cut the network, "seats" for seats at genesis,
-            "corruption" to silence one honest leader at a time, and "dht" for identities in the
-            agents' DHT. "corruption=2s" sets the time that a takeover needs, and "dht=20" the most
-            identities.
-        budget: The wall-clock time after which the search stops.
-        trials: The least number of different attacks to try after the known ones. They are tried
-            eight at a time, and more refine the best. With 0, only attacks made of rules are tried.
-        rules: The most attacks made of rules (`message_rules`) to try, for the goals "halt", "slow"
+        stake: A share of total stake, such as "10 %". The search then maximises damage instead.
+        grant: Extra capabilities: "partition" to partition the network, "seats" for seats at
+            genesis, "corruption" to silence one honest leader at a time, and "dht" for identities
+            in the agents' DHT. "corruption=2s" sets the takeover time, and "dht=20" the maximum
+            number of identities.
+        budget: The wall-clock limit for the search.
+        trials: The minimum number of distinct attacks to try after the known ones, eight at a time.
+            Further trials refine the best. With 0, only rule-based attacks are tried.
+        rules: The maximum number of rule-based attacks (`message_rules`) to try for "halt", "slow"
             and "deny". The default is `trials`, or 200 if that is 0.
-        seed: The seed of the search. The runs take theirs from the scenario.
+        seed: The seed for the search. Runs take their seeds from the scenario.
         seeds: The number of seeds under which an attack must succeed.
-        small: The number of validators of the small network.
-        out: The folder below which the search is stored.
+        small: The number of validators in the scaled-down network.
+        out: The parent folder for the results.
         workers: The number of worker processes, or a `WorkerPool`. The default is one per core, and
-            0 runs everything in this process. The answer does not depend on it.
-        progress: Whether to print a line for each finding, or a function that takes these lines.
-        status: A function that is told how far the search is, such as "tried 16 of 200 attacks".
+            0 runs everything in this process. It does not affect the result.
+        progress: Whether to print a line for each finding, or a callback that receives each line.
+        status: A callback that receives status updates, such as "tried 16 of 200 attacks".
 
     Raises:
-        ValueError: An argument is wrong, or the scenario cannot be searched this way.
+        ValueError: An argument is invalid, or this search does not support the scenario.
         ModuleNotFoundError: Optuna is not installed.
     """
     loaded = scenario_of(scenario)

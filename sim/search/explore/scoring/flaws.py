@@ -192,23 +192,23 @@ def flaws(
     out: str | os.PathLike[str] | None = None,
     progress: SearchProgress | Callable[[Any], object] = None,
 ) -> FlawScore:
-    """Run `explore` on known flaws of consensus protocols, and count those that it finds.
+    """Run `explore` on known consensus protocol flaws, and count how many it finds.
 
     Args:
-        names: The flaws to search for. By default, all in `scenarios/flaws`.
-        budget: The wall-clock limit of each search, such as "30 s". It ends at its first finding.
-        minutes: That limit in minutes, if there is no `budget`.
-        seeds: The number of searches of each flaw, each with the next seed.
-        seed: The first of these seeds.
-        mended: Whether to search the mended protocols instead, where any finding is a false alarm.
-        workers: The cores of each search, as for `sim.explore`.
-        out: A folder in whose subfolder `flaws` the result is stored. The same request then
-            repeats no search that has ended.
-        progress: False shows no progress. A function is called with each search when it has
-            ended, and `str` makes a line of that.
+        names: The flaws to search for. The default is all of `scenarios/flaws`.
+        budget: The wall-clock limit per search, such as "30 s". Each stops at its first finding.
+        minutes: The same limit in minutes, if `budget` is not given.
+        seeds: The number of searches per flaw, with consecutive seeds.
+        seed: The first seed.
+        mended: Whether to search the fixed protocols instead, where any finding is a false alarm.
+        workers: The cores per search, as for `sim.explore`.
+        out: The parent folder for the results, which go in its `flaws` subfolder. Repeating the
+            call reuses finished searches.
+        progress: False to hide progress, or a callback that receives each finished search, which
+            `str` formats as one line.
 
     Raises:
-        ValueError: If a name is unknown, or a number is out of its range.
+        ValueError: A name is unknown, or a number is out of range.
     """
     wrong = {("minutes", "must be above 0"): minutes <= 0, ("seeds", "must be above 0"): seeds < 1}
     wrong["seed", "must not be negative"] = seed < 0

@@ -158,21 +158,21 @@ def mutants(
     out: str | os.PathLike[str] = "results/explore",
     progress: SearchProgress = True,
 ) -> MutationScore:
-    """Put one mistake at a time into a protocol, and count those that `explore` catches.
+    """Mutation-test a protocol: inject one bug at a time and count how many `explore` catches.
 
-    The mistakes are a threshold off by one, a dropped condition, a swapped comparison, and state
-    that a restart forgets. The score says what "no counterexample" is worth for this protocol.
+    The mutations are off-by-one thresholds, dropped conditions, swapped comparisons and state lost
+    on restart. The score shows how far to trust "no counterexample" for this protocol.
 
     Args:
-        protocol: A protocol that is written as rules, in any form that `sim.explore` takes.
-        budget: The CPU time for each mutant. The default is "30 s".
-        seed: The seed of each search.
+        protocol: A rule-based protocol, in any form that `sim.explore` accepts.
+        budget: The CPU time per mutant. The default is "30 s".
+        seed: The seed for each search.
         workers: The number of mutants to search at a time, or a `WorkerPool`. Default: all cores.
-        out: The folder below which the result is stored. No search that has ended is repeated.
-        progress: False shows no progress. A function is called with one line for each mutant.
+        out: The parent folder for the results. Repeating the call reuses finished searches.
+        progress: False to hide progress, or a callback that receives one line per mutant.
 
     Raises:
-        ValueError: An argument is wrong, or the protocol is not written as rules.
+        ValueError: An argument is invalid, or the protocol is not rule-based.
     """
     problems = [("seed", "must not be negative")] if seed < 0 else []
     work = Work(workers, progress, budget or "30 s", problems, counts_cpu=True)

@@ -51,38 +51,38 @@ def price_attacks(
     workers: Workers = 0,
     progress: SearchProgress = False,
 ) -> pl.DataFrame:
-    """Return the least stake with which a known attack reaches each goal.
+    """Return the minimum stake with which a known attack achieves each goal.
 
-    This takes seconds per goal, and suits comparisons of designs. Unlike `sim.worst`, it looks for
-    no new attacks and confirms nothing at full size. Each price is an upper bound. Runs are stored,
-    so the same call continues where it was stopped.
+    This takes seconds per goal, so it suits design comparisons. Unlike `sim.worst`, it neither
+    searches for new attacks nor confirms them at full size. Each stake is an upper bound. Runs are
+    stored, so repeating the call resumes after an interruption.
 
     Args:
-        scenario: A scenario of the main protocol without a sweep. Only its validators run.
-        goals: Some of "halt", "halt unslashed", "fork" (with a partition), "censor", "slow",
-            "isolate" and "frame". The last gets an honest validator slashed for downtime, with
-            `ledger.min_signed: 50 %` unless the scenario has such a rule.
-        small: The number of validators of the copy that is attacked.
+        scenario: A main-protocol scenario without a sweep. Only its validators are simulated.
+        goals: Any of "halt", "halt unslashed", "fork" (with a partition), "censor", "slow",
+            "isolate" and "frame". Framing gets an honest validator slashed for downtime, using
+            `ledger.min_signed: 50 %` unless the scenario has its own rule.
+        small: The number of validators in the scaled-down network under attack.
         seeds: The number of seeds under which an attack must succeed.
-        open_registration: With False, the attacker cannot register and buys the smallest members.
-            Other members may be cheaper for a goal, or reach one that these do not.
-        out: The folder below which the runs are stored.
-        workers: A number of worker processes, or a `WorkerPool`. One attack runs at a time.
-        progress: Whether to print a line for each goal, or a function that takes these lines.
+        open_registration: If False, the attacker cannot register and buys the smallest members
+            instead. Other members may achieve a goal more cheaply, or one that these cannot.
+        out: The parent folder for the runs.
+        workers: The number of worker processes, or a `WorkerPool`. Attacks run one at a time.
+        progress: Whether to print a line for each goal, or a callback that receives each line.
 
     Returns:
-        One row per goal, with shares as fractions of 1. `stake` is the least stake, or null if
+        One row per goal, with shares as fractions of 1. `stake` is the minimum stake, or null if
         every attack failed with half of the stake. Few attacks are tried, so null does not mean
-        safe. `attack` and `identities` say how the goal was reached, `weight` is the attacker's
-        largest voting weight, and `lost` is the share of its stake that was slashed until then.
-        `arithmetic` is the stake that buys the weight which the quorum makes necessary, among all
-        of the scenario's validators. It asks a custom weight rule, and is null under a custom
-        quorum rule. `stake_text` is `stake` as `with_attack`, `sweep` and `worst` take it, such as
-        "4.6 %". `left_out` names the graph of peers if the copy lacks it, and is otherwise null.
-        Attacks on that graph may cost less.
+        safe. `attack` and `identities` describe the attack, `weight` is the attacker's peak voting
+        weight, and `lost` is the share of its stake slashed by the time it succeeded. `arithmetic`
+        is the analytical stake for the weight that the quorum requires, in the full validator set.
+        It respects a custom weight rule, and is null under a custom quorum rule. `stake_text`
+        formats `stake` for `with_attack`, `sweep` and `worst`, such as "4.6 %". `left_out` names
+        the peer graph if the scaled-down network omits it, and is otherwise null. Attacks on that
+        graph may be cheaper.
 
     Raises:
-        ValueError: An argument is wrong, or the scenario cannot be attacked this way.
+        ValueError: An argument is invalid, or these attacks do not support the scenario.
     """
     loaded = scenario_of(scenario)
     names = [goals] if isinstance(goals, str) else goals

@@ -69,32 +69,32 @@ def worst_slowdowns(
     workers: Workers = None,
     progress: SearchProgress = None,
 ) -> pl.DataFrame:
-    """Return the worst slowdown that rules cause in each protocol, for three sizes of attacker.
+    """Return each protocol's worst slowdown under rule-based attacks, for three attacker sizes.
 
-    Each protocol runs on validators that are 50 ms apart, with a view timer of 1 s. The attackers
-    are one validator with 1 % of the stake, one with 10 %, and one or two with the most that the
-    protocol tolerates. `sim.plots.slowdowns` draws the frame. Runs are stored, so the same call
-    continues where it was stopped.
+    Validators are 50 ms apart, with a 1 s view timer. The attacker is one validator with 1 % of the
+    stake, one with 10 %, or one or two with the maximum that the protocol tolerates.
+    `sim.plots.slowdowns` plots the result. Runs are stored, so repeating the call resumes after an
+    interruption.
 
     Args:
-        protocols: Kinds such as "pbft", classes of your own, texts such as "FILE.py:Class", or
-            scenarios, of which only the protocol is used. The default is all shipped protocols.
-        rules: The most attacks made of rules that are tried in each cell.
-        validators: The number of validators. The cost grows with its square.
-        seed: The seed of the search.
-        seeds: The number of further seeds under which an attack must do harm.
-        out: The folder for the runs, and for the scenario of each cell.
-        workers: A number of worker processes, or a `WorkerPool`.
-        progress: Whether to print a line for each finding, or a function that takes these lines.
+        protocols: Kinds such as "pbft", custom classes, strings such as "FILE.py:Class", or
+            scenarios (only their protocol is used). The default is all built-in protocols.
+        rules: The maximum number of rule-based attacks to try per protocol and attacker size.
+        validators: The number of validators. Run time is quadratic in it.
+        seed: The seed for the search.
+        seeds: The number of additional seeds under which an attack must cause harm.
+        out: The folder for the runs and for each row's scenario.
+        workers: The number of worker processes, or a `WorkerPool`.
+        progress: Whether to print a line for each finding, or a callback that receives each line.
 
     Returns:
-        One row for each protocol and size. `slowdown` is the mean wait of honest users as a
-        multiple of `calm_wait_s`, in runs of `run_s`. It is null if none of the `tried` attacks was
-        confirmed. `crash_slowdown` is the same if the attackers crash. `scenario` is the text of a
-        scenario that repeats the attack.
+        One row per protocol and attacker size. `slowdown` is honest users' mean wait as a multiple
+        of `calm_wait_s`, in runs lasting `run_s`, or null if none of the `tried` attacks was
+        confirmed. `crash_slowdown` is the same ratio when the attackers merely crash. `scenario` is
+        the text of a scenario that reproduces the attack.
 
     Raises:
-        ValueError: An argument is wrong, or a protocol commits nothing on this network.
+        ValueError: An argument is invalid, or a protocol commits nothing on this network.
     """
     is_one = isinstance(protocols, str) or not isinstance(protocols, Sequence)
     given: Sequence[Any] = [protocols] if is_one else protocols  # type: ignore[assignment]

@@ -10,18 +10,18 @@ duration: 24 h
 record: {detail: rounds, step: 5 min}
 
 consensus:
-  # At most one block per second (an assumption), which is fewer than in million_agents.
+  # At most one block per second (an assumption), a lower rate than in million_agents.
   min_block_interval: 1 s
   epoch_blocks: 600
-  # The store must hold all blocks that the validators of the lost region miss during the outage.
+  # The store must hold every block that the failed region's validators miss during the outage.
   store_blocks: 640
 
 operations: []
 adversaries: []
 
 agents:
-  # In each region, the peak load equals that of million_agents, and the load at night is a quarter
-  # of it (an assumption).
+  # Each region peaks at the load of million_agents, and drops to a quarter of that at night (an
+  # assumption).
   workload:
     messages:
       arrivals: {kind: diurnal, rate: 0.1375 /s, amplitude: 60 %, peak: 14 h, clock: local}

@@ -25,7 +25,8 @@ agents:
   count: 20000
   placement:
     [aws:us-gov-west-1, aws:us-gov-east-1, az:usgovarizona, az:usgovtexas, az:usgovvirginia]
-  # These are the defaults, from the later crawls of Kad (Steiner et al. 2007, Eurecom RR-07-205).
+  # These are the defaults, taken from the later Kad crawls (Steiner et al. 2007, Eurecom
+  # RR-07-205).
   sessions:
     kind: weibull
     on_shape: 0.61511
@@ -50,7 +51,7 @@ agents:
 
 expect:
   - safety: held
-  # The registry has one replica, which leaves with its node until the hourly republish.
+  # With one replica, a departed node's records are unreachable until the hourly republish.
   - {metric: lookup_success, at_least: 78 %, at_most: 86 %}
   - {metric: records_unreachable, at_least: 1000}
   - {metric: lookup_timeouts, at_least: 1000}

@@ -16,15 +16,15 @@ adversaries: []
 
 agents:
   directory:
-    # With one replica, an agent's record would leave with its node until it is next republished.
+    # With one replica, a departed node's records would be unreachable until the next republish.
     replicas: 3
     # Each offline contact costs 500 ms, and a lookup needs time to try several of them.
     timeout: 5 s
     routing:
       kind: hierarchical
       nodes: {kind: agents}
-      # A node does not know the nodes that joined since it last refreshed its routing tables. With
-      # the hourly refresh of the Kademlia paper, many more lookups would end at the wrong node.
+      # A node is unaware of peers that joined after its last routing table refresh. With the
+      # Kademlia paper's hourly refresh, many more lookups would end at the wrong node.
       refresh: 5 min
 
 expect:

@@ -31,7 +31,7 @@ faults:
   - {kind: clock_skew, nodes: {random: 3}, at: 5 s, rate: 0.8}
   - {kind: crash, nodes: {random: 3}, at: 55 s, until: 75 s}
 
-# One validator may be drawn twice, so attacks on the same messages take turns.
+# A validator may be selected twice, so attacks on the same messages are staggered in time.
 adversaries:
   - {kind: delay_proposals, nodes: {random: 4}, amount: 400 ms, start: 2 s, end: 45 s}
   - {kind: double_vote, nodes: {random: 1}, start: 10 s, end: 12 s}

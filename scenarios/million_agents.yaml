@@ -66,9 +66,9 @@ agents:
     aws:eu-west-2: 2 %
     az:uksouth: 2 %
     az:germanywestcentral: 2 %
-  # The shape and scale of sessions are from the later crawls of Kad (Steiner et al. 2007). Offline
-  # periods are shortened so that nine agents in ten are online. That is an assumption; 85 to 90 %
-  # of IPFS servers were online in 2023.
+  # The session shape and scale come from the later Kad crawls (Steiner et al. 2007). Offline
+  # periods are shortened so that 90 % of agents are online. This is an assumption; 85 to 90 % of
+  # IPFS servers were online in 2023.
   sessions:
     kind: weibull
     on_shape: 0.61511
@@ -110,5 +110,5 @@ expect:
   - {metric: level_downs, at_least: 1}
   - {metric: lost_messages, at_most: 0}
   - {metric: commit_latency_p99, at_most: 10 s}
-  # Only a tenth of the lookups stay within a region. `creto-sim targets` reports on all of them.
+  # Only a tenth of lookups stay within a region. `creto-sim targets` reports on all lookups.
   - {metric: directory_region_latency_p99, at_most: 10 ms}

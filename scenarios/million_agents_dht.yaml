@@ -9,11 +9,11 @@ question: >-
 
 agents:
   directory:
-    # With one replica, an agent's record would leave with its node until it is next republished.
+    # With one replica, a departed node's records would be unreachable until the next republish.
     replicas: 3
     # Each offline contact costs 500 ms, and a lookup needs time to try several of them.
     timeout: 5 s
-    # A node does not know the nodes that joined since it last refreshed its routing tables.
+    # A node is unaware of peers that joined after its last routing table refresh.
     routing: {kind: hierarchical, nodes: {kind: agents}, refresh: 1 min}
 
 expect:

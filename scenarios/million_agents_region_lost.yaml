@@ -9,11 +9,11 @@ duration: 40 s
 adversaries: []
 operations: []
 
-# With one replica, the records that the lost region hosts could not be looked up any more.
+# With one replica, records hosted in the failed region would become unreachable.
 agents:
   directory: {replicas: 3, writes: quorum}
 
-# These options keep the quorum at two thirds, and skip each lost validator once its turn has failed.
+# These options keep the quorum at two thirds, and skip a failed validator after it misses a turn.
 quorum: {adaptive: false}
 consensus: {leader_reputation: {}}
 
@@ -25,7 +25,7 @@ expect:
   - liveness: {commit_within: 15 s}
   - {metric: agents_failed_over, at_least: 130000}
   - {metric: agent_recovery_time, region: aws:us-gov-west-1, at_most: 10 s}
-  # Messages to the region's agents fail too, until these have moved.
+  # Messages to the region's agents also fail until those agents have failed over.
   - {metric: agent_availability, at_least: 94 %}
   - {metric: lost_messages, at_most: 0}
   - {metric: registrations_lost, at_most: 0}

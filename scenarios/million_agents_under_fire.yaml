@@ -16,8 +16,8 @@ agents:
     writes: quorum
     re_home: true
     timeout: 2 s
-    # A gateway that has restarted is unknown to nodes that refreshed their tables while it was
-    # down. With the hourly refresh of the Kademlia paper, many lookups would miss such a gateway.
+    # A restarted gateway is unknown to nodes that refreshed their routing tables while it was down.
+    # With the Kademlia paper's hourly refresh, many lookups would miss it.
     routing: {kind: hierarchical, nodes: {kind: gateways}, refresh: 10 s}
 
 faults:

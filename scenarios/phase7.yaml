@@ -9,9 +9,9 @@ seed: 2026
 duration: 60 s
 record: {detail: blocks, sample: 0.1 %}
 
-# The document gives the numbers of validators and agents, and the rules for weights and the quorum.
-# Those rules are the defaults, as are ML-DSA-87, reputation, stake, batching and alerts.
-# Every other number in this file is our assumption.
+# The design document gives the validator and agent counts, and the weight and quorum rules. Those
+# rules are the defaults, as are ML-DSA-87, reputation, stake, batching and alerts. Every other
+# number in this file is our assumption.
 
 network:
   bandwidth: 10 Gbit/s
@@ -20,7 +20,7 @@ network:
 
 validators:
   count: 150
-  # The document names two clouds. These are all of their regions.
+  # The document names two government clouds. These are all of their regions.
   placement: &regions
     - aws:us-gov-west-1
     - aws:us-gov-east-1
@@ -35,7 +35,7 @@ consensus:
   timer_base: 2 s
   epoch_blocks: 14
 
-# The sessions, the workload and the access links are those of `million_agents`.
+# The sessions, workload and access links match `million_agents`.
 agents:
   count: 1000000
   placement: *regions
@@ -66,10 +66,10 @@ agents:
   directory:
     routing: {kind: hierarchical, nodes: {kind: gateways}}
     replicas: 3
-    # CretoAI's tests of scale expect this rate. The burst admits the agents of a lost region.
+    # CretoAI's scale tests expect this rate. The burst lets a failed region's agents re-register.
     registration_limits: {rate: 10000 /s, burst: 250000}
 
-# Any `compliance` section brings the audit log and access control. This one adds personal data.
+# Any `compliance` section enables the audit log and access control. This one adds personal data.
 compliance:
   services:
     - {name: west, purpose: service, region: aws:us-gov-west-1, rate: 20 /s}
@@ -80,7 +80,7 @@ compliance:
     regions: [aws:us-gov-west-1, aws:us-gov-east-1, az:usgovvirginia]
     requests: {withdrawal: 0.1 /s, erasure: 0.1 /s, export: 0.1 /s}
 
-# Any `clouds` section brings encryption keys and audit trails. The standby replicates each region.
+# Any `clouds` section enables encryption keys and audit trails. The standby replicates each region.
 clouds:
   recovery: {standby: warm}
   backups: {keep: 1 d}

@@ -22,7 +22,7 @@ agents:
   placement: [aws:us-gov-west-1, aws:us-gov-east-1]
   workload:
     messages: {arrivals: {kind: poisson, rate: 0.042 /s}}
-  # Each gateway can check 5,000 requests per second, and is sent 3,500.
+  # Each gateway can check 5,000 requests per second, and receives 3,500.
   ingress: {servers: 4, service: 800 us}
   retries: {timeout: 2 s, backoff: 2, limit: 3}
 

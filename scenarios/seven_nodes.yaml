@@ -5,8 +5,8 @@ question: >-
   Do seven validators keep committing while two are down, the most that (n - 1) / 3 allows? A quorum
   of 67 % needs five of the seven votes, and a quorum of 75 % needs six. Without the liveness guard,
   the missed votes would raise the quorum to 75 % and stop the chain.
-# The liveness guard looks only at past epochs. With seeds at which an epoch ends between the two
-# crashes, the quorum can rise to 75 %, and the chain then stalls until the validators restart.
+# The liveness guard considers only past epochs. Under seeds where an epoch ends between the two
+# crashes, the quorum can rise to 75 %, which stalls the chain until the validators restart.
 seed: 2
 duration: 60 s
 

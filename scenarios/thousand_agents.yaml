@@ -68,9 +68,8 @@ agents:
   access:
     - {share: 80 %, delay: 5 ms, spread: 15 ms}
     - {share: 20 %, delay: 30 ms, spread: 90 ms, loss: 0.5 %}
-  # The remaining lease times are uniform at the start, and an agent renews every 20 s on average.
-  # So 3 % of the leases expire within the minute: (1 - exp(-3)) / (0.05 x 600). With leases of 2
-  # min, 16 % would.
+  # Remaining lease times start out uniform, and agents renew every 20 s on average, so 3 % of
+  # leases expire within the minute: (1 - exp(-3)) / (0.05 x 600). With 2-minute leases, 16 % would.
   directory: {lease: 10 min, registered: 95 %}
   compression: {messages: 45 %}
 

@@ -8,8 +8,8 @@ question: >-
   34 %) cannot break safety. It is accused within two seconds of the heal, and the rollout aborts.
   If all four (40 %) are upgraded at once, both sides commit conflicting blocks before the rollout
   aborts.
-# The bug is detected only when both processes sign in the same view, which depends on the order of
-# leaders. With most other seeds, the canary is not caught in time.
+# The bug is detected only when both processes sign in the same view, which depends on the leader
+# order. With most other seeds, the canary is not caught in time.
 seed: 20
 duration: 16 s
 

@@ -5,7 +5,7 @@ question: >-
   us-gov-west-1 is lost with half of the validators, whose state is streamed to standby machines
   elsewhere. Does the chain resume within 30 minutes, and are less than 15 minutes of data lost? A
   run shows only the stall; `creto-sim recovery` estimates both values.
-# The time of a failover is random, so the chain resumes in time after most losses, but not all.
+# Failover time is random, so the chain meets its RTO after most outages, but not all.
 seed: 7
 duration: 20 s
 record: {detail: rounds}

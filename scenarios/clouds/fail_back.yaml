@@ -5,7 +5,7 @@ question: >-
   us-gov-west-1 is down for 20 minutes, and its validators fail over to Azure. When the region
   returns, they move back one at a time. Does the chain keep committing during the failback, and is
   any commit lost?
-# The validators move back one at a time, so the chain keeps committing and no commit is lost.
+# Validators fail back one at a time, so the chain keeps committing and no commit is lost.
 seed: 7
 duration: 35 min
 record: {detail: rounds}

@@ -6,8 +6,8 @@ question: >-
   second per account and region. For eight seconds, agents send four times their usual load, while
   other workloads of the account leave only 8 signatures per second in each region. What happens to
   the block rate and the transaction latency?
-# Every quorum needs votes that the key service signs, so the block rate falls and transactions wait
-# longer while the service is throttled.
+# Every quorum needs votes signed by the key service, so throttling lowers the block rate and raises
+# transaction latency.
 seed: 3
 duration: 30 s
 
@@ -36,8 +36,8 @@ faults:
   - {kind: kms_throttle, nodes: {provider: aws}, at: 10 s, until: 18 s, quota: 8 /s, burst: 8,
      per: region}
 
-# At 8 signatures per second, the seven votes of a region take 0.9 s per block. Without throttling,
-# KMS answers in 50 ms.
+# At 8 signatures per second, a region's seven votes take 0.9 s per block. Without throttling, KMS
+# responds in 50 ms.
 expect:
   - safety: held
   - liveness: {commit_within: 10 s}

@@ -5,8 +5,7 @@ question: >-
   us-gov-west-1 is lost permanently with two fifths of the validators, and the others are not a
   quorum. Does the chain resume within 30 minutes, from replicas that are less than 15 minutes old,
   and without any validator contradicting what it signed before?
-# With a warm standby at Azure, both targets are met, and no validator contradicts its earlier
-# votes.
+# With a warm standby in Azure, both targets are met and no validator contradicts its earlier votes.
 seed: 7
 duration: 30 min
 record: {detail: rounds}

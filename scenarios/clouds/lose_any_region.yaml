@@ -6,15 +6,14 @@ question: >-
   Each of 14 runs takes down one region of million_agents, with the number of agents reduced to
   10,000. Do the remaining validators keep committing in every case, does safety hold, and do the
   region's agents fail over?
-# The other regions are always a quorum, and the agents of the lost region fail over. Their
-# availability is not expected, since it depends on how many lost validators are drawn as leaders.
+# The other regions always form a quorum, and the failed region's agents fail over. Their
+# availability is not checked, because it depends on how many failed validators are chosen to lead.
 duration: 30 s
 record: {detail: rounds}
 adversaries: []
 operations: []
 
-# With the timer backoff of million_agents, several lost leaders in a row would stall the chain for
-# a long time.
+# With the timer backoff of million_agents, consecutive failed leaders would cause a long stall.
 consensus: {timer_backoff: 1}
 
 agents:
@@ -46,5 +45,5 @@ expect:
   - safety: held
   - liveness: {commit_within: 15 s}
   - {metric: blocks_committed, at_least: 20}
-  - {metric: agents_stranded, at_most: 10}   # an agent that has just come online may not have moved yet
+  - {metric: agents_stranded, at_most: 10}   # an agent that just came online may not have failed over yet
   - {metric: lost_messages, at_most: 0}

@@ -26,7 +26,7 @@ clouds:
     - {kind: validators, from: [az], to: [az]}
     - {kind: agents}
 
-# A certificate needs five of seven votes. A leader at Azure can receive that many, but its blocks
+# A certificate needs five of seven votes. A leader in Azure can receive that many, but its blocks
 # reach only four validators.
 expect:
   - safety: held

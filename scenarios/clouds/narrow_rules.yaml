@@ -5,7 +5,7 @@ question: >-
   Ten validators run in four regions of two government clouds, each region with its own address
   range. By mistake, the firewall rules do not let usgovtexas send to us-gov-east-1. Does the chain
   keep committing?
-# The chain continues, because only one of the twelve links between the regions is blocked.
+# The chain continues, because only one of the twelve inter-region links is blocked.
 seed: 1
 duration: 20 s
 record: {detail: blocks}

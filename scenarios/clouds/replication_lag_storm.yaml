@@ -5,7 +5,7 @@ question: >-
   Each region writes 4 Gbit/s for 24 minutes, and its replication tunnel carries 1.25 Gbit/s.
   us-gov-west-1 is lost at the end of the peak. How old is its replica at Azure, and is the target
   of 15 minutes met? With two tunnels (`--set "clouds.recovery.stream=2.5 Gbit/s"`), it is.
-# The replica falls behind by 24 min x (1 - 1.25 / 4) = 16.5 min, which misses the target.
+# Replication lag reaches 24 min x (1 - 1.25 / 4) = 16.5 min, which misses the RPO target.
 seed: 7
 duration: 30 min
 record: {detail: rounds}

@@ -6,8 +6,8 @@ question: >-
   failover automation on each side considers the other side lost. Does either side commit alone or
   start second copies of the other side's validators, and is there a single chain after the
   partition heals?
-# Neither side commits or starts copies of the other's validators, and there is one chain after the
-# partition heals.
+# Neither side commits or promotes standbys for the other's validators, so there is a single chain
+# after the partition heals.
 seed: 7
 duration: 12 min
 record: {detail: rounds}

@@ -6,8 +6,8 @@ question: >-
   us-gov-east-1 restarts, and a minute later the whole region is lost for ten minutes. Up to what
   time is the region's delivered audit trail complete, and which records arrive only after the
   region returns?
-# The delivered trail is complete only up to some minutes before the loss, although single records
-# are more recent. The rest arrives when the region returns.
+# The delivered trail is complete only up to a few minutes before the outage, although some later
+# records get through. The rest arrives when the region recovers.
 seed: 4
 duration: 40 min
 record: {detail: rounds}
@@ -32,7 +32,7 @@ faults:
   - {kind: crash, nodes: {ids: [5]}, at: 24 min, until: 1470 s}
   - {kind: region_outage, regions: [aws:us-gov-east-1], at: 25 min, until: 35 min}
 
-# This scenario commits a block every five seconds on purpose. The alert rules assume faster chains.
+# The alert rules assume a faster chain than this scenario's deliberate five-second block interval.
 alerts: {enabled: false}
 
 expect:

@@ -15,7 +15,7 @@ validators:
   count: 4
   placement: {aws:us-gov-west-1: 2, az:usgovvirginia: 2}
 
-# With one block per five minutes, three days are simulated in a few minutes.
+# At one block every five minutes, three days take only a few minutes to simulate.
 consensus:
   timer_base: 15 min
   timer_max: 1 h

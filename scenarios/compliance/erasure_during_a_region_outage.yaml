@@ -39,5 +39,5 @@ expect:
   - liveness: {commit_within: 10 s}
   - {metric: erasures_done, at_least: 20}
   - {metric: rows_left, at_most: 0}
-  # The slowest erasure is requested just after the region fails and completes after it returns.
+  # The slowest erasure is requested just after the region fails and completes after it recovers.
   - {metric: erasure_max, at_least: 12 s, at_most: 17 s}

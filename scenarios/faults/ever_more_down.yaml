@@ -5,7 +5,7 @@ question: >-
   One to five of ten validators crash permanently. How do throughput and latency change? Expected:
   both get worse with each crash, and with four or more crashes the chain stops. Safety holds
   throughout.
-# `creto-sim report` plots throughput and latency over the points of the sweep.
+# `creto-sim report` plots throughput and latency across the sweep.
 duration: 10 s
 
 network: {bandwidth: 1 Gbit/s}

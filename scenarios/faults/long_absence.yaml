@@ -27,7 +27,7 @@ faults:
 
 expect:
   - safety: held
-  # The pause after the second crash depends on the order of the leaders, and is mostly below 1 s.
+  # The pause after the second crash depends on the leader order, and is usually under 1 s.
   - liveness: {commit_within: 4 s}
   - {metric: validators_rejoined, at_least: 1}
   - {metric: rejoin_time, at_least: 1600 ms, at_most: 2 s}

@@ -5,10 +5,10 @@ protocol: {kind: concord_invalid.py:Flawed}
 lockstep:
   byzantine: [0]
   script:
-    # At height 3, everybody prepares the block of view 1, but only 2 commits it, and is then cut off.
+    # At height 3, all validators prepare the view-1 block, but only 2 commits it and is then cut off.
     - {phase: Commit, view: 1, height: 3, to: [0, 1, 3], does: drop}
     - {from: [2], round: {from: 10, to: 49}, does: drop}
-    # 0 reports a real certificate of the same view but of another height. It comes first, and hides the others.
+    # Validator 0 reports a genuine certificate from the same view but a different height. It comes first and masks the others.
     - {phase: ViewChange, view: 2, height: 3, from: [0], does: replace, value: Prepare certificate of view 1 at height 1}
     # It then votes for whatever the leader proposes.
     - {phase: Prepare, view: 2, height: 3, from: [0], does: drop}

@@ -4,7 +4,7 @@ question: Is the leader's commit index enough to commit an entry?
 protocol: {kind: copycat_commit.py:Flawed}
 lockstep:
   script:
-    # Term 1: leader 1 stores entry A alone.
+    # Term 1: only leader 1 stores entry A.
     - {phase: Append, view: 1, does: drop}
-    # Term 2: leader 2 commits entry B at the same index. 1 hears of the commit, but keeps A in its log.
+    # Term 2: leader 2 commits entry B at the same index. Validator 1 learns of the commit but keeps A in its log.
     - {phase: Append, view: 2, to: [1], does: drop}

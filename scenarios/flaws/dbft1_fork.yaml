@@ -4,8 +4,8 @@ question: Can lost messages alone make two blocks final?
 protocol: {kind: dbft1_fork.py:Flawed}
 lockstep:
   script:
-    # The block of view 1 does not reach 3, which would otherwise repeat it as the next leader.
+    # The view-1 block does not reach validator 3, which would otherwise re-propose it as next leader.
     - {phase: Proposal, view: 1, height: 1, to: [3], does: drop}
-    # Only 1 sees the quorum for that block, and is then cut off.
+    # Only validator 1 sees the quorum for that block, and is then cut off.
     - {phase: Prepare, view: 1, height: 1, to: [0, 2, 3], does: drop}
     - {from: [1], round: {from: 3, to: 49}, does: drop}

@@ -4,6 +4,6 @@ question: Does the chain go on if validators that have committed stay in their v
 protocol: {kind: dbft2_lock.py:Flawed}
 lockstep:
   script:
-    # Only 1 sends a commit in view 1, and only 2 in view 2. The other two are no quorum.
+    # Only validator 1 sends a commit in view 1, and only 2 in view 2. The other two cannot form a quorum.
     - {phase: Prepare, view: 1, height: 1, to: [0, 2, 3], does: drop}
     - {phase: Prepare, view: 2, height: 1, to: [0, 1, 3], does: drop}

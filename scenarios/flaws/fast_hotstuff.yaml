@@ -4,13 +4,13 @@ question: Is a block final once its child of any later view is certified?
 protocol: {kind: fast_hotstuff.py:Flawed}
 lockstep:
   script:
-    # 2 certifies block A of view 1, and nobody hears of it. View 3 starts again from genesis, with block B.
+    # Validator 2 certifies block A in view 1, but nobody else learns of it. View 3 restarts from genesis with block B.
     - {phase: Proposal, view: 2, does: drop}
     - {phase: NewView, view: 3, from: [2], does: drop}
-    # 0 certifies B, and nobody hears of that either. View 5 extends A.
+    # Validator 0 certifies B, again unseen by the others. View 5 extends A.
     - {phase: Proposal, view: 4, does: drop}
     - {phase: NewView, view: 5, from: [0], does: drop}
-    # 2 certifies that child and commits A. It is not heard, and view 7 extends B, which outranks A.
+    # Validator 2 certifies that child and commits A. Its messages are lost, so view 7 extends B, which outranks A.
     - {phase: Proposal, view: 6, does: drop}
     - {phase: NewView, view: 7, from: [2], does: drop}
     # Each certificate stays hidden while it matters.

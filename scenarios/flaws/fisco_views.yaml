@@ -5,9 +5,8 @@ protocol: {kind: fisco_views.py:Flawed}
 lockstep:
   byzantine: [0]
   script:
-    # No message of an honest validator is lost or late.
-    # 0 asks for a view that it leads and for the next one, so everybody joins the first. There it stays silent.
-    # It does the same again before the timer of that view ends.
+    # No honest message is lost or delayed. Validator 0 requests a view that it leads and the one after, so everyone joins the
+    # first. It then stays silent, and repeats the attack before that view times out.
     - {phase: ViewChange, view: [7, 8], height: 1, from: [0], round: 1, does: send, value: none}
     - {phase: ViewChange, view: [11, 12], height: 1, from: [0], round: 13, does: send, value: none}
     - {phase: ViewChange, view: [15, 16], height: 1, from: [0], round: 25, does: send, value: none}

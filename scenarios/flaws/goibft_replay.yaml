@@ -7,10 +7,10 @@ lockstep:
   script:
     # View 1 has no block, so the view changes for view 2 report nothing.
     - {phase: Order, view: 1, height: 1, does: drop}
-    # View 2: everybody accepts block A, but only 1 commits it, and is then cut off.
+    # View 2: all validators accept block A, but only 1 commits it and is then cut off.
     - {phase: [FastAccept, Commit], view: 2, height: 1, to: [0, 2, 3], does: drop}
     - {from: [1], round: {from: 8, to: 49}, does: drop}
-    # View 3: leader 0 shows the view changes for view 2 again, proposes block B and votes for it.
+    # View 3: leader 0 replays the view changes for view 2, proposes block B and votes for it.
     - phase: NewView
       view: 3
       height: 1

@@ -5,5 +5,5 @@ protocol: {kind: hotstuff_parent.py:Flawed}
 lockstep:
   byzantine: [0]
   script:
-    # Leader 0 shows the true certificate of view 3, which makes the block of view 2 final. Its block skips that one.
+    # Leader 0 presents the genuine view-3 certificate, which finalises the view-2 block, but proposes a block that skips it.
     - {phase: Proposal, view: 4, from: [0], does: replace, value: new block on view 1, proof: [Vote certificate of view 3]}

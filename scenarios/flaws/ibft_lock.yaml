@@ -6,8 +6,8 @@ faults:
   - {kind: crash, nodes: {ids: [0]}, at: 850 ms}
 lockstep:
   script:
-    # Only 1 locks on the block of view 1, and its view change is lost.
+    # Only validator 1 locks on the view-1 block, and its view change is lost.
     - {phase: Prepare, view: 1, height: 1, to: [0, 2, 3], does: drop}
     - {phase: ViewChange, view: 2, height: 1, from: [1], does: drop}
-    # Only 2 locks on the block of view 2. Then 0 crashes.
+    # Only validator 2 locks on the view-2 block. Then 0 crashes.
     - {phase: Prepare, view: 2, height: 1, to: [0, 1, 3], does: drop}

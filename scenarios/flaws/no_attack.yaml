@@ -1,6 +1,6 @@
-# The other scenarios of this folder extend this one. A message takes one round, and the first timer three.
-# Validator v mod 4 leads view v, or (h + v) mod 4 in protocols that number the views of each height h from 1.
-# Rules without a `round` end before round 50, and from then on the chain must commit.
+# The other scenarios in this folder extend this one. A message takes one round, and the first timer three. View v is led by
+# validator v mod 4, or (h + v) mod 4 in protocols that restart at view 1 for each height h. Rules without a `round` end before
+# round 50, after which the chain must commit.
 schema: creto-sim/1
 title: Four validators in lockstep, without an attack
 question: Does the protocol on which several flaws are built commit when nothing goes wrong?

@@ -4,9 +4,9 @@ question: May a validator finalize a block that was notarized after its timer ex
 protocol: {kind: simplex_finalize.py:Flawed}
 lockstep:
   script:
-    # The votes of view 1 arrive late, and never at 2. Everybody has voted to skip by then.
+    # The view-1 votes arrive after everyone has voted to skip, and never reach validator 2.
     - {phase: [Vote, Finalize], view: 1, to: [2], does: drop}
     - {phase: Vote, view: 1, does: delay, rounds: 2}
     - {phase: Skip, view: 1, does: delay, rounds: 1}
-    # Only 1 sees the block finalized. Leader 2 knows only that view 1 was skipped, and builds on genesis.
+    # Only validator 1 sees the block finalised. Leader 2 knows only that view 1 was skipped, so it builds on genesis.
     - {phase: Finalize, view: 1, to: [0, 3], does: drop}

@@ -7,9 +7,9 @@ faults:
 lockstep:
   leaders: [3, 1, 2, 3]
   script:
-    # 0, 1 and 2 lock on the block of round 1, but 3 sees no polka. Only 1 commits it, and is then cut off.
+    # Validators 0, 1 and 2 lock on the round-1 block, but 3 sees no polka. Only 1 commits it, and is then cut off.
     - {phase: [Proposal, Precommit], view: 1, height: 1, to: [3], does: drop}
     - {phase: Prevote, view: 1, height: 1, from: [2], to: [3], does: drop}
     - {phase: Precommit, view: 1, height: 1, from: [1], does: drop}
     - {from: [1], round: {from: 4, to: 49}, does: drop}
-    # 0 and 2 restart. Then 3 proposes a new block in round 3.
+    # Validators 0 and 2 restart. Then 3 proposes a new block in round 3.

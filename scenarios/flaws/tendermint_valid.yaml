@@ -6,8 +6,8 @@ consensus: {timer_backoff: 1}  # With equal timers, the attack has the same timi
 lockstep:
   byzantine: [2]
   script:
-    # No message of an honest validator is lost or late.
-    # Round 1: 2 proposes, but not to 0, and completes the polka only for 1, just before its timer ends.
+    # No honest message is lost or delayed. In round 1, validator 2 proposes to everyone but 0, and completes the polka only for
+    # 1, just before its timer expires.
     - {phase: Proposal, view: 1, height: 1, from: [2], to: [1, 3], does: deliver}
     - {phase: Prevote, view: 1, height: 1, from: [2], to: [1], does: delay, rounds: 6}
     # Each later proposer gets two honest prevotes, and the third from 2 at the last moment.

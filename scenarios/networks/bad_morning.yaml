@@ -1,9 +1,9 @@
-# An invented hour, replayed at two minutes per simulated second.
+# A synthetic hour, replayed at two minutes per simulated second.
 schema: creto-sim/1
 extends: measured.yaml
 title: A peak of load and two incidents
 question: Does the chain recover when a region is cut off and a validator crashes during the peak?
-# The chain stalls while three of the seven validators are away, and then catches up.
+# The chain stalls while three of the seven validators are unavailable, then catches up.
 duration: 30 s
 clients:
   arrivals: {kind: table, file: bad_morning_load.csv, speed: 120}

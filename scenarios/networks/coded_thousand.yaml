@@ -5,7 +5,7 @@ question: >-
   A certificate of 1,000 validators has 3.1 MB, and a leader would need 5 s to send it to all of
   them. How fast is the chain if blocks travel as 64 chunks, of which any 32 rebuild them? All
   delays are equal, so that the answer can be checked by hand.
-# This network is large, so its run takes much longer than the others in this folder.
+# This large network takes much longer to simulate than the others in this folder.
 seed: 1
 duration: 10 s
 

@@ -5,8 +5,8 @@ question: >-
   Does the chain go on when the hoster of 30 % of the stake shuts its validators down? Expected: it
   does, because 70 % of the weight is left for a quorum of 67 %, but views with a lost leader time
   out. The validators and their hosters are invented.
-# `creto-sim resilience networks/hosted` shows that the loss of two hosters, or of one client, halts
-# the chain.
+# `creto-sim resilience networks/hosted` shows that losing two hosting providers, or one client
+# implementation, halts the chain.
 seed: 1
 duration: 30 s
 

@@ -1,7 +1,7 @@
 schema: creto-sim/1
 title: Seven validators on a table of latencies
 question: How long does a block take on our own round-trip times?
-# `creto-sim check` says which pairs of places the table lacks.
+# `creto-sim check` lists the location pairs missing from the table.
 duration: 5 s
 network:
   delays: {kind: table, file: measured_rtt.csv}

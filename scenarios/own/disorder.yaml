@@ -4,7 +4,7 @@ title: Simplex under a user-defined attack and fault
 question: >-
   Two of four Simplex validators delay their finalize messages, and another one has a slow CPU and
   slow links for two seconds. Are views lost, or does only the latency rise?
-# The late finalize messages add latency, but no view is lost.
+# The late finalize messages add latency, but no view fails.
 duration: 6 s
 
 protocol: {kind: simplex}

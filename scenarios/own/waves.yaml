@@ -4,7 +4,7 @@ title: A DAG-based protocol under load and a crash
 question: >-
   Does a DAG-based protocol, in which every validator proposes a block in every round, commit all
   transactions when one of four validators crashes and restarts?
-# The transactions of the crashed validator are committed after it restarts.
+# The crashed validator's transactions are committed after it restarts.
 duration: 8 s
 
 protocol: {kind: waves.py:Waves}

@@ -7,7 +7,8 @@ question: >-
 seed: 1
 duration: 3 s
 
-# The artifact's cars name all waiting batches. Below the knee, this size holds them all.
+# In the authors' artifact, a car references all pending batches. Below the knee, this size fits
+# them all.
 protocol: {kind: autobahn, optimistic_tips: true, car_size: 4 MB}
 network:
   bandwidth: 10 Gbit/s

@@ -15,6 +15,6 @@ network:
 validators:
   count: 4
   placement: [gcp:us-east1, columbus, gcp:us-west1, las-vegas]
-# This is 500 B of digests.
+# Equivalent to 500 B of digests.
 consensus: {max_block_refs: 15}
 clients: {rate: 100000 /s}

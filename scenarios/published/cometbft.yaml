@@ -8,7 +8,7 @@ seed: 1
 duration: 14 s
 
 protocol: {kind: tendermint, commit_wait: 1 s}
-# The flow limit is CometBFT's send_rate. The report states no bandwidth; this one is never reached.
+# The flow limit is CometBFT's send_rate. The report gives no bandwidth; this one is never reached.
 network: {bandwidth: 10 Gbit/s, flow_limit: 40.96 Mbit/s}
 signatures: {kind: ed25519}
 validators: {count: 40, placement: [aws:us-east-1]}

@@ -17,7 +17,7 @@ consensus:
   timer_base: 5 s
   timer_backoff: 1
   leader: shuffled
-  # This is 1,000 B of digests.
+  # Equivalent to 1,000 B of digests.
   max_block_refs: 31
 clients:
   rate: 50000 /s

@@ -9,6 +9,6 @@ question: >-
 # The limit of 10,000 B of digests per block (50,000 B with 20 validators) is never reached.
 consensus: {max_block_refs: 312}
 clients:
-  # The authors asked for 500 /s, but their clients round each of 20 bursts per second down.
+  # The authors configured 500 /s, but their clients round down each of the 20 bursts per second.
   rate: 400 /s
   batches: {size: 600 B}

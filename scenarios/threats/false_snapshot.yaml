@@ -6,8 +6,8 @@ question: >-
   answer its requests for a snapshot with false chunks. Can they give it a false state, or keep it
   out? Expected: no. It rejects one chunk from each, fetches the snapshot from the others, and
   votes again.
-# The validator trusts a snapshot on the word of 2q - 1 of the weight, where q is the quorum.
-# Attackers with that much weight could give it a false one.
+# The validator trusts a snapshot vouched for by 2q - 1 of the weight, where q is the quorum.
+# Attackers with that much weight could feed it a false one.
 seed: 1
 duration: 7 s
 

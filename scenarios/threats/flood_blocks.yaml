@@ -23,7 +23,7 @@ adversaries:
 
 expect:
   - safety: held
-  # A flood costs two views. It costs four in a row (3.6 s) if the attacker leads twice within three
+  # A flood costs two views, or four in a row (3.6 s) if the attacker leads twice within three
   # views.
   - liveness: {commit_within: 5 s}
   - {metric: offenders_punished, at_least: 1}

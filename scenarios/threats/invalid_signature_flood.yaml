@@ -5,8 +5,8 @@ question: >-
   One of seven validators sends 20,000 forged ML-DSA-87 votes per second, and the receivers must
   verify each before they can reject it. What does that cost? Expected: views time out during the
   flood, no forged vote counts, and the chain recovers when the flood ends.
-# One sender cannot stop the chain, because it gets at most half of a victim's CPU time. Only the
-# views that need the attacker time out, because the flood fills its own uplink.
+# One sender cannot stop the chain, because it gets at most half of a victim's CPU time. The flood
+# saturates the attacker's own uplink, so only the views that depend on the attacker time out.
 seed: 1
 duration: 10 s
 

@@ -7,7 +7,7 @@ question: >-
   the chain that it receives first, so one honest node commits blocks that conflict with the
   network's. The attackers have no stake left to slash. A new node needs a trusted checkpoint.
 # With this seed, the node later sees both chains and accuses their signers. With many other seeds
-# it never does, and the run also reports a violation of accountability.
+# it never does, and the run also reports an accountability violation.
 seed: 4
 duration: 12 s
 

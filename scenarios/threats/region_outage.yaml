@@ -34,6 +34,6 @@ expect:
   - {metric: lost_messages, at_most: 0}
   - {metric: retries, at_least: 10}
   - {metric: agents_failed_over, at_least: 150}
-  # The registry has one replica, so messages to some agents fail until the region is back and the
-  # gateways' caches have caught up. With three replicas, service is back within the three seconds.
+  # With one registry replica, messages to some agents fail until the region recovers and gateway
+  # caches catch up. With three replicas, service resumes within the three seconds.
   - {metric: agent_recovery_time, at_most: 8 s}

@@ -6,7 +6,7 @@ question: >-
   honestly while four others are down and lose reputation and uptime. When the others are back and
   an attacker's reputation has reached 58 %, the attackers fall silent. Expected: yes. Their silence
   halts the chain, which would tolerate four silent validators of equal weight.
-# The margin is small, so the chain halts only with some seeds.
+# The attackers barely have enough weight, so the chain halts only with some seeds.
 seed: 5
 duration: 15 s
 

@@ -1,0 +1,58 @@
+# yaml-language-server: $schema=../../sim/scenario/schema.json
+extends: ../phase7.yaml
+title: The recommended design
+question: >-
+  Does Phase 7 still serve a million agents with our recommended changes? They let it survive a
+  region outage and resist the known attacks. Expected: 99 % of the requests are served within
+  5 seconds. `creto-sim targets designs/recommended` checks all targets.
+
+# 1. Vote by stake alone, so that Sybil identities gain no voting power.
+weights: {stake: 100 %, reputation: 0 %, uptime: 0 %}
+
+# 2. Fix the quorum at 67 %. An outage or an attacker can raise the adaptive one out of reach.
+quorum: {adaptive: false}
+
+# 3. Bound the validator set. A third of the stake buys 340 seats, so fewer than 500 would let an
+#    attacker push honest stake out of the vote.
+ledger:
+  min_stake: 250000
+  max_seats: 500
+  # These two matter only if you slash for downtime, which attackers can frame others for.
+  downtime_epochs: 20
+  max_downtime_loss: 1 %
+
+consensus:
+  # 4. Skip failed leaders, and limit the delay that a late one can cause.
+  leader_reputation: {}
+  timer_base: 750 ms
+  timer_backoff: 1.1
+  min_block_interval: 120 ms
+  # 5. Keep the last leader of an epoch from choosing the next leaders.
+  leader_seed: vrf
+  # 6. Contain floods and padded blocks.
+  fair_queueing: {members_first: true}
+  shut_out: 10 s
+  max_block_operations: 32
+  max_block_attendance: 500
+  # Jailed validators rejoin, so that their weight does not pass to an attacker permanently.
+  ask_to_return: true
+network: {sending: by_stake}
+
+agents:
+  # 7. Limit spam, per agent and per gateway.
+  admission: {per_agent: {}, transactions: {}}
+  # 8. Propose only batches that are certified as available. BLS is not post-quantum.
+  batch_certificates: {signatures: {kind: bls}}
+  # 9. Send each batch once to each region, which cuts the traffic between the clouds.
+  transaction_relays: {}
+  directory:
+    # 10. Keep replicas in every region's ring of the hierarchical DHT, so that lookups stay local.
+    routing: {replicas_per_region: 3}
+    # 11. Write without a quorum. A tenth of the records have two of their three global replicas in
+    #     any given region, and their agents could not fail over while it is partitioned.
+    writes: one
+  # Agents return to their own region once it has recovered.
+  failover: {failback: 1 min}
+
+validators:
+  machine: {aws: aws:m6i.8xlarge, az: az:Standard_D32s_v5}

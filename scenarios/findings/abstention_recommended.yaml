@@ -1,0 +1,12 @@
+# yaml-language-server: $schema=../../sim/scenario/schema.json
+extends: ../designs/recommended.yaml
+title: 30 % of the stake is silent, on the recommended design
+question: >-
+  288 identities send nothing. This is the control for `squeeze_recommended`. Does the chain
+  continue? Expected: yes.
+duration: 60 s
+adversaries:
+  - {kind: silent, nodes: {stake: 30 %, identities: 288}}
+expect:
+  - safety: held
+  - {metric: longest_commit_gap, at_most: 30 s}

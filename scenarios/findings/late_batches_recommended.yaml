@@ -1,0 +1,25 @@
+# yaml-language-server: $schema=../../sim/scenario/schema.json
+extends: ../designs/recommended.yaml
+title: One gateway sends its batches late, on the recommended design
+question: >-
+  The smallest validator holds back its batches from 60 others. Does the chain stall? Expected: no,
+  because leaders propose only certified batches.
+duration: 12 s
+
+adversaries:
+  - kind: message_rules
+    nodes: {ids: [96]}
+    start: 1 s
+    rules:
+      - message: batch
+        action: delay
+        amount: 600 s
+        to:
+          ids: [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22,
+            23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40,
+            41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 57, 58,
+            59]
+
+expect:
+  - safety: held
+  - {metric: transactions_served_in_time, at_least: 99 %}

@@ -1,0 +1,21 @@
+# yaml-language-server: $schema=../../sim/scenario/schema.json
+extends: ../designs/recommended.yaml
+title: Gateways withhold batches and proposals, on the recommended design
+question: >-
+  The 70 smallest validators forward no batches and withhold their proposals. Are half of all
+  transactions late? Expected: no. The attacker must own these validators from the start, because
+  newcomers serve no agents.
+duration: 20 s
+
+adversaries:
+  - kind: message_rules
+    nodes:
+      ids: [1, 5, 7, 8, 9, 12, 13, 15, 17, 18, 20, 21, 25, 26, 28, 35, 37, 38, 42, 44, 46, 47,
+        51, 54, 55, 66, 67, 69, 70, 71, 73, 74, 81, 82, 84, 85, 90, 91, 92, 93, 95,
+        96, 98, 99, 101, 102, 104, 108, 111, 112, 113, 115, 117, 118, 119, 121, 122,
+        123, 124, 126, 128, 129, 141, 143, 144, 145, 146, 147, 148, 149]
+    rules: [{message: batch, action: drop}, {message: proposals, action: drop}]
+
+expect:
+  - safety: held
+  - {metric: transactions_served_in_time, at_least: 50 %}

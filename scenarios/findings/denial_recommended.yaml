@@ -1,15 +1,12 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/recommended.yaml
-title: 25 % of the stake spoils honest turns under load, on the recommended design
+title: 33.1 % of the stake denies transactions by a halt, on the recommended design
 question: >-
-  The attacker of `spoiled_turns_recommended` takes 224 seats. Are half of the transactions late?
+  Three identities halt the chain, as in `silence_recommended`. Are half of the transactions late?
   Expected: yes.
-duration: 60 s
-# Fewer agents keep the run affordable. The delays come from the pauses, and not from the load.
-agents: {count: 20000}
+duration: 16 s
 adversaries:
-  - kind: spoiled_turns.py:SpoilTurns
-    nodes: {stake: 25 %, identities: 224}
+  - {kind: silent, nodes: {stake: 33.1 %, identities: 3}}
 expect:
   - safety: held
   - {metric: transactions_served_in_time, at_most: 50 %}

@@ -4,7 +4,7 @@ title: 5.89 % of the stake votes twice, on Phase 7 as coded
 question: >-
   The attacker partitions the network, and its 79 identities vote on both sides. Do honest
   validators commit conflicting blocks? Expected: yes.
-duration: 60 s
+duration: 105 s
 # The attack does not concern the agents.
 agents: null
 

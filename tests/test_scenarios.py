@@ -21,6 +21,8 @@ SHORTENED = {
     "clouds/lose_any_region": ["duration=10s"],
     "designs/erasure_codes": ["duration=5s"],
     "designs/on_target": ["duration=10s"],
+    "designs/phase7_as_coded": ["duration=10s"],
+    "designs/recommended_hour": ["duration=10s", "record.step=1s"],
     "designs/repaired": ["duration=10s"],
     "findings/calm_long_repaired": ["duration=10s"],
     "findings/large_blocks_repaired": ["duration=10s"],
@@ -29,6 +31,13 @@ SHORTENED = {
     "findings/spoiled_turns_repaired": ["duration=10s"],
     "findings/ten_minutes_repaired": ["duration=10s"],
     "networks/coded_thousand": ["duration=1s"],
+}
+LONG_FINDINGS = ("_recommended", "_phase7_coded", "long_flood_phase7")
+"""`python -m notebooks.evidence` runs these in full, and stores their verdicts."""
+SHORTENED |= {
+    name: ["duration=6s"]
+    for name in SHIPPED
+    if name.startswith("findings/") and name.endswith(LONG_FINDINGS)
 }
 QUICK = ("smoke", "seven_nodes", "thousand_agents", "live", "transaction_relays", "real_signatures")
 MILLION = (

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 from notebooks.evidence import (
+    ablation,
     bft_smart,
     bug_searches,
     deployments,
     dht,
     findings,
+    headroom,
+    hour,
     hunt,
     leader_rates,
     notebooks,
@@ -25,6 +28,9 @@ _MODULES = (
     speed,
     target_edges,
     targets,
+    ablation,
+    headroom,
+    hour,
     theory,
     dht,
     real_systems,

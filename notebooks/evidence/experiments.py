@@ -52,10 +52,10 @@ def _cheap_halt(validators: int, out: Path) -> None:
     assert 0.025 < found.stake < 0.08, found.stake
 
 
-def _repaired_design(goal: str, out: Path) -> None:
+def _recommended_design(goal: str, out: Path) -> None:
     grant = ("partition", "seats") if goal == "fork" else ()
     options = {"grant": grant, "trials": 96, "workers": 2, "budget": "2 h"}
-    found = test_worst.search("designs/repaired", out, goal, **options)
+    found = test_worst.search("designs/recommended", out, goal, **options)
     assert 0.33 < found.stake < 0.37, found.stake
 
 
@@ -65,16 +65,6 @@ def _first_step(number: int, out: Path) -> None:
         test_drawn_networks.test_the_first_step_alone_is_never_dearer(number, out)
 
 
-def _changed_design(_: None, out: Path) -> None:
-    found = sim.targets(
-        "designs/on_target", limits={"fork_detection": "off"}, out=out, progress=False
-    )
-    verdicts = dict(found.frame("scorecard").select("key", "verdict").rows())
-    # The other targets are CPU times, which depend on the machine.
-    simulated = ("agents", "agent_query", "recovery_time", "recovery_point")
-    assert [verdicts[key] for key in simulated] == ["met"] * 4, verdicts
-
-
 EXPERIMENTS = {
     "cheap_fork": Experiment(
         "`worst` forks million_agents with at most 10 % of the stake", 120, range(1, 6), _cheap_fork
@@ -82,11 +72,11 @@ EXPERIMENTS = {
     "cheap_halt": Experiment(
         "`worst` halts the design as coded with under 8 % of the stake", 15, [8], _cheap_halt
     ),
-    "repaired_design": Experiment(
-        "`worst` needs a third of the stake against designs/repaired",
+    "recommended_design": Experiment(
+        "`worst` needs a third of the stake against designs/recommended",
         40,
         ["halt", "fork"],
-        _repaired_design,
+        _recommended_design,
     ),
     "rare_bugs": Experiment(
         "`fuzz` finds each rare planted bug within its first 1,000 scenarios",
@@ -129,9 +119,6 @@ EXPERIMENTS = {
         3,
         test_pacemaker.SIZES,
         lambda size, _: test_pacemaker.test_the_bound_is_tight_within_a_factor_of_two(*size),
-    ),
-    "changed_design": Experiment(
-        "designs/on_target meets every simulated target", 2, [None], _changed_design
     ),
     "long_searches": Experiment(
         "five minutes of `explore` find nothing in a correct protocol",

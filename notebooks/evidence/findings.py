@@ -5,8 +5,8 @@ reached, or that its attack fails. A cell holds the attack with the least stake 
 know, and among equals the one with the fewest identities. One run confirms each. The stake is
 therefore an upper bound, and one that depends on the draw of leaders is rough.
 
-The repaired design changes more often than the other two, so its runs are measured apart. The
-attacks on `million_agents` are not measured, since no page quotes them.
+All three designs use the network of `phase7`. The recommended one changes more often than the other
+two, so its runs are measured apart. The attacks on the global layout are not measured.
 """
 
 from __future__ import annotations
@@ -32,8 +32,8 @@ from sim.world.chance import Chance
 
 DESIGNS = {
     "As documented": "phase7",
-    "As coded": "designs/as_coded",
-    "Repaired": "designs/repaired",
+    "As coded": "designs/phase7_as_coded",
+    "Recommended": "designs/recommended",
 }
 _METRICS = (
     "blocks_committed",
@@ -69,21 +69,22 @@ def _halts(*names: str) -> Row:
 
 THEIR_FLAWS: dict[str, Row] = {
     "Halt the chain by not voting": _halts(
-        "mute_then_silent_phase7", "silence_coded", "silence_repaired"
+        "mute_then_silent_phase7", "silence_phase7_coded", "silence_recommended"
     ),
-    "Fork it, given a partition": _cells("twins_phase7", "twins_coded", "twins_repaired"),
+    "Fork it during a partition": _cells("twins_phase7", "twins_phase7_coded", "twins_recommended"),
 }
 """The goals that are reached through CretoAI's rules."""
+_FLOODS = _cells("flood_phase7", "flood_phase7_coded")
 OUR_FLAWS: dict[str, Row] = {
     "Halt it by other means": (
-        *_halts("halting_flood_phase7", "halting_flood_coded"),
-        FindingsCell("pauses_repaired", "failure"),
+        *_halts("long_flood_phase7", "long_flood_phase7_coded"),
+        FindingsCell("pauses_recommended", "failure"),
     ),
-    "Halve the block rate": _cells("flood_phase7", "flood_coded", "spoiled_turns_repaired"),
-    "Deny half of the transactions": _cells("flood_phase7", "flood_coded", "denial_repaired"),
+    "Halve the block rate": (*_FLOODS, FindingsCell("spoiled_turns_recommended")),
+    "Make half of the transactions late": (*_FLOODS, FindingsCell("denial_recommended")),
     "Get an honest validator slashed": (
-        *_cells("framing_phase7", "framing_coded"),
-        FindingsCell("framing_repaired", "failure"),
+        *_cells("framing_phase7", "framing_phase7_coded"),
+        FindingsCell("framing_recommended", "failure"),
     ),
 }
 """The goals that are reached through the protocol that we assumed."""
@@ -92,36 +93,22 @@ _GROUPS = {
     "Through the protocol that we assumed": OUR_FLAWS,
 }
 _LEAST_SHOWN_GBITS = 0.1
-LONG_RUN = "ten_minutes_repaired"
-"""The one scenario that belongs to the measurement `leader_rates`."""
-_BEFORE_THE_REPAIRS = "calm_documented"
-"""The control of `calm_repaired`. The two differ only in the repairs."""
+_SUFFIXES = {False: ("_phase7", "_phase7_coded"), True: ("_recommended",)}
 
 
-def _all_names() -> list[str]:
-    return [file.stem for file in files_of(shipped() / "findings")]
-
-
-def unquoted_names() -> list[str]:
-    """Return the attacks on `million_agents`, which no measurement runs."""
-    names = [name for name in _all_names() if name.endswith("_documented")]
-    return [name for name in names if name != _BEFORE_THE_REPAIRS]
-
-
-def scenario_names(*, is_repaired: bool) -> list[str]:
-    """Return the measured scenarios of the repaired design, or those of the other two.
+def scenario_names(*, is_recommended: bool) -> list[str]:
+    """Return the measured scenarios of the recommended design, or those of the other two.
 
     They are those of the cells, their controls, and the other attacks that we ran.
     """
-    left_out = {LONG_RUN, *unquoted_names()}
-    names = [name for name in _all_names() if name not in left_out]
-    return [name for name in names if name.endswith("_repaired") == is_repaired]
+    names = (file.stem for file in files_of(shipped() / "findings"))
+    return [name for name in names if name.endswith(_SUFFIXES[is_recommended])]
 
 
-def _rows(*, is_repaired: bool) -> pl.DataFrame:
+def _rows(*, is_recommended: bool) -> pl.DataFrame:
     """Run the scenarios, and return one row for each."""
     rows = []
-    for name in scenario_names(is_repaired=is_repaired):
+    for name in scenario_names(is_recommended=is_recommended):
         rows.append(measure_finding(name))
         print(f"findings/{name}: {rows[-1]['verdict']}", flush=True)
     return pl.DataFrame(rows, infer_schema_length=None)
@@ -163,21 +150,22 @@ def _attackers_bits_per_s(probe: Probe) -> int:
     return sent + 8 * spam_bytes * SECOND_NS // replicate.now_ns
 
 
-def _fingerprint(*, is_repaired: bool) -> Fingerprint:
-    names = scenario_names(is_repaired=is_repaired)
+def _fingerprint(*, is_recommended: bool) -> Fingerprint:
+    names = scenario_names(is_recommended=is_recommended)
     settings = [fingerprints.of_settings(load_scenario(f"findings/{name}")) for name in names]
-    designs = [each for each in DESIGNS.values() if each.endswith("repaired") == is_repaired]
+    *others, recommended = DESIGNS.values()
+    designs = [recommended] if is_recommended else others
     return fingerprints.of(settings, runs=fingerprints.of_designs(*designs))
 
 
-def _measurement(name: str, cost: str, *, is_repaired: bool) -> Measurement:
-    rows = partial(_rows, is_repaired=is_repaired)
-    return Measurement(name, rows, partial(_fingerprint, is_repaired=is_repaired), cost)
+def _measurement(name: str, cost: str, *, is_recommended: bool) -> Measurement:
+    rows = partial(_rows, is_recommended=is_recommended)
+    return Measurement(name, rows, partial(_fingerprint, is_recommended=is_recommended), cost)
 
 
 MEASUREMENTS = (
-    _measurement("findings", "about 5 CPU-minutes", is_repaired=False),
-    _measurement("findings_repaired", "about 15 CPU-minutes", is_repaired=True),
+    _measurement("findings", "about 5 CPU-minutes", is_recommended=False),
+    _measurement("findings_recommended", "about 10 CPU-minutes", is_recommended=True),
 )
 
 

@@ -71,4 +71,4 @@ def _fingerprint() -> Fingerprint:
     return fingerprints.of(sources, scenario_texts(), runs={"phase7": of_consensus})
 
 
-MEASUREMENTS = (Measurement("hunt", _scores, _fingerprint, "about 3 CPU-minutes"),)
+MEASUREMENTS = (Measurement("detections", _scores, _fingerprint, "about 3 CPU-minutes"),)

@@ -29,10 +29,7 @@ from sim.scenario.sybils import groups_of
 from sim.search.worst.networks import full_network, small_network
 from sim.search.worst.prices.arithmetic import Market
 
-DESIGNS = findings.DESIGNS | {"As documented": "million_agents"}
-"""The copies share one network, so that their curves differ only in the rules."""
-_LEGEND = {"As documented": "Documented rules"}
-"""Where the picture names a design otherwise than the data. On its page, that name is `phase7`."""
+DESIGNS = findings.DESIGNS
 VALIDATORS = 12
 DURATION = "3 min"
 STAKES_PERCENT = (2, 5, 10, 20)
@@ -40,11 +37,10 @@ SEEDS = (1, 2, 3)
 _WORKERS = 2
 _CLIENTS = {"rate": "10 /s"}
 _SAFETY = [{"safety": "held"}]
-_FULL_SIZE_BASELINE = {"adversaries": [], "duration": "1 min", "expect": _SAFETY}
 _KINDS = {"mute": "mute_leader", "late": "delay_proposals"}
 _PANELS = {
-    "block_rate": ("Block rate (% of calm)", 100),
-    "in_time": ("Transactions in time (%)", 100),
+    "block_rate": ("Block rate (% of baseline)", 100),
+    "in_time": ("Within the deadline (%)", 100),
     "pauses_per_hour": ("Pauses per hour", 1),
 }
 """Each figure, with the title of its panel and the factor by which it is drawn."""
@@ -56,7 +52,6 @@ class RateRun(NamedTuple):
     design: str
     attack: str
     scenario: Scenario
-    is_full_size: bool = False
 
 
 def small_copy(design: str, seed: int) -> Scenario:
@@ -86,14 +81,6 @@ def small_runs() -> list[RateRun]:
     return runs
 
 
-def full_size_runs() -> list[RateRun]:
-    attacked = load_scenario(f"findings/{findings.LONG_RUN}")
-    return [
-        RateRun("Repaired", "spoiled", attacked, is_full_size=True),
-        RateRun("Repaired", "none", attacked.set(_FULL_SIZE_BASELINE), is_full_size=True),
-    ]
-
-
 def measure_rates(run: RateRun) -> dict[str, Any]:
     """Carry out a run, and return its rates."""
     scenario = run.scenario
@@ -106,7 +93,6 @@ def measure_rates(run: RateRun) -> dict[str, Any]:
     attackers = groups_of(scenario.adversaries)
     row = {
         "design": run.design,
-        "is_full_size": run.is_full_size,
         "validators": scenario.validators.count,
         "attack": run.attack,
         "stake": sum(each.stake_ppm for each in attackers) / PPM,
@@ -149,8 +135,7 @@ def draw(runs: pl.DataFrame, file: Path) -> None:
         for design, colour, marker in zip(DESIGNS, COLOURS, MARKERS, strict=False):
             curve = rates.filter(design=design, figure=name)
             percent = 100 * curve["stake"]
-            label = _LEGEND.get(design, design)
-            axes.plot(percent, factor * curve["mean"], marker=marker, ms=3, c=colour, label=label)
+            axes.plot(percent, factor * curve["mean"], marker=marker, ms=3, c=colour, label=design)
             axes.vlines(percent, factor * curve["least"], factor * curve["most"], colour, alpha=0.5)
         axes.set(xlabel="Attacker's stake (%)", title=title)
         axes.set_ylim(bottom=0)
@@ -161,22 +146,19 @@ def draw(runs: pl.DataFrame, file: Path) -> None:
 
 
 def _rows() -> pl.DataFrame:
-    # The longest run comes first, so that the other worker does the rest meanwhile.
-    runs = [*full_size_runs(), *small_runs()]
     with ProcessPoolExecutor(_WORKERS, get_context("spawn")) as pool:
-        rows = pl.DataFrame(list(pool.map(measure_rates, runs)), infer_schema_length=None)
-    draw(rows.filter(is_full_size=False), IMAGES / "leader-rates.png")
+        rows = pl.DataFrame(list(pool.map(measure_rates, small_runs())), infer_schema_length=None)
+    draw(rows, IMAGES / "leader-rates.png")
     return rows
 
 
 def _fingerprint() -> Fingerprint:
     grid = VALIDATORS, DURATION, STAKES_PERCENT, SEEDS
     scenarios = [small_copy(design, SEEDS[0]) for design in DESIGNS.values()]
-    scenarios += [run.scenario for run in full_size_runs()]
     settings = [fingerprints.of_settings(scenario) for scenario in scenarios]
     return fingerprints.of(grid, settings, runs=fingerprints.of_designs(*DESIGNS.values()))
 
 
 MEASUREMENTS = (
-    Measurement("leader_rates", _rows, _fingerprint, "about 25 CPU-minutes, on two workers"),
+    Measurement("leader_rates", _rows, _fingerprint, "about 5 CPU-minutes, on two workers"),
 )

@@ -15,12 +15,22 @@ from typing import Any
 import polars as pl
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
-from notebooks.evidence import bug_searches, findings, leader_rates, target_edges, targets
+from notebooks.evidence import (
+    ablation,
+    bug_searches,
+    findings,
+    headroom,
+    hour,
+    leader_rates,
+    target_edges,
+    targets,
+)
 from notebooks.evidence.catalogue import MEASUREMENTS
 from notebooks.evidence.measurement import COMMAND, ROOT, outdated_names
+from sim.analysis.cost.bill import cost_range, rounded_dollars
 from sim.analysis.formatting import time_text
 from sim.docs.entries import code
-from sim.experiments.scorecard.answer import margin_text, verdict_text
+from sim.experiments.scorecard.answer import verdict_text
 from sim.experiments.scorecard.catalogue import TARGETS
 from sim.search.worst.halting import HALTING_TIMERS, HALTING_VIEWS
 
@@ -100,16 +110,16 @@ def _environment() -> Environment:
         "together_with": lambda frame, other: pl.concat([frame, other], how="vertical_relaxed"),
         "worst_rates": leader_rates.worst_rates,
         "documented": lambda frame: frame.filter(pl.col("key").is_in(targets.IN_THE_DOCUMENT)),
-        "millions": lambda usd: f"${usd / 1e6:.2f} million",
-        "price_change": targets.price_change_text,
+        "dollars": rounded_dollars,
+        "cost_range": lambda row: cost_range(row["monthly_usd"], row["assumed_usd"]),
+        "ablation_cells": ablation.cells,
+        "trial_text": headroom.trial_text,
+        "outside_the_outage": hour.outside_the_outage,
     }
     templates.globals |= {"halting_timers": HALTING_TIMERS, "halting_views": HALTING_VIEWS}
     templates.globals |= {
         "target": TARGETS.__getitem__,
-        "timed_targets": targets.TIMED,
         "verdict_text": verdict_text,
-        "margin_text": margin_text,
-        "provider_headroom": targets.provider_headroom,
         "own_rate": target_edges.OWN_RATE,
     }
     templates.tests["outdated"] = _is_outdated

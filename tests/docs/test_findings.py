@@ -14,21 +14,21 @@ from notebooks.evidence.measurement import ORIGIN
 from sim.search.worst.halting import halting_gap_ns
 from tests.support.figures import unless_outdated, within_tolerance
 
-FINDINGS = {False: MEASUREMENTS["findings"], True: MEASUREMENTS["findings_repaired"]}
-"""The measurement of the repaired design, and that of the other two."""
-OWN_SEEDS = {"spoiled_turns_repaired": 5}
+FINDINGS = {False: MEASUREMENTS["findings"], True: MEASUREMENTS["findings_recommended"]}
+"""The measurement of the recommended design, and that of the other two."""
+OWN_SEEDS = {"spoiled_turns_recommended": 5}
 """The cells for which the design's seed would draw the attackers as leaders too seldom."""
 
 
 def stored(name: str) -> dict[str, Any]:
-    rows = FINDINGS[name.endswith("_repaired")].stored().drop(ORIGIN)
+    rows = FINDINGS[name.endswith("_recommended")].stored().drop(ORIGIN)
     return rows.row(by_predicate=pl.col("scenario") == name, named=True)
 
 
-@pytest.mark.parametrize("is_repaired", FINDINGS)
-def test_every_scenario_was_met(is_repaired: bool) -> None:
-    expected = [(name, "met") for name in findings.scenario_names(is_repaired=is_repaired)]
-    assert FINDINGS[is_repaired].stored().select("scenario", "verdict").rows() == expected
+@pytest.mark.parametrize("is_recommended", FINDINGS)
+def test_every_scenario_was_met(is_recommended: bool) -> None:
+    expected = [(name, "met") for name in findings.scenario_names(is_recommended=is_recommended)]
+    assert FINDINGS[is_recommended].stored().select("scenario", "verdict").rows() == expected
 
 
 @pytest.mark.slow
@@ -47,54 +47,64 @@ def test_each_cell_attacks_the_unmodified_design_of_its_column() -> None:
             assert attacked.clouds == design.clouds, cell
 
 
-def test_the_cost_of_the_repairs_compares_runs_on_one_network() -> None:
-    before = sim.load_scenario("findings/calm_documented")
-    after = sim.load_scenario("findings/calm_repaired")
-    assert before.agents
-    assert after.agents
-    assert (before.seed, before.duration_ns) == (after.seed, after.duration_ns)
-    assert before.validators == after.validators
-    assert before.agents.workload == after.agents.workload
-    assert before.agents.directory == after.agents.directory
+def test_all_designs_share_the_layout_and_the_workload_of_phase7() -> None:
+    documented, *others = map(sim.load_scenario, findings.DESIGNS.values())
+    for design in others:
+        assert design.validators.placement == documented.validators.placement
+        assert design.agents.placement == documented.agents.placement
+        assert design.agents.workload == documented.agents.workload
+        assert design.agents.directory.routing.kind == "hierarchical"
+        assert (design.clouds, design.compliance) == (documented.clouds, documented.compliance)
+
+
+def test_the_coded_rules_are_the_same_on_both_layouts() -> None:
+    one, other = map(sim.load_scenario, ("designs/as_coded", "designs/phase7_as_coded"))
+    for section in ("weights", "quorum", "ledger"):
+        assert getattr(one, section) == getattr(other, section)
+    assert one.validators.stake == other.validators.stake
+    for key in ("on_safety_violation", "fork_margin_ppm"):
+        assert getattr(one.consensus, key) == getattr(other.consensus, key)
 
 
 @pytest.mark.parametrize(
-    ("attacked", "calm", "is_halved"),
+    ("attacked", "calm"),
     [
-        ("flood_phase7", "calm_phase7", True),
-        ("spoiled_turns_repaired", "calm_long_repaired", True),
-        ("large_blocks_repaired", "calm_long_repaired", True),
-        ("mute_leader_repaired", "calm_long_repaired", False),
-        ("no_proposals_repaired", "calm_validators_repaired", False),
+        ("flood_phase7", "calm_phase7"),
+        ("flood_phase7_coded", "calm_phase7"),
+        ("spoiled_turns_recommended", "calm_long_recommended"),
+        ("large_blocks_recommended", "calm_long_recommended"),
     ],
 )
-def test_the_block_rate_is_judged_against_a_calm_run(
-    attacked: str, calm: str, is_halved: bool
-) -> None:
+def test_the_block_rate_is_judged_against_a_calm_run(attacked: str, calm: str) -> None:
     assert stored(attacked)["seconds"] == stored(calm)["seconds"]
     blocks = stored(attacked)["blocks_committed"]
-    assert (2 * blocks <= stored(calm)["blocks_committed"]) == is_halved
+    assert 2 * blocks <= stored(calm)["blocks_committed"]
 
 
 def test_a_stop_counts_as_a_halt_only_if_it_is_final_or_as_long_as_worst_demands() -> None:
-    assert findings.has_halted(stored("silence_coded"))
-    assert not findings.has_halted(stored("silence_coded") | {"verdict": "missed"})
-    flood = stored("halting_flood_coded")
-    gap_ns = halting_gap_ns(sim.load_scenario("designs/as_coded"))
+    assert findings.has_halted(stored("silence_phase7_coded"))
+    assert not findings.has_halted(stored("silence_phase7_coded") | {"verdict": "missed"})
+    flood = stored("long_flood_phase7_coded")
+    gap_ns = halting_gap_ns(sim.load_scenario("designs/phase7_as_coded"))
     assert not findings.has_halted(flood | {"longest_commit_gap_ns": gap_ns - 1})
     assert findings.has_halted(flood | {"longest_commit_gap_ns": gap_ns})
 
 
-def test_a_tenth_of_the_stake_halves_the_block_rate_for_ten_minutes() -> None:
-    full_size = MEASUREMENTS["leader_rates"].stored().filter("is_full_size")
-    calm, spoiled = full_size.sort("stake").to_dicts()
-    assert (spoiled["stake"], spoiled["seconds"], spoiled["verdict"]) == (0.1, 600, "met")
-    assert 2 * spoiled["blocks_per_s"] <= calm["blocks_per_s"]
+def test_both_floods_were_watched_long_enough_to_count_as_halts() -> None:
+    assert all(findings.has_halted(stored(f"long_flood_phase7{end}")) for end in ("", "_coded"))
+
+
+def test_each_change_of_the_recommended_design_makes_a_difference() -> None:
+    rows = MEASUREMENTS["ablation"].stored()
+    higher_is_better = pl.col("figure").str.contains("^blocks|in_time|availability")
+    assert rows.select((pl.col("with_it") > pl.col("without_it")) == higher_is_better)[:, 0].all()
+    assert (rows["with_it"] != rows["without_it"]).all()
 
 
 def test_a_calm_copy_is_about_as_fast_as_the_full_network() -> None:
     calm = MEASUREMENTS["leader_rates"].stored().filter(attack="none")
-    full_size = calm.filter("is_full_size")["blocks_per_s"].item()
+    baseline = stored("calm_long_recommended")
+    full_size = baseline["blocks_committed"] / baseline["seconds"]
     assert calm["blocks_per_s"].to_list() == pytest.approx([full_size] * calm.height, rel=0.2)
 
 
@@ -107,7 +117,7 @@ def test_each_figure_is_that_of_the_attack_which_is_worse_for_it() -> None:
         ("late", 0.1, 1, 1.0, 0.9, 0.0),
         ("late", 0.1, 2, 3.0, 0.9, 0.0),
     ]
-    frame = pl.DataFrame(runs, columns, orient="row").with_columns(design=pl.lit("Repaired"))
+    frame = pl.DataFrame(runs, columns, orient="row").with_columns(design=pl.lit("Recommended"))
     worst = leader_rates.worst_rates(frame).filter(stake=0.1)
     assert worst.select("figure", "attack", "mean", "least", "most").rows() == [
         ("block_rate", "late", 0.5, 0.25, 0.75),
@@ -118,8 +128,8 @@ def test_each_figure_is_that_of_the_attack_which_is_worse_for_it() -> None:
 
 @pytest.mark.slow
 @pytest.mark.replay
-@unless_outdated("findings", "findings_repaired")
-@pytest.mark.parametrize("name", ["silence_repaired", "framing_phase7", "framing_coded"])
+@unless_outdated("findings", "findings_recommended")
+@pytest.mark.parametrize("name", ["silence_recommended", "framing_phase7", "framing_phase7_coded"])
 def test_a_new_run_gives_the_stored_cell(name: str) -> None:
-    measurement, found = FINDINGS[name.endswith("_repaired")], findings.measure_finding(name)
+    measurement, found = FINDINGS[name.endswith("_recommended")], findings.measure_finding(name)
     assert found == within_tolerance(stored(name)), f"run {measurement.command}"

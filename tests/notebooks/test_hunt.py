@@ -288,7 +288,7 @@ def test_the_stored_scenarios_are_the_held_out_ones():
 
 
 def test_the_hunt_meets_its_goals_on_the_held_out_scenarios():
-    scores = pl.read_csv(sim.experiments.example("evidence") / "hunt.csv")
+    scores = pl.read_csv(sim.experiments.example("evidence") / "detections.csv")
     observable = scores.filter(group="observable attacker")
     missed = observable.filter(level="not flagged")["validators"].sum()
     assert missed <= 0.15 * observable["validators"].sum()

@@ -42,8 +42,7 @@ _NOTABLE_SHARE = 0.01
 wrong by a factor of two to move the total by one per cent."""
 _FEW_REQUESTS = 400
 """With fewer random arrivals, the 95 % interval of their rate is wider than 10 % on each side."""
-PRICE_ERROR = 0.25
-"""The range of an estimate lets the prices that have no source be off by this share."""
+_PRICE_ERROR = 0.25
 _LEFT_OUT = "NAT, logs, audit trails, support, taxes and discounts"
 
 
@@ -56,6 +55,12 @@ def rounded_dollars(usd: float) -> str:
     """Format an amount with two significant digits: `$1.1 million`, `$43,000`."""
     usd = float(f"{usd:.2g}")
     return f"${usd / 1e6:g} million" if usd >= 1e6 else dollars(usd)
+
+
+def cost_range(usd: float, assumed_usd: float) -> str:
+    """Format a rounded total, allowing for an error in the part whose prices are assumed."""
+    least, most = (rounded_dollars(usd + sign * _PRICE_ERROR * assumed_usd) for sign in (-1, 1))
+    return f"about {least}" if least == most else f"{least} to {most}"
 
 
 def priced_usd(lines: Iterable[BillLine]) -> float:
@@ -172,11 +177,8 @@ class MonthlyCosts(Displayed):
         """The total as a rounded range, with its largest items. An incomplete one has no range."""
         if not (self.is_complete and self.total_usd):
             return self.headline
-        error = PRICE_ERROR * self.assumed_usd
-        least, most = (rounded_dollars(self.total_usd + each) for each in (-error, error))
-        text = f"about {least} per month"
-        if least != most:
-            text = f"{least} to {most} per month, if assumed prices are within {PRICE_ERROR:.0%}"
+        text = f"{cost_range(self.total_usd, self.assumed_usd)} per month"
+        text += f", if assumed prices are within {_PRICE_ERROR:.0%}" if self.assumed_usd else ""
         largest = sorted(self.by_item().items(), key=lambda item: -item[1])[:3]
         drivers = ", ".join(f"{item} ({usd / self.total_usd:.0%})" for item, usd in largest)
         return f"{text}; mainly {drivers}".replace("%", " %")

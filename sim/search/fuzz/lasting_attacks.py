@@ -1,6 +1,6 @@
 """Draw scenarios in which attackers below a third never stop, to test the argument for liveness.
 
-They have the defences of the repaired design, and meet the assumptions of
+They have the defences of the recommended design, and meet the assumptions of
 `sim/docs/model/liveness.md`: the network becomes stable, and the timer is just long enough for its
 delays. The monitors `bounded_waits` and `chain_quality` then check the argument's claims.
 """

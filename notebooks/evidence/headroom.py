@@ -16,7 +16,7 @@ import sim
 from notebooks.evidence import fingerprints
 from notebooks.evidence.fingerprints import Fingerprint
 from notebooks.evidence.measurement import Measurement
-from notebooks.evidence.targets import RECOMMENDED, SHORT, side_by_side
+from notebooks.evidence.targets import RECOMMENDED, SEEDS, SHORT
 from sim.experiments.agent_recovery import AgentExposure
 from sim.experiments.scorecard.catalogue import limits_of
 from sim.experiments.scorecard.of_runs import run_figures
@@ -29,8 +29,8 @@ from sim.study.survival.losses import MACHINE, Loss, places, without_events
 from sim.study.survival.outcomes import CARRIED, FALLS_BEHIND
 from sim.study.survival.trials import Trials
 
-FIRST_TENTHS = {"fault-free": 22, "one validator down": 22, "one region down": 18}
-"""Where each search starts, in tenths of the assumed load."""
+_GOAL_TENTHS = 20
+"""The design should sustain twice the assumed load with one validator down."""
 
 
 def _fault_free(scenario: Scenario) -> tuple[str, str]:
@@ -65,28 +65,19 @@ def trial(case: str, tenths: int, seed: int) -> dict[str, Any]:
     return {"case": case, "load": tenths / 10, "seed": seed, "verdict": verdict, "reason": reason}
 
 
-def _search(case: str) -> list[dict[str, Any]]:
-    """Step up while the load is sustained, or down until it is."""
-    seed, tenths = sim.load_scenario(RECOMMENDED).seed, FIRST_TENTHS[case]
-    rows = [trial(case, tenths, seed)]
-    rises = rows[0]["verdict"] == "met"
-    while (rows[-1]["verdict"] == "met") == rises:
-        tenths += 1 if rises else -1
-        rows.append(trial(case, tenths, seed))
-    return rows
-
-
 def _rows() -> pl.DataFrame:
-    rows = [row for rows in side_by_side(_search, FIRST_TENTHS) for row in rows]
-    # The design's goal is twice the load with a validator down, so other seeds confirm that.
-    return pl.DataFrame(rows + [trial("one validator down", 20, seed) for seed in (1, 2)])
-
-
-def trial_text(row: dict[str, Any]) -> str:
-    """Describe a stored trial that was not sustained."""
-    return (
-        f"{row['load']}x {'fails' if row['verdict'] == 'missed' else 'is unclear'}: {row['reason']}"
-    )
+    """Step up while the fault-free network sustains the load, and then down for each case."""
+    seed, tenths = SEEDS[0], _GOAL_TENTHS
+    rows = [trial("fault-free", tenths, seed)]
+    while rows[-1]["verdict"] == "met":
+        tenths += 1
+        rows.append(trial("fault-free", tenths, seed))
+    for case in ("fault-free", "one validator down", "one region down"):
+        while not any((r["case"], r["verdict"]) == (case, "met") for r in rows):
+            lowest_unmet = min(row["load"] for row in rows if row["verdict"] != "met")
+            rows.append(trial(case, round(10 * lowest_unmet) - 1, seed))
+    rows += [trial("one validator down", _GOAL_TENTHS, other) for other in SEEDS[1:]]
+    return pl.DataFrame(rows)
 
 
 def _fingerprint() -> Fingerprint:

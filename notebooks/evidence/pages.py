@@ -19,7 +19,6 @@ from notebooks.evidence import (
     ablation,
     bug_searches,
     findings,
-    headroom,
     hour,
     leader_rates,
     target_edges,
@@ -113,7 +112,6 @@ def _environment() -> Environment:
         "dollars": rounded_dollars,
         "cost_range": lambda row: cost_range(row["monthly_usd"], row["assumed_usd"]),
         "ablation_cells": ablation.cells,
-        "trial_text": headroom.trial_text,
         "outside_the_outage": hour.outside_the_outage,
     }
     templates.globals |= {"halting_timers": HALTING_TIMERS, "halting_views": HALTING_VIEWS}

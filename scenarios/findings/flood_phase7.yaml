@@ -1,17 +1,17 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../phase7.yaml
-title: Three peers flood the leaders, on Phase 7 as documented
+title: Four peers flood the leaders, on Phase 7 as documented
 question: >-
-  Three peers without stake send forged votes to the coming leaders. Is the block rate halved, and
+  Four peers without stake send forged votes to the coming leaders. Is the block rate halved, and
   are half of the transactions late? Expected: yes. A calm chain commits about 76 blocks in this
   time.
 duration: 15 s
 # These peers connect to the validators, but never register.
-validators: {candidates: {placement: {aws:us-gov-west-1: 3}}}
+validators: {candidates: {placement: {aws:us-gov-west-1: 4}}}
 
 adversaries:
   - kind: peer_flood
-    nodes: {ids: [150, 151, 152]}
+    nodes: {ids: [150, 151, 152, 153]}
     what: forged_votes
     every: 4 ms
 

@@ -4,7 +4,7 @@ title: Three peers flood one validator, on Phase 7 as documented
 question: >-
   Three peers without stake send forged votes to an honest validator. Does it miss so many votes
   that it is slashed for downtime? Expected: yes.
-duration: 6 s
+duration: 14 s
 # The attack does not concern the agents.
 agents: null
 # Slashing for downtime is off in every design.

@@ -95,7 +95,7 @@ def test_a_users_scenario_is_judged_by_their_limits(monkeypatch, capsys, tmp_pat
     assert "Ours &lt;b&gt;&amp; theirs&lt;/b&gt;" in page
     assert "<b>& theirs" not in page
     assert f"${sim.cost('results/mine/latest').total_usd:,.0f} per month" in page
-    assert TARGETS["agent_query"].reading.split(",")[0] in page
+    assert TARGETS["fork_detection"].reading in page
 
     assert exit_code_of(f"mine.yaml {own} --limit agent_query=1us", monkeypatch) == 1
     assert len(list(tmp_path.glob("results/mine/2*"))) == 1

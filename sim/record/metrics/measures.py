@@ -139,7 +139,7 @@ class SharedMetricData:
         is_earlier = (pl.col("kind") == "message") & (pl.col("second") < _last_quarter_s(messages))
         released = few(flows(self.tables).filter(is_earlier, outcome="released").select("messages"))
         served = self.tables("latency").filter(is_earlier).group_by("bucket").agg(pl.sum("count"))
-        slowest_first = few(served).sort("bucket", descending=True)
+        slowest_first = served.collect(engine="streaming").sort("bucket", descending=True)
         unheld = slowest_first.filter(pl.col("count").cum_sum() > released["messages"].sum())
         return max(GRID_NS, bucket_edges(unheld["bucket"][0])[1]) if unheld.height else None
 
@@ -148,8 +148,9 @@ class SharedMetricData:
 
         `setbacks` does not tell the overdue ones from those that were late in its last second.
         """
+        last = self.tables("setbacks").select(pl.max("second")).collect(engine="streaming").item()
         rows = self.tables("setbacks").filter(
-            pl.col("second") == pl.max("second"),
+            pl.col("second") == (last or 0),
             pl.col("kind").is_in(kinds),
             pl.col("outcome").is_in(["late", "retrying", "waiting"]),
         )
@@ -164,7 +165,8 @@ class SharedMetricData:
         counts = (
             pl.col("count").filter(outcome=name).sum().alias(name) for name in SetbackSums._fields
         )
-        return few(self.tables("setbacks").group_by("kind").agg(counts))
+        sums = self.tables("setbacks").group_by("kind", "outcome").agg(pl.sum("count"))
+        return sums.collect(engine="streaming").group_by("kind").agg(counts)
 
     @cached_property
     def _blame(self) -> pl.DataFrame:

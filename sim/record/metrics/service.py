@@ -36,6 +36,8 @@ _LONGEST_BREAK_NS = 10 * SECOND_NS
 """A break of this length separates two outages even in a region that sends few requests."""
 _FEW_ONLINE = 0.1
 """A region counts as offline while at most this share of its peak of agents is online."""
+_LEFT_OUT = ("excused", "served_on_return", "missed_on_return", "waiting_on_return")
+"""The time at which a message for an offline agent was offered says nothing about the service."""
 
 Prospects: TypeAlias = Mapping[str, Prospect]
 """For each kind of request, what `in_time.py` expects of those that wait at the end."""
@@ -249,7 +251,7 @@ def service_by_region(
     demand = few(tables("demand").select("source_region", "time_ns", "online", "requests"))
     if demand.is_empty():
         return {}
-    setbacks = few(tables("setbacks"))
+    setbacks = _setbacks(tables)
     end_ns = ended_ns(tables) or int(demand["time_ns"].to_numpy().max()) + GRID_NS
     regions = demand.sort("source_region", "time_ns").partition_by("source_region", as_dict=True)
     found = {
@@ -259,6 +261,16 @@ def service_by_region(
         for (region,), rows in regions.items()
     }
     return {region: service for region, service in found.items() if len(service.time_ns)}
+
+
+def _setbacks(tables: Tables) -> pl.DataFrame:
+    """Return the setbacks, with the millions that are left out summed by time step."""
+    is_left_out = pl.col("outcome").cast(pl.String).is_in(_LEFT_OUT)
+    steps = (
+        tables("setbacks").filter(is_left_out).group_by("source_region", "offered_ns", "outcome")
+    )
+    parts = (tables("setbacks").filter(~is_left_out), steps.agg(pl.sum("count")))
+    return pl.concat((each.collect(engine="streaming") for each in parts), how="diagonal")
 
 
 def recorded_service(
@@ -288,7 +300,7 @@ def _region_service(
 
     def has_prospect(prospect: Prospect) -> NDArray[np.bool_]:
         kinds = [kind for kind, own in prospects.items() if own is prospect]
-        return setbacks["kind"].cast(pl.String).is_in(kinds).to_numpy()
+        return setbacks["kind"].cast(pl.String).is_in(kinds).fill_null(False).to_numpy()
 
     # A failed attempt counts at once, unless retries have proved to help in this region.
     retries_help = counts[has_outcome("recovered")].sum() >= counts[has_outcome("retrying")].sum()
@@ -297,11 +309,7 @@ def _region_service(
     is_undecided = may_be_in_time & ~has_prospect(Prospect.LATE)
     is_missed = has_outcome("failed", "late", "late_at_departure")
     is_unserved = is_missed | (is_under_way & ~is_undecided)
-    # When a message for an offline agent was offered does not tell when the service was down.
-    is_left_out = has_outcome(
-        "excused", "served_on_return", "missed_on_return", "waiting_on_return"
-    )
-    requests = demand["requests"].to_numpy() - by_step(is_left_out)
+    requests = demand["requests"].to_numpy() - by_step(has_outcome(*_LEFT_OUT))
     judged = np.flatnonzero(requests > 0)
     return RegionService(
         end_ns=end_ns,

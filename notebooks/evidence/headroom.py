@@ -1,7 +1,8 @@
 """The load that the recommended design sustains: fault-free, and with a validator or a region down.
 
-The search moves in steps of a tenth of the assumed load. `targets` has the same judges: the loss
-comes after one second, and the service levels must hold once the agents have failed over.
+The judges are those of `targets`: a loss comes after one second, and the service levels must hold
+once the agents have failed over. A fault-free trial also checks the providers' limits, and its
+verdict is open if the offline queues might miss the SLO in their steady state.
 """
 
 from __future__ import annotations
@@ -17,6 +18,7 @@ from notebooks.evidence import fingerprints
 from notebooks.evidence.fingerprints import Fingerprint
 from notebooks.evidence.measurement import Measurement
 from notebooks.evidence.targets import RECOMMENDED, SEEDS, SHORT
+from sim.analysis.load.judge import judge_study
 from sim.experiments.agent_recovery import AgentExposure
 from sim.experiments.scorecard.catalogue import limits_of
 from sim.experiments.scorecard.of_runs import run_figures
@@ -29,18 +31,21 @@ from sim.study.survival.losses import MACHINE, Loss, places, without_events
 from sim.study.survival.outcomes import CARRIED, FALLS_BEHIND
 from sim.study.survival.trials import Trials
 
+_STEP_TENTHS = 2
 _GOAL_TENTHS = 20
 """The design should sustain twice the assumed load with one validator down."""
 
 
-def _fault_free(scenario: Scenario) -> tuple[str, str]:
+def _fault_free(scenario: Scenario) -> tuple[bool, str, str]:
+    short = scenario.set(SHORT)
     with tempfile.TemporaryDirectory() as out:
-        run = sim.open_run(sim.run(scenario.set(SHORT), out, progress=False).path)
+        run = sim.open_run(sim.run(short, out, progress=False).path)
         served = judge_all(run_figures(run), limits_of())[0]
-    return served.verdict, served.reason
+        is_sustained = served.verdict != "missed" and judge_study(run, short).state == "carried"
+    return is_sustained, served.verdict, served.reason
 
 
-def _after_a_loss(scenario: Scenario, case: str) -> tuple[str, str]:
+def _after_a_loss(scenario: Scenario, case: str) -> tuple[bool, str, str]:
     """Fail the gateway with the most agents, or the region with the most voting weight."""
     trials = Trials(scenario)
     if case == "one validator down":
@@ -51,31 +56,34 @@ def _after_a_loss(scenario: Scenario, case: str) -> tuple[str, str]:
     loaded = LoadTrials(without_events(scenario), scenario.expect, Budget())
     found = loaded.follow(loss, trials.prediction(loss), also_cut_off=False)
     if found.load == CARRIED and not found.stays_unserved:
-        return "met", ""
+        return True, "met", ""
     is_missed = found.load == FALLS_BEHIND or found.is_served_late
-    return "missed" if is_missed else "open", found.load_reason or "requests miss their deadline"
+    reason = found.load_reason or "requests miss their deadline"
+    return False, "missed" if is_missed else "open", reason
 
 
 def trial(case: str, tenths: int, seed: int) -> dict[str, Any]:
     """Judge one case with all request rates at some tenths of the assumed ones."""
     scenario = replace(at_load(sim.load_scenario(RECOMMENDED), 100 * tenths), seed=seed)
-    is_fault_free = case == "fault-free"
-    verdict, reason = _fault_free(scenario) if is_fault_free else _after_a_loss(scenario, case)
-    print(f"{case}, {tenths / 10}x, seed {seed}: {verdict} {reason}", flush=True)
-    return {"case": case, "load": tenths / 10, "seed": seed, "verdict": verdict, "reason": reason}
+    found = _fault_free(scenario) if case == "fault-free" else _after_a_loss(scenario, case)
+    print(f"{case}, {tenths / 10}x, seed {seed}:", *found, flush=True)
+    row = {"case": case, "load": tenths / 10, "seed": seed}
+    return row | dict(zip(("is_sustained", "verdict", "reason"), found, strict=True))
 
 
 def _rows() -> pl.DataFrame:
-    """Step up while the fault-free network sustains the load, and then down for each case."""
+    """Step up while the fault-free network sustains the load, and then down for each loss."""
     seed, tenths = SEEDS[0], _GOAL_TENTHS
     rows = [trial("fault-free", tenths, seed)]
-    while rows[-1]["verdict"] == "met":
-        tenths += 1
+    while rows[-1]["is_sustained"]:
+        tenths += _STEP_TENTHS
         rows.append(trial("fault-free", tenths, seed))
-    for case in ("fault-free", "one validator down", "one region down"):
-        while not any((r["case"], r["verdict"]) == (case, "met") for r in rows):
-            lowest_unmet = min(row["load"] for row in rows if row["verdict"] != "met")
-            rows.append(trial(case, round(10 * lowest_unmet) - 1, seed))
+    tenths -= _STEP_TENTHS
+    for case in ("one validator down", "one region down"):
+        rows.append(trial(case, tenths, seed))
+        while not rows[-1]["is_sustained"]:
+            tenths -= _STEP_TENTHS
+            rows.append(trial(case, tenths, seed))
     rows += [trial("one validator down", _GOAL_TENTHS, other) for other in SEEDS[1:]]
     return pl.DataFrame(rows)
 

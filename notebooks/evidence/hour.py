@@ -21,14 +21,13 @@ from sim.protocol.units import SECOND_NS
 
 SCENARIO = f"{RECOMMENDED}_hour"
 _MINUTE_S = 60
-_MISSED = ("failed", "late")
+_MISSED = ("failed", "late", "late_at_departure")
 _METRICS = (
     "longest_commit_gap_ns",
     "agent_recovery_time_ns",
     "rejoin_time_ns",
     "messages_offered",
-    "messages_held",
-    "messages_expiring",
+    "messages_expired",
     "messages_refused",
 )
 

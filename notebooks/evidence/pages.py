@@ -27,7 +27,7 @@ from notebooks.evidence import (
 from notebooks.evidence.catalogue import MEASUREMENTS
 from notebooks.evidence.measurement import COMMAND, ROOT, outdated_names
 from sim.analysis.cost.bill import cost_range, rounded_dollars
-from sim.analysis.formatting import time_text
+from sim.analysis.formatting import capitalise, time_text
 from sim.docs.entries import code
 from sim.experiments.scorecard.answer import verdict_text
 from sim.experiments.scorecard.catalogue import TARGETS
@@ -109,6 +109,7 @@ def _environment() -> Environment:
         "together_with": lambda frame, other: pl.concat([frame, other], how="vertical_relaxed"),
         "worst_rates": leader_rates.worst_rates,
         "documented": lambda frame: frame.filter(pl.col("key").is_in(targets.IN_THE_DOCUMENT)),
+        "first_upper": capitalise,
         "dollars": rounded_dollars,
         "cost_range": lambda row: cost_range(row["monthly_usd"], row["assumed_usd"]),
         "ablation_cells": ablation.cells,

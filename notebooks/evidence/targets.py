@@ -19,6 +19,9 @@ import sim
 from notebooks.evidence import fingerprints
 from notebooks.evidence.fingerprints import Fingerprint
 from notebooks.evidence.measurement import Measurement
+from sim.analysis.load.disturbance import after_loss
+from sim.engine.judging.machine_use import MachineAccount
+from sim.engine.probe import Probe
 from sim.experiments import recovery
 from sim.experiments.scorecard.catalogue import OFF, TARGETS
 from sim.experiments.scorecard.of_losses import LOSSES
@@ -110,6 +113,10 @@ _SIGNED = {
     "crypto.costs": "pqcrypto",
 }
 _OUTAGE = {"kind": "region_outage", "regions": _GOVCLOUD[1:], "at": "2 s"}
+_LONG_PARTITION = {
+    "duration": "3 min",
+    "faults": [_OUTAGE | {"regions": ["az:usgovtexas"], "at": "1 s", "cut_off": True}],
+}
 CHANGES = {
     "lossy links": Change("agents", _LOSSY),
     "agents in one region": Change("agents", {"agents.placement": _GOVCLOUD[:1]}),
@@ -170,8 +177,18 @@ def _longest_lag() -> dict[str, Any]:
     return named | {"verdict": "met", "value": lag_s * 10**9}
 
 
+def _long_partition() -> dict[str, Any]:
+    """Follow the partition that `targets` leaves unclear under the second seed for longer."""
+    scenario = sim.load_scenario(RECOMMENDED, {"seed": SEEDS[1], **_LONG_PARTITION})
+    account = MachineAccount(scenario, Probe(scenario).run().tables)
+    after = after_loss(account, scenario.faults[0].at_ns, scenario.expect)
+    is_met = after.judgement.state == "carried" and not after.unserved_share
+    row = {"verdict": "met" if is_met else "missed", "value": after.first * 10**9}
+    return {"change": "long partition", "key": "settled", **row, "reason": str(after.judgement)}
+
+
 def _changes() -> pl.DataFrame:
-    rows = [_longest_lag(), _lost_provider(), _judge_spike(SPIKE_FACTOR)]
+    rows = [_longest_lag(), _lost_provider(), _long_partition(), _judge_spike(SPIKE_FACTOR)]
     rows += side_by_side(_judge_change, CHANGES)
     return pl.DataFrame(rows, infer_schema_length=None)
 

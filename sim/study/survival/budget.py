@@ -8,6 +8,8 @@ from sim.scenario.model import Scenario
 
 MESSAGES = 2_500_000
 """The budget in consensus messages. With 150 validators, that is about 150 views that time out."""
+_RESERVE = 2
+"""The number of budgets that one longer run may use to overturn a shorter run's failure."""
 _SPARE = 100_000
 """Until this much is spent, even runs whose result follows from another run are made."""
 
@@ -22,11 +24,20 @@ _PER_OTHER_MESSAGE = 3
 
 
 class Budget:
-    """The work that runs may still do. It has so many `spares` for runs without a reason."""
+    """The work that runs may still do. `spares` scales the part for optional runs."""
 
     def __init__(self, spares: int = 1) -> None:
         self._spent = 0
         self._spares = spares
+        self._reserve = _RESERVE * MESSAGES
+
+    def take_reserve(self) -> Budget | None:
+        """Return a separate budget for one longer run, or None if it has already been taken."""
+        if not self._reserve:
+            return None
+        reserve = Budget()
+        reserve._spent, self._reserve = MESSAGES - self._reserve, 0
+        return reserve
 
     @property
     def is_ample(self) -> bool:

@@ -103,19 +103,25 @@ class LoadTrials:
         faults = loss.faults(_LOSS_NS, cut_off=cut_off)
         lossy = replace(scenario, faults=faults)
         if not is_judged:
-            probe, agents = self._run(lossy, 0)
+            probe, agents = self._run(lossy, 0, self._budget)
             probe.world.end_program()
             return _LossRun(agents, LoadJudgement(), 0, 0)
         longer_ns = max(_AGAIN * self._span_ns, _AGAIN_NS)
+        budget = self._budget
         for span_ns in (self._span_ns, longer_ns):
-            probe, agents = self._run(lossy, span_ns)
+            probe, agents = self._run(lossy, span_ns, budget)
             end_ns = probe.world.now_ns
             account = MachineAccount(lossy, probe.tables, end_ns)
             after = after_loss(account, _LOSS_NS, self._checks)
             may_be_served = after.judgement.state == "carried" and after.unserved_share > 0
             may_change = after.may_improve or may_be_served
-            if not may_change or end_ns >= longer_ns or not self._budget.outlasts(probe.world):
+            if not may_change or end_ns >= longer_ns or span_ns == longer_ns:
                 break
+            if not budget.outlasts(probe.world):
+                has_failed = after.judgement.state == "overloaded"
+                if (reserve := budget.take_reserve() if has_failed else None) is None:
+                    break
+                budget = reserve
         recovery_ns = overall(probe.tables).recovery_ns if scenario.agents else 0
         return _LossRun(
             agents,
@@ -125,7 +131,7 @@ class LoadTrials:
             after.is_unserved_throughout,
         )
 
-    def _run(self, scenario: Scenario, span_ns: int) -> tuple[Probe, _Agents]:
+    def _run(self, scenario: Scenario, span_ns: int, budget: Budget) -> tuple[Probe, _Agents]:
         """Run for `span_ns` after the loss, and further until the agents have moved and retried."""
         failover = scenario.agents and scenario.agents.failover
         moving_ns = failover.detection_ns + failover.jitter_ns + _AGENTS_NS if failover else 0
@@ -141,10 +147,10 @@ class LoadTrials:
             back_ns = agents.back_ns() if agents.peak else 0
             now_ns = replicate.now_ns
             has_retried = back_ns is not None and now_ns >= _LOSS_NS + back_ns + retrying_ns
-            return (now_ns >= least_ns and has_retried) or self._budget.is_spent_by(replicate)
+            return (now_ns >= least_ns and has_retried) or budget.is_spent_by(replicate)
 
         probe.run(may_end, every_ns=SECOND_NS)
-        self._budget.charge(probe.world)
+        budget.charge(probe.world)
         return probe, agents
 
 

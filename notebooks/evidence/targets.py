@@ -178,7 +178,7 @@ def _longest_lag() -> dict[str, Any]:
 
 
 def _long_partition() -> dict[str, Any]:
-    """Follow the partition that `targets` leaves unclear under the second seed for longer."""
+    """Return for how long a region's partition disturbs the service, and whether it then holds."""
     scenario = sim.load_scenario(RECOMMENDED, {"seed": SEEDS[1], **_LONG_PARTITION})
     account = MachineAccount(scenario, Probe(scenario).run().tables)
     after = after_loss(account, scenario.faults[0].at_ns, scenario.expect)

@@ -288,10 +288,15 @@ def test_a_load_that_fails_only_if_cut_off_says_so(fails_if_down, monkeypatch):
 
 
 @pytest.mark.integration
-@pytest.mark.parametrize(("messages", "runs"), [(16_000, 1), (2_500_000, 2)])
-def test_a_run_that_cannot_tell_is_repeated_only_if_it_can_get_further(messages, runs, monkeypatch):
+@pytest.mark.parametrize(
+    ("messages", "field", "runs"),
+    [(16_000, "doubts", 1), (2_500_000, "doubts", 2), (16_000, "findings", 2)],
+)
+def test_a_run_is_repeated_if_it_can_get_further_or_failed_too_early(
+    messages, field, runs, monkeypatch
+):
     monkeypatch.setattr(budget, "MESSAGES", messages)
-    unclear = LoadJudgement(doubts=(LoadFinding("short"),))
+    unclear = LoadJudgement(**{field: (LoadFinding("short"),)})
     ends_ns = []
 
     def after_loss(account, *_):
@@ -316,6 +321,7 @@ def test_a_run_that_cannot_tell_is_repeated_only_if_it_can_get_further(messages,
     assert len(ends_ns) == runs
     assert ends_ns == sorted(ends_ns)
     assert left.affords(scenario, 0)
+    assert (left.take_reserve() is None) == (field == "findings")
 
 
 @pytest.mark.slow

@@ -28,7 +28,9 @@ _METRICS = (
     "rejoin_time_ns",
     "messages_offered",
     "messages_expired",
+    "messages_expiring",
     "messages_refused",
+    "transactions_refused_share_ppm",
 )
 
 

@@ -119,6 +119,7 @@ def _environment() -> Environment:
     templates.globals |= {
         "target": TARGETS.__getitem__,
         "verdict_text": verdict_text,
+        "standby_headroom": targets.standby_headroom,
         "own_rate": target_edges.OWN_RATE,
     }
     templates.tests["outdated"] = _is_outdated

@@ -10,6 +10,7 @@ import time
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ProcessPoolExecutor
 from functools import partial
+from math import floor
 from multiprocessing import get_context
 from typing import Any, NamedTuple
 
@@ -26,6 +27,7 @@ from sim.experiments import recovery
 from sim.experiments.scorecard.catalogue import OFF, TARGETS
 from sim.experiments.scorecard.of_losses import LOSSES
 from sim.experiments.scorecard.timed import TIMINGS
+from sim.scenario.standby import standby_streams
 from sim.search.capacity.recovery import Disturbance, recovery_trial
 
 DOCUMENTED = "phase7"
@@ -62,6 +64,11 @@ def fingerprint() -> Fingerprint:
     designs = (DOCUMENTED, RECOMMENDED)
     settings = [fingerprints.of_settings(sim.load_scenario(each)) for each in designs]
     return fingerprints.of(settings, runs=fingerprints.of_designs(*designs))
+
+
+def standby_headroom() -> float:
+    """Return the load, rounded down to a tenth, that fills the slowest stream to a standby."""
+    return floor(10 / standby_streams(sim.load_scenario(RECOMMENDED))[0].used) / 10
 
 
 def _scorecard(design: str, seed: int) -> pl.DataFrame:
@@ -113,6 +120,7 @@ _SIGNED = {
     "crypto.costs": "pqcrypto",
 }
 _OUTAGE = {"kind": "region_outage", "regions": _GOVCLOUD[1:], "at": "2 s"}
+_LYING_HOSTS = {"kind": "lying_host", "hosts": {"ids": [1, 5, 7, 8, 9]}, "lie": "deny"}
 _LONG_PARTITION = {
     "duration": "3 min",
     "faults": [_OUTAGE | {"regions": ["az:usgovtexas"], "at": "1 s", "cut_off": True}],
@@ -122,6 +130,7 @@ CHANGES = {
     "agents in one region": Change("agents", {"agents.placement": _GOVCLOUD[:1]}),
     "signed messages": Change("agents", _SIGNED),
     "standard tunnels": Change("agents", {"clouds.tunnels.bandwidth": "1.25 Gbit/s"}),
+    "lying hosts": Change("agents", {"adversaries": [_LYING_HOSTS]}),
     "query without a region": Change("agent_query", {"faults": [_OUTAGE]}),
     "quorum reads": Change("agent_query", {"agents.directory.reads": "quorum"}),
     "backups": Change("recovery_point", {"clouds.recovery.standby": "backup"}),

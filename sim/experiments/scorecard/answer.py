@@ -201,7 +201,7 @@ def _checks_table(rows: Sequence[JudgedFigure]) -> TextTable:
     for row in rows:
         figure = row.figure
         covers = "" if figure.share_ppm is None else f"{figure.share_ppm * 1_000 // PPM / 10:g} %"
-        part = f"{figure.part} (counts)" if figure.is_main else figure.part
+        part = f"{figure.part} (main)" if figure.is_main else figure.part
         found = row.target.text(figure.value)
         verdict = verdict_text(row.verdict, is_impossible=row.is_impossible)
         texts = (row.target.title, part, figure.note, verdict)

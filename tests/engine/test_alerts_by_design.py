@@ -29,8 +29,11 @@ from tests.tiers import slow_after
 
 SCENARIOS = THREATS.parent
 DESIGNS = ("repaired", "as_coded", "lost_hoster", "erasure_codes")
-"""`lost_regions` and `on_target` have the options of `lost_hoster`, and `as_coded_under_fire` is
-`as_coded`."""
+WITH_THE_SAME_OPTIONS = {
+    "lost_hoster": ("lost_regions", "on_target"),
+    "as_coded": ("as_coded_under_fire", "phase7_as_coded"),
+    "repaired": ("recommended", "recommended_hour"),
+}
 CHAINS = ("pbft", "hotstuff", "tendermint", "streamlet", "simplex", "alpenglow", "autobahn")
 DAGS = ("bullshark", "mysticeti", "tusk")
 REGIONS = [{"regions": [WEST]}, {"regions": [EAST]}]
@@ -264,7 +267,7 @@ def test_every_rule_has_a_trouble() -> None:
     others = {rule for rules in IN_SHIPPED_SCENARIOS.values() for rule in rules}
     assert _OWN | others == set(shipped_rules()) - NEVER
     files = {path.stem for path in (SCENARIOS / "designs").glob("*.yaml")}
-    assert files == {*DESIGNS, "lost_regions", "on_target", "as_coded_under_fire"}
+    assert files == set(DESIGNS).union(*WITH_THE_SAME_OPTIONS.values())
 
 
 @pytest.mark.integration

@@ -41,9 +41,10 @@ def test_the_first_cell_holds_the_parameter_that_the_opening_advertises(name):
     tagged = ["parameters" in cell["metadata"].get("tags", ()) for cell in cells(name, "code")]
     assert tagged == [True] + [False] * (len(tagged) - 1)
     assert f'`{parameter(name)} = "' in sources(name, "markdown")[0]
-    assert re.match(
-        rf"{parameter(name)} = sim\.notebook_\w+\({parameter(name)}\)", sources(name)[1]
+    first_use = next(
+        cell for cell in sources(name)[1:] if re.search(rf"\b{parameter(name)}\b", cell)
     )
+    assert re.match(rf"{parameter(name)} = sim\.notebook_\w+\({parameter(name)}\)", first_use)
 
 
 @pytest.mark.parametrize("name", FILES)

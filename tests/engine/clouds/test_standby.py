@@ -394,7 +394,7 @@ REFUSED = (
     ("survives: provider", "applies to recovery sites, and there are none"),
     ("records: [{at: 0 s, rate: 1 Mbit/s}]", "applies to recovery sites, and there are none"),
     ("fail_back: {kind: fixed, value: 1 min}", "applies to recovery sites, and there are none"),
-    ("stream: 1 Mbit/s", "applies to recovery sites, and there are none"),
+    ("stream: 1 Mbit/s, standby: none", "there is no standby"),
     (
         "sites: {WEST: EAST}, records: [{at: 9 s, rate: 1 Mbit/s}, {at: 9 s, rate: 2 Mbit/s}]",
         "put them in order of time",

@@ -12,8 +12,9 @@ from sim.protocol.units import PPM
 from sim.record.folder.runs import Run
 from sim.record.metrics.latencies import latency_histogram
 from sim.record.metrics.measures import lookup_success
-from sim.record.metrics.outcomes import GROUPS, Tables
+from sim.record.metrics.outcomes import Tables
 from sim.settings.quantities import highest
+from sim.world.agents.kinds import GROUPS
 
 _P99_PPM = 990_000
 QUERIES = GROUPS["lookups"]

@@ -20,6 +20,7 @@ from sim.experiments.work import ExperimentWork
 from sim.paths import user_path
 from sim.record.folder.naming import folder_name
 from sim.record.folder.runs import RunError
+from sim.scenario.model import Scenario
 from sim.settings.values import plain_arguments
 from sim.study.runner import StudyProgress
 
@@ -88,8 +89,7 @@ def resilience(
             below = user_path("results" if out is None else out)
             study = open_run(work.own_study(swept, below, begin, **asked))
         except OutOfTime:
-            runs = [each.state == "complete" for each in open_run(work.path).results]
-            work.say(f"{sum(runs)} of {len(swept.points()) * swept.replicates} runs have ended")
+            _report_ended_runs(work, swept)
             return work.give_up(f"{baseline.name}: not all losses have been simulated")
         except SearchInterrupted:
             raise Interrupted(open_run(work.path)) from None
@@ -98,6 +98,11 @@ def resilience(
         if not work.is_complete:
             return work.give_up(f"{baseline.name}: not all losses have been followed to their end")
         return work.finish(found.with_results(study.results, work.path).with_survivals(followed))
+
+
+def _report_ended_runs(work: ExperimentWork, study: Scenario) -> None:
+    ended = sum(each.state == "complete" for each in open_run(work.path).results)
+    work.say(f"{ended} of {len(study.points()) * study.replicates} runs have ended")
 
 
 def _check_complete(study: Result) -> None:

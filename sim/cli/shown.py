@@ -32,7 +32,7 @@ from sim.cli.result_lines import print_gaps, print_labelled, print_lines, print_
 from sim.cli.screenful import OutputPart
 from sim.cli.terminal import print_hanging
 from sim.record.folder.runs import Run
-from sim.record.metrics.outcomes import GROUPS
+from sim.world.agents.kinds import GROUPS
 
 _TABLE, _EXPLANATIONS, _FIGURES, _EXPECTATIONS, _REST = range(5)
 """The order in which the parts get room."""

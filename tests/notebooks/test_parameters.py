@@ -41,9 +41,9 @@ def test_the_first_cell_holds_the_parameter_that_the_opening_advertises(name):
     tagged = ["parameters" in cell["metadata"].get("tags", ()) for cell in cells(name, "code")]
     assert tagged == [True] + [False] * (len(tagged) - 1)
     assert f'`{parameter(name)} = "' in sources(name, "markdown")[0]
-    first_use = next(
-        cell for cell in sources(name)[1:] if re.search(rf"\b{parameter(name)}\b", cell)
-    )
+    lines = "\n".join(sources(name)[1:]).splitlines()
+    executed = (line for line in lines if not line.startswith(("def ", " ")))
+    first_use = next(line for line in executed if re.search(rf"\b{parameter(name)}\b", line))
     assert re.match(rf"{parameter(name)} = sim\.notebook_\w+\({parameter(name)}\)", first_use)
 
 

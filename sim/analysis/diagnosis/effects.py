@@ -12,8 +12,8 @@ from dataclasses import dataclass, field, replace
 from itertools import pairwise
 
 from sim.analysis.diagnosis.wording import instant_text
-from sim.record.metrics.outcomes import GROUPS
 from sim.scenario.sections.checks import HONEST
+from sim.world.agents.kinds import GROUPS
 
 _RECOVERY_TIMERS = 3
 """By how many view timers the luck of leaders usually moves the start or the end of a stall."""

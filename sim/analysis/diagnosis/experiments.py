@@ -29,10 +29,11 @@ from sim.record.folder.runs import ReplicateResult, RunError
 from sim.record.folder.store import write_json
 from sim.record.folder.stored_scenario import code_of, recorded_scenario, scenario_to_simulate
 from sim.record.machine import changed_versions
-from sim.record.metrics.outcomes import GROUPS, few
+from sim.record.metrics.outcomes import few
 from sim.scenario.notes.cpu_time import FEWEST_RERUNS, RERUNS_S
 from sim.scenario.sections.protocols import ProgramSettings
 from sim.settings.errors import ScenarioErrors
+from sim.world.agents.kinds import GROUPS
 
 if TYPE_CHECKING:
     from sim.analysis.diagnosis.repetitions import Repetitions

@@ -15,8 +15,9 @@ from sim.analysis.load.requests import LOST
 from sim.analysis.utilisation import SATURATED_PPM
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.folder.runs import ReplicateResult, Run, RunError
-from sim.record.metrics.outcomes import GROUPS, Outcomes, RequestCounts, has_attack_traffic
+from sim.record.metrics.outcomes import Outcomes, RequestCounts, has_attack_traffic
 from sim.settings.quantities import SHARE, AtLeast
+from sim.world.agents.kinds import GROUPS
 
 if TYPE_CHECKING:
     from sim.analysis.diagnosis.course import RunCourse

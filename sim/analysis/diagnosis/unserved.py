@@ -13,8 +13,9 @@ from sim.analysis.diagnosis.course import RunCourse
 from sim.analysis.diagnosis.effects import STRANDED, unserved_count
 from sim.analysis.diagnosis.situation import ROUNDING, Situation
 from sim.faults.effects import FaultEffect
-from sim.record.metrics.outcomes import GROUPS, few
+from sim.record.metrics.outcomes import few
 from sim.scenario.names import Names
+from sim.world.agents.kinds import GROUPS
 
 
 def worst_served(metrics: Mapping[str, int | None]) -> str:

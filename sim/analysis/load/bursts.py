@@ -18,7 +18,8 @@ from sim.engine.judging.token_buckets import BUCKETS
 from sim.faults.of_machines import KmsThrottle
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.folder.runs import NotRecorded
-from sim.record.metrics.outcomes import GROUPS, Outcomes, few
+from sim.record.metrics.outcomes import Outcomes, few
+from sim.world.agents.kinds import GROUPS
 from sim.world.cloud.custody import custody_of
 
 _REFILLING = 0.5

@@ -21,12 +21,13 @@ from sim.engine.judging.machine_use import MachineAccount
 from sim.protocol.units import SECOND_NS
 from sim.record.metrics.availability import LEFT_BEHIND
 from sim.record.metrics.histogram import bucket_edges
-from sim.record.metrics.outcomes import GROUPS, Outcomes, few
+from sim.record.metrics.outcomes import Outcomes, few
 from sim.record.metrics.service import TOLERATED, recorded_service
 from sim.record.metrics.unfinished import CommitWaits, commits_ns
 from sim.scenario.model import Scenario
 from sim.scenario.sections.checks import Check
 from sim.settings.fields import Derived
+from sim.world.agents.kinds import GROUPS
 from sim.world.agents.settings import Agents
 from sim.world.chance import I64
 

@@ -23,10 +23,11 @@ from sim.analysis.utilisation import MEMPOOL, NEVER_IDLE_PPM, ClassLoad, never_i
 from sim.engine.validators.servers import LEADER
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.folder.runs import NotRecorded, Run, RunError
-from sim.record.metrics.outcomes import GROUPS, Outcomes, RequestCounts, has_attack_traffic
+from sim.record.metrics.outcomes import Outcomes, RequestCounts, has_attack_traffic
 from sim.scenario.demand import closed_loop_kinds
 from sim.scenario.model import Scenario
 from sim.scenario.sections.checks import Check
+from sim.world.agents.kinds import GROUPS
 
 LEAST_MARGIN = 0.01
 """A resource with less idle time than this hides how much more is asked of it."""

@@ -13,9 +13,10 @@ from sim.faults.kinds import Outage
 from sim.faults.places import names_of
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.folder.runs import NotRecorded
-from sim.record.metrics.outcomes import GROUPS, RequestCounts, few, outcome_of
+from sim.record.metrics.outcomes import RequestCounts, few, outcome_of
 from sim.scenario.model import Scenario
 from sim.scenario.notes.offered import online_share
+from sim.world.agents.kinds import GROUPS
 from sim.world.chance import I64
 
 LOST = 0.01

@@ -15,7 +15,7 @@ from sim.monitor.verdict import is_too_close, judge
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.metrics.asked import asked_metric, in_region
 from sim.record.metrics.measures import SharedFigure
-from sim.record.metrics.outcomes import GROUPS, Outcomes, Tables
+from sim.record.metrics.outcomes import Outcomes, Tables
 from sim.record.metrics.unfinished import CommitWaits, commits_ns
 from sim.scenario.model import Scenario
 from sim.scenario.sections.checks import (
@@ -28,6 +28,7 @@ from sim.scenario.sections.checks import (
     summary_name,
     traits_of,
 )
+from sim.world.agents.kinds import GROUPS
 
 _SERVED_SHARES = ("commit_share", "delivery_share")
 

@@ -29,10 +29,11 @@ from sim.analysis.story.troubles import troubles_of
 from sim.analysis.story.victims import targeted_validators
 from sim.protocol.units import SECOND_NS
 from sim.record.folder.runs import ReplicateResult, Run, RunError
-from sim.record.metrics.outcomes import GROUPS, Outcomes
+from sim.record.metrics.outcomes import Outcomes
 from sim.scenario.hardware import hardware_of
 from sim.scenario.model import Scenario
 from sim.settings.quantities import BANDWIDTH, SIZE, plural
+from sim.world.agents.kinds import GROUPS
 
 Line = tuple[str, str]
 """A label and its text, which may have several lines."""

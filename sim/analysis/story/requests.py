@@ -10,9 +10,10 @@ from collections.abc import Mapping
 
 from sim.analysis.formatting import DIGITS, UNRECORDED, deadline_text, rate_text, time_text
 from sim.protocol.units import PPM
-from sim.record.metrics.outcomes import GROUPS, OUTCOMES, RequestCounts, outcome_of
+from sim.record.metrics.outcomes import OUTCOMES, RequestCounts, outcome_of
 from sim.scenario.sections.checks import HONEST
 from sim.settings.quantities import SHARE, AtLeast, Between, shown_values
+from sim.world.agents.kinds import GROUPS
 
 Metrics = Mapping[str, int | None]
 

@@ -16,7 +16,6 @@ import numpy as np
 from numpy.typing import NDArray
 
 from sim.protocol.units import PPM, SECOND_NS
-from sim.record.metrics.outcomes import GROUPS
 from sim.scenario import demand
 from sim.scenario.model import Scenario
 from sim.scenario.notes.offered import online_share
@@ -31,6 +30,7 @@ from sim.scenario.sections.checks import (
     traits_of,
 )
 from sim.settings.quantities import DURATION
+from sim.world.agents.kinds import GROUPS
 from sim.world.agents.population import session_tables
 from sim.world.agents.settings import Agents, Community, Uniform, WeibullSessions
 

@@ -21,10 +21,11 @@ from sim.experiments.scorecard.verdicts import Figure
 from sim.protocol.units import PPM
 from sim.record.folder.runs import NotRecorded, Run
 from sim.record.metrics.availability import LEFT_BEHIND
-from sim.record.metrics.outcomes import GROUPS, Outcomes, RequestCounts
+from sim.record.metrics.outcomes import Outcomes, RequestCounts
 from sim.scenario.model import Scenario
 from sim.scenario.sections.checks import MetricCheck, ShareCheck
 from sim.settings.quantities import SHARE, share_at_best
+from sim.world.agents.kinds import GROUPS
 
 
 @dataclass(frozen=True)

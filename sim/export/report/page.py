@@ -76,13 +76,14 @@ from sim.plots.style import can_draw, svg
 from sim.record.folder.runs import Run, RunError, portable, restored_metrics
 from sim.record.folder.store import write_text
 from sim.record.metrics.asked import metric_named
-from sim.record.metrics.outcomes import GROUPS, OUTCOMES
+from sim.record.metrics.outcomes import OUTCOMES
 from sim.scenario.model import Scenario
 from sim.scenario.names import Names
 from sim.scenario.sections.checks import HONEST
 from sim.scenario.sybils import groups_of
 from sim.settings import alerting
 from sim.settings.quantities import SHARE, AtLeast
+from sim.world.agents.kinds import GROUPS
 
 T = TypeVar("T")
 NAME = "report.html"

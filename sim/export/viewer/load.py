@@ -9,7 +9,8 @@ import numpy as np
 from sim.analysis.diagnosis.limits import RunLimits
 from sim.export.viewer.source import ReplicateWindow
 from sim.protocol.units import SECOND_NS
-from sim.record.metrics.outcomes import GROUPS, Outcomes
+from sim.record.metrics.outcomes import Outcomes
+from sim.world.agents.kinds import GROUPS
 
 MOST_POINTS = 600
 """A longer curve is reduced to the highest value in each of this many periods."""

@@ -42,9 +42,10 @@ from sim.record.metrics.measures import (
     total,
     transactions_committed,
 )
-from sim.record.metrics.outcomes import GROUPS, RequestCounts
+from sim.record.metrics.outcomes import RequestCounts
 from sim.record.metrics.recovery import recovery_time
 from sim.scenario.sections.checks import HONEST, MetricTraits, traits_of
+from sim.world.agents.kinds import GROUPS
 
 Stated: TypeAlias = tuple[str, str, Measure | None]
 """The title, meaning and measure of a metric. Without a measure, the engine supplies the value."""

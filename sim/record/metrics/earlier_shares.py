@@ -12,10 +12,10 @@ from pathlib import Path
 from sim.protocol.units import PPM
 from sim.record.folder.runs import RunError, StoredResult, open_run
 from sim.record.metrics.measures import SharedMetricData, in_time
-from sim.record.metrics.outcomes import GROUPS
 from sim.scenario.loading.load import load_scenario
 from sim.settings.errors import ScenarioErrors
 from sim.settings.quantities import Between, estimated, range_of
+from sim.world.agents.kinds import GROUPS
 
 _SHARES = {
     "served_in_time_ppm": in_time(*GROUPS),

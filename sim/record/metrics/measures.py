@@ -22,7 +22,6 @@ from sim.record.metrics.histogram import LatencyHistogram, bucket_edges
 from sim.record.metrics.in_time import BlameSums, SetbackSums, Timeliness, Waits, in_time_ppm
 from sim.record.metrics.latencies import latency_histogram, refined
 from sim.record.metrics.outcomes import (
-    GROUPS,
     Outcomes,
     RequestCounts,
     Tables,
@@ -34,7 +33,7 @@ from sim.record.metrics.outcomes import (
 from sim.record.metrics.service import Prospects, RegionService, recorded_service
 from sim.scenario.sections.checks import DEADLINE_NS, HONEST
 from sim.settings.quantities import AtLeast
-from sim.world.agents.kinds import GRID_NS
+from sim.world.agents.kinds import GRID_NS, GROUPS
 
 
 @dataclass(frozen=True, slots=True)

@@ -28,13 +28,6 @@ Tables: TypeAlias = Callable[[str], pl.LazyFrame]
 """Returns a table by name: `lambda name: run.table(name, point=0, replicate=0)`."""
 
 OUTCOMES = ("served", "waiting", "held", "refused", "expired", "failed")
-GROUPS: Mapping[str, tuple[str, ...]] = {
-    "transactions": ("transaction",),
-    "messages": ("message",),
-    "lookups": ("lookup_id", "lookup_capability"),
-    "registrations": ("registration", "renewal"),
-}
-"""The groups of requests that metrics and headlines report, with their kinds in `traffic`."""
 _OVER_A_LIMIT = frozenset(
     ("rate_limited", "ingress_full", "gateway_registrations", "all_registrations")
 )

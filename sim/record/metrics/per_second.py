@@ -6,7 +6,8 @@ import numpy as np
 import polars as pl
 
 from sim.record.metrics.latencies import timeliness_by_second
-from sim.record.metrics.outcomes import GROUPS, Outcomes, Tables, honest_tables
+from sim.record.metrics.outcomes import Outcomes, Tables, honest_tables
+from sim.world.agents.kinds import GROUPS
 from sim.world.chance import I64
 
 

@@ -8,9 +8,10 @@ from sim.protocol.units import SECOND_NS
 from sim.record.metrics.in_time import Prospect
 from sim.record.metrics.latencies import timeliness_by_second
 from sim.record.metrics.measures import SharedMetricData
-from sim.record.metrics.outcomes import GROUPS, RequestCounts, Tables, ended_ns, few
+from sim.record.metrics.outcomes import RequestCounts, Tables, ended_ns, few
 from sim.record.metrics.service import TOLERATED, ServiceOutage
 from sim.settings.quantities import AtLeast
+from sim.world.agents.kinds import GROUPS
 
 
 def user_outages(shared: SharedMetricData) -> list[ServiceOutage]:

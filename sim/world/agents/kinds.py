@@ -19,6 +19,13 @@ UNDER_WAY = NEVER - 1
 
 MESSAGE, LOOKUP_ID, LOOKUP_CAPABILITY, TRANSACTION, REGISTRATION, RENEWAL = range(6)
 KINDS = ("message", "lookup_id", "lookup_capability", "transaction", "registration", "renewal")
+GROUPS: dict[str, tuple[str, ...]] = {
+    "transactions": ("transaction",),
+    "messages": ("message",),
+    "lookups": ("lookup_id", "lookup_capability"),
+    "registrations": ("registration", "renewal"),
+}
+"""The groups of requests that metrics and headlines report, with their kinds in `traffic`."""
 
 RE_HOME = len(KINDS)
 """The query that makes a gateway an agent's new home. No agent sends it, so `KINDS` omits it."""

@@ -9,8 +9,8 @@ import pytest
 import sim
 from sim.analysis.story.answer import answer
 from sim.analysis.story.troubles import troubles_of
-from sim.record.metrics.outcomes import GROUPS
 from sim.settings.quantities import AtLeast, Between
+from sim.world.agents.kinds import GROUPS
 
 pytestmark = pytest.mark.integration
 

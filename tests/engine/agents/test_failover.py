@@ -242,6 +242,7 @@ def test_the_other_gateways_share_the_load_of_one_that_crashes() -> None:
         "count": 600,
         "workload": messages("1 /s"),
         "ingress": {"servers": 1, "service": "12 ms"},
+        "directory": {"replicas": 3},  # Retries of failed lookups would add to the load.
     }
     crash = {"kind": "crash", "nodes": {"ids": [0]}, "at": "1 s"}
     validators = {"count": 12, "placement": ["aws:us-east-1"]}

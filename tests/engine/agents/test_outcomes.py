@@ -14,11 +14,11 @@ from sim.engine.build import Replicate
 from sim.engine.probe import Probe
 from sim.engine.run import ReplicateIndex, StopRequest, replicate
 from sim.export.report.page import render
-from sim.record.metrics.outcomes import GROUPS, OUTCOMES, Outcomes, outcome_of
+from sim.record.metrics.outcomes import OUTCOMES, Outcomes, outcome_of
 from sim.record.metrics.unfinished import backlog
 from sim.record.tables.definitions import table_of
 from sim.settings.quantities import AtLeast
-from sim.world.agents.kinds import KINDS, REASONS
+from sim.world.agents.kinds import GROUPS, KINDS, REASONS
 from tests.engine.worlds import EAST, SECOND, WEST, Ran, crash, on_disk, scenario
 from tests.tiers import slow_after
 

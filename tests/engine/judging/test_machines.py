@@ -312,6 +312,7 @@ def test_the_flow_limit_binds_the_messages_of_agents(tmp_path: Path) -> None:
     """Of 200 messages of 100 kB a second, 50 stay at their gateway and 12 flows carry 15."""
     messages = {"arrivals": {"kind": "poisson", "rate": "5 /s"}, "size": "100 kB"}
     agents = {"count": 40, "placement": [WEST], "workload": {"messages": messages}}
+    agents["retries"] = {"limit": 0}  # A retry at another gateway may be delivered locally.
     run = on_disk(tmp_path, network={"flow_limit": "1 Mbit/s"}, agents=agents)
     assert run.metric("messages_delivered") == pytest.approx(5 * 65, rel=0.2)
     busiest = class_loads(run.run, sim.load_scenario(tmp_path / "case.yaml"))[0]

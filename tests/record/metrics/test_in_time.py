@@ -12,9 +12,9 @@ from sim.protocol.units import PPM, SECOND_NS
 from sim.record.metrics.histogram import bucket_of
 from sim.record.metrics.in_time import BlameSums, SetbackSums, Timeliness, Waits, in_time_ppm
 from sim.record.metrics.measures import SharedMetricData, in_time
-from sim.record.metrics.outcomes import GROUPS, OUTCOMES, RequestCounts
+from sim.record.metrics.outcomes import OUTCOMES, RequestCounts
 from sim.settings.quantities import AtLeast, Between
-from sim.world.agents.kinds import FAILOVER_ID_BIT
+from sim.world.agents.kinds import FAILOVER_ID_BIT, GROUPS
 
 FAST, SLOW = bucket_of(SECOND_NS // 10), bucket_of(8 * SECOND_NS)
 

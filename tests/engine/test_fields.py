@@ -44,9 +44,9 @@ NOT_THE_ENGINE_S: dict[str, tuple[str, ...]] = {
     "Scenario": (
         *("schema_version", "defaulted", "question", "sweep", "until", "request_deadline_ns"),
     ),
-    "GridDesign": ("grid",),
+    "GridDesign": ("grid", "names"),
     "Sobol": ("sobol", "base", "draw"),
-    "Zip": ("zip",),
+    "Zip": ("zip", "names"),
     **dict.fromkeys(("CountRule", "DurationRule", "ShareRule", "Rule"), ("reason", "runbook")),
     "Until": ("metric", "relative_width_ppm", "confidence_ppm", "max_replicates"),
     "Clouds": ("networks", "ports", "keys", "audit", "replicas"),
@@ -523,6 +523,8 @@ def scenario_field_counts(kind: type[Any], module: str) -> bool:
 def excused(kind: type[Any], name: str) -> bool:
     if kind.__name__.endswith(("Table", "TableFile", "Incidents", "GraphFile", "Underlay")):
         return True  # Tables are read when the scenario is loaded; see the tests of their readers.
+    if (kind.__name__, name) in (("OwnRule", "settings"), ("Quorum", "levels")):
+        return True  # The scenario resolves them; see tests/scenario/test_custom_rules.py.
     if kind.__name__ in ("ProgramSettings", "ProgramTwin", "StakeChange"):
         return True  # See tests/engine/programs and tests/search/explore/test_validator_changes.py.
     return name == "kind" or name in NOT_THE_ENGINE_S.get(kind.__name__, ())

@@ -145,7 +145,7 @@ def test_the_page_tells_points_pairs_and_failures(grid: Run, tmp_path: Path) -> 
     copy = tmp_path / grid.path.name
     shutil.copytree(grid.path, copy)
     (copy / "point=003" / "replicate=001" / "result.json").write_text("{}")
-    page = render(Run(copy, grid.manifest))
+    page = render(Run(copy, {**grid.manifest, "state": "interrupted"}))
     text = html.unescape(re.sub(r"<[^>]*>", " ", re.sub(r"<svg.*?</svg>", "", page, flags=re.S)))
     for said in (
         "min_block_interval 60 ms, count 7",

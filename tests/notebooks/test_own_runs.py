@@ -394,16 +394,12 @@ def test_a_fork_of_a_dag_is_refused(tmp_path):
 def test_a_fork_that_was_only_seen_is_not_said_to_be_committed(tmp_path):
     network = {
         "validators": {"count": 7, "placement": ["aws:us-east-1"]},
-        "protocol": {"kind": "pbft"},
         "consensus": {"timer_base": "200 ms", "timer_backoff": 1, "min_block_interval": "50 ms"},
     }
-    sides = [{"ids": [5]}, {"ids": [6]}]
-    twins = (
-        sim.load_scenario(CALM | network)
-        .with_fault("crash", nodes={"ids": [6]}, at="500 ms", until="6 s")
-        .with_attack("twins", nodes={"ids": [0, 1, 2, 3, 4]}, sides=sides, start="1 s")
+    attacked = sim.load_scenario(CALM | network).with_attack(
+        "long_range", nodes={"ids": [0, 1, 2, 3, 4]}, victims={"ids": [6]}, start="3 s"
     )
-    run = sim.run(twins, tmp_path)
+    run = sim.run(attacked, tmp_path)
     assert run_cells("forks", run)["conflicts"].is_empty()
     fork = run.diagnosis(test=False).incidents[0]
     assert fork.what == "an honest validator saw two conflicting final chains"

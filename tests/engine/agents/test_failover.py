@@ -267,4 +267,4 @@ def test_agents_recover_from_a_zone_as_soon_as_from_its_region() -> None:
         return overall(Probe(load_scenario(settings)).run().tables).recovery_ns
 
     zone_ns = recovery_ns({"kind": "zone_outage", "zones": ["aws:us-east-1/1"]})
-    assert 0 < zone_ns <= 2 * recovery_ns({"kind": "region_outage", "regions": ["aws:us-east-1"]})
+    assert zone_ns < recovery_ns({"kind": "region_outage", "regions": ["aws:us-east-1"]})

@@ -154,11 +154,11 @@ def _check(page: Path, *, renews: bool) -> int:
 
 
 def _keep_pictures(page: Path) -> None:
-    """Replace each picture of the page by the file of its name, if the examples wrote one."""
+    """Replace each picture of the page by the least nested file of its name, if there is one."""
     from sim.docs.notebook_outputs import with_few_colours
 
     for link in re.findall(r"!\[.*?\]\((.+?\.png)\)", page.read_text("utf-8")):
-        if drawn := sorted(Path().rglob(Path(link).name)):
+        if drawn := sorted(Path().rglob(Path(link).name), key=lambda file: len(file.parts)):
             (page.parent / link).write_bytes(with_few_colours(drawn[0].read_bytes()))
 
 

@@ -69,15 +69,18 @@ def _attacked_by(kind: str, **settings: Any) -> dict[str, Any]:
 
 
 _LATE_BATCHES = {"message": "batch", "action": "delay", "amount": "600 s", "to": {"weight": "40 %"}}
+_SILENT_SYBILS = (
+    "Silent Sybil identities with 20 % of the stake",
+    SMALL | _NO_AGENTS,
+    _BLOCKS,
+    {"kind": "silent"},
+    20,
+)
 ABLATIONS = (
     Ablation(
         "Voting by stake alone",
         _without("weights"),
-        "Silent Sybil identities with 20 % of the stake",
-        SMALL | _NO_AGENTS,
-        _BLOCKS,
-        {"kind": "silent"},
-        20,
+        *_SILENT_SYBILS,
     ),
     Ablation(
         "A fixed quorum",
@@ -89,11 +92,7 @@ ABLATIONS = (
     Ablation(
         "A higher minimum stake, and a seat limit",
         _without("ledger.min_stake", "ledger.max_seats"),
-        "Silent Sybil identities with 20 % of the stake",
-        SMALL | _NO_AGENTS,
-        _BLOCKS,
-        {"kind": "silent"},
-        20,
+        *_SILENT_SYBILS,
     ),
     Ablation(
         "Limits on downtime penalties",

@@ -5,7 +5,6 @@ from __future__ import annotations
 import subprocess
 import sys
 import tempfile
-from io import BytesIO
 from pathlib import Path
 
 import polars as pl
@@ -13,9 +12,8 @@ import polars as pl
 import sim
 from notebooks.evidence import fingerprints
 from notebooks.evidence.fingerprints import Fingerprint
-from notebooks.evidence.measurement import IMAGES, Measurement
+from notebooks.evidence.measurement import IMAGES, Measurement, save_picture
 from notebooks.evidence.targets import RECOMMENDED
-from sim.docs.notebook_outputs import with_few_colours
 from sim.plots.style import COLOURS, new_figure, style
 from sim.protocol.units import SECOND_NS
 
@@ -94,9 +92,7 @@ def draw(rows: pl.DataFrame) -> None:
     middle = (outage.start + outage.stop) / 2
     panels[0].text(middle, 0.4, "region outage", ha="center", color=COLOURS[1])
     panels[-1].set(xlabel="Simulated time (minutes)")
-    picture = BytesIO()
-    figure.savefig(picture, format="png", dpi=130, facecolor="white")
-    (IMAGES / "hour.png").write_bytes(with_few_colours(picture.getvalue()))
+    save_picture(figure, IMAGES / "hour.png", dpi=130, facecolor="white")
 
 
 def _rows() -> pl.DataFrame:

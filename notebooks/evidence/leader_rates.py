@@ -8,7 +8,6 @@ then takes about as long as at full size, and further identities slow it by abou
 from __future__ import annotations
 
 from concurrent.futures import ProcessPoolExecutor
-from io import BytesIO
 from itertools import product
 from multiprocessing import get_context
 from pathlib import Path
@@ -18,9 +17,8 @@ import polars as pl
 
 from notebooks.evidence import findings, fingerprints
 from notebooks.evidence.fingerprints import Fingerprint
-from notebooks.evidence.measurement import IMAGES, Measurement
+from notebooks.evidence.measurement import IMAGES, Measurement, save_picture
 from sim.api.scenarios import Scenario, load_scenario
-from sim.docs.notebook_outputs import with_few_colours
 from sim.engine.probe import Probe
 from sim.plots.style import COLOURS, MARKERS, new_figure, style
 from sim.protocol.units import PPM, SECOND_NS
@@ -140,9 +138,7 @@ def draw(runs: pl.DataFrame, file: Path) -> None:
         axes.set(xlabel="Attacker's stake (%)", title=title)
         axes.set_ylim(bottom=0)
     figure.legend(*panels[0].get_legend_handles_labels(), loc="outside upper center", ncols=3)
-    picture = BytesIO()
-    figure.savefig(picture, format="png", facecolor="white")
-    file.write_bytes(with_few_colours(picture.getvalue()))
+    save_picture(figure, file, facecolor="white")
 
 
 def _rows() -> pl.DataFrame:

@@ -8,11 +8,15 @@ import platform
 import subprocess
 from collections.abc import Callable
 from dataclasses import dataclass
+from io import BytesIO
 from pathlib import Path
+from typing import Any
 
 import polars as pl
+from matplotlib.figure import Figure
 
 from notebooks.evidence.fingerprints import Fingerprint, drift
+from sim.docs.notebook_outputs import with_few_colours
 from sim.record.folder.store import write_text
 from sim.record.machine import platform_facts
 
@@ -88,6 +92,13 @@ class Measurement:
         write_text(self.file, rows.write_csv())
         write_text(self.metrics_file, json.dumps(runs, indent=1) + "\n")
         _store_outdated(outdated_names() - {self.name})
+
+
+def save_picture(figure: Figure, file: Path, **options: Any) -> None:
+    """Write a figure as a small PNG. `options` go to `savefig`."""
+    picture = BytesIO()
+    figure.savefig(picture, format="png", **options)
+    file.write_bytes(with_few_colours(picture.getvalue()))
 
 
 def outdated_names() -> set[str]:

@@ -8,15 +8,13 @@ from __future__ import annotations
 
 import tempfile
 from collections.abc import Mapping
-from io import BytesIO
 from typing import Any, NamedTuple
 
 import polars as pl
 
 import sim
-from notebooks.evidence.measurement import IMAGES, Measurement
+from notebooks.evidence.measurement import IMAGES, Measurement, save_picture
 from notebooks.evidence.targets import DOCUMENTED, RATE, SEEDS, SHORT, fingerprint, side_by_side
-from sim.docs.notebook_outputs import with_few_colours
 from sim.experiments.scorecard.catalogue import limits_of
 from sim.experiments.scorecard.of_runs import run_figures
 from sim.experiments.scorecard.verdicts import judge_all
@@ -138,9 +136,7 @@ def draw_map(trials: pl.DataFrame) -> None:
     axes.set_yticks([OWN_KIB, *_MAP_KIB], [str(each) for each in (OWN_KIB, *_MAP_KIB)])
     axes.minorticks_off()
     axes.legend(loc="upper right", frameon=True, framealpha=1)
-    picture = BytesIO()
-    figure.savefig(picture, format="png", dpi=130)
-    (IMAGES / "million-agents-map.png").write_bytes(with_few_colours(picture.getvalue()))
+    save_picture(figure, IMAGES / "million-agents-map.png", dpi=130)
 
 
 def _rows() -> pl.DataFrame:

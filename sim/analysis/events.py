@@ -12,6 +12,15 @@ from sim.analysis.frames import in_real_units
 from sim.analysis.replicate import RunData
 from sim.record.folder.runs import RunError
 
+FORK_LABELS = {
+    "view_change": "block skipped",
+    "equivocation": "two blocks in one view",
+    "partition": "competing blocks certified",
+    "amnesia": "voting rule broken",
+    "finality": "conflicting commits",
+}
+"""Labels for the kinds in the `forks` table. Only conflicting commits are a fork to the user."""
+
 
 @dataclass(frozen=True, slots=True)
 class EventLane:
@@ -25,6 +34,7 @@ class EventLane:
     name: str
     nature: str
     spans: tuple[tuple[int, int], ...]
+    title: str = ""
 
     @property
     def first_ns(self) -> int:
@@ -32,8 +42,8 @@ class EventLane:
 
     @property
     def label(self) -> str:
-        """The name in words."""
-        return self.name.replace("_", " ")
+        """The text that a chart shows: the title, or else the name."""
+        return (self.title or self.name).replace("_", " ")
 
 
 def lanes(data: RunData) -> list[EventLane]:
@@ -52,7 +62,10 @@ def event_spans(data: RunData) -> pl.DataFrame:
 
 
 def disturbances(data: RunData) -> Iterator[EventLane]:
-    """Yield the faults and attacks of a replicate, each with its index in the scenario."""
+    """Yield the faults and attacks of a replicate, each named by its kind and index.
+
+    A bare index would read as a validator, so titles give a scenario path, and only where needed.
+    """
     try:
         rows = data.table("faults").sort("time_ns", "source", "index").collect()
     except RunError:  # A run that was copied without this table can still be plotted.
@@ -60,7 +73,15 @@ def disturbances(data: RunData) -> Iterator[EventLane]:
     for (source, index), rows_of_one in rows.group_by(["source", "index"], maintain_order=True):
         nature = "fault" if source == "fault" else "attack"
         if spans := active_spans(rows_of_one, data.scenario.duration_ns):
-            yield EventLane(f"{nature}s", f"{rows_of_one['kind'][0]} {index}", nature, tuple(spans))
+            kind = rows_of_one["kind"][0]
+            is_alone = rows.filter(source=source, kind=kind).height == rows_of_one.height
+            title = kind if is_alone else f"{kind} ({scenario_path(source, index)})"
+            yield EventLane(f"{nature}s", f"{kind} {index}", nature, tuple(spans), title)
+
+
+def scenario_path(source: str, index: int) -> str:
+    """Return where the scenario lists a fault or attack, such as `faults.2`."""
+    return f"{'faults' if source == 'fault' else 'adversaries'}.{index}"
 
 
 def active_spans(rows: pl.DataFrame, end_ns: int) -> list[tuple[int, int]]:
@@ -106,23 +127,23 @@ def forks(data: RunData) -> pl.DataFrame:
 
 def _chain_events(data: RunData) -> Iterator[EventLane]:
     """Yield the instants of forks, level changes, punishments and broken invariants."""
-    instants: dict[str, tuple[str, pl.Series]] = {}
+    instants: dict[str, tuple[str, str, pl.Series]] = {}
     if data.has("forks"):
         for (kind,), rows in forks(data).sort("kind").group_by("kind", maintain_order=True):
-            instants[f"fork: {kind}"] = "fork", rows["first_ns"]
-    rest: tuple[tuple[str, str, str, Mapping[str, str]], ...] = (
-        ("forks", "reconciled", "reaction", {"event": "reconciled"}),
-        ("levels", "level changes", "reaction", {}),
-        ("violations", "invariant broken", "violation", {}),
-        ("evidence", "punished", "reaction", {"event": "punished"}),
+            instants[f"fork: {kind}"] = "fork", FORK_LABELS[kind], rows["first_ns"]
+    rest: tuple[tuple[str, str, str, str, Mapping[str, str]], ...] = (
+        ("forks", "reconciled", "branches reconciled", "reaction", {"event": "reconciled"}),
+        ("levels", "level changes", "quorum changed", "reaction", {}),
+        ("violations", "invariant broken", "invariant violated", "violation", {}),
+        ("evidence", "punished", "validator penalised", "reaction", {"event": "punished"}),
     )
-    for table, name, nature, those in rest:
+    for table, name, title, nature, those in rest:
         if data.has(table):
-            instants[name] = nature, data.table(table).filter(**those).collect()["time_ns"]
-    for name, (nature, times_ns) in instants.items():
+            instants[name] = nature, title, data.table(table).filter(**those).collect()["time_ns"]
+    for name, (nature, title, times_ns) in instants.items():
         if len(times_ns):
             spans = tuple((at, at) for at in times_ns.unique().sort())
-            yield EventLane("chain", name, nature, spans)
+            yield EventLane("chain", name, nature, spans, title)
 
 
 def _alerts(data: RunData) -> Iterator[EventLane]:

@@ -45,7 +45,7 @@ _ARGUMENTS = """
 
 Args:
     run: The result of a run or a study.
-    ax: Matplotlib axes to draw into. By default the plot gets a figure of its own.
+    ax: Matplotlib axes to draw into. By default a new figure is created.
     point: The point of a sweep.
     replicate: The replicate of that point.
 

@@ -12,8 +12,7 @@ import polars as pl
 from sim.analysis.events import disturbances
 from sim.analysis.formatting import number_text
 from sim.analysis.replicate import RunData
-from sim.plots.over_time import EVENT_COLOURS
-from sim.plots.style import COLOURS, FAINT, HATCHED, INK, literal, new_figure, style
+from sim.plots.style import COLOURS, FAINT, HATCHED, INK, PALETTE, literal, new_figure, style
 from sim.protocol.units import PPM
 from sim.record.folder.runs import Run, RunError, restored_metrics
 from sim.settings.quantities import AtLeast
@@ -24,14 +23,14 @@ if TYPE_CHECKING:
 
 _NS = 1e9
 _FATES = {
-    "committed": (0, "o"),
-    "committed, one history": (2, "^"),
-    "committed, conflicting history": (1, "v"),
-    "pending": (6, "."),
-    "tail": (5, "."),
-    "orphaned": (6, "x"),
+    "committed": (PALETTE["block"], "o", "committed"),
+    "committed, one history": (PALETTE["block"], "^", "committed, first branch"),
+    "committed, conflicting history": (PALETTE["failure"], "v", "committed, conflicting branch"),
+    "pending": (COLOURS[6], ".", "pending"),
+    "tail": (COLOURS[5], ".", "tail block"),
+    "orphaned": (COLOURS[6], "x", "orphaned"),
 }
-"""The colour and the marker for each fate of a block."""
+"""The colour, the marker and the label for each fate of a block."""
 
 
 def _fates(rows: pl.DataFrame) -> dict[int, str]:
@@ -78,18 +77,18 @@ def block_tree(
         if parent in places:
             x, y = zip(places[parent], places[block], strict=True)
             axis.plot(x, y, color=FAINT, linewidth=0.6, alpha=0.6, zorder=1)
-    for fate, (colour, marker) in _FATES.items():
+    for fate, (colour, marker, label) in _FATES.items():
         if (part := rows.filter(fate=fate)).height:
-            look: dict[str, Any] = {"s": 20, "color": COLOURS[colour], "marker": marker}
-            axis.scatter(part["time_s"], part["height"], label=f"{fate} ({part.height})", **look)
+            look: dict[str, Any] = {"s": 20, "color": colour, "marker": marker}
+            axis.scatter(part["time_s"], part["height"], label=f"{label} ({part.height})", **look)
     axis.set_xlim(axis.get_xlim())
     for each in disturbances(data):
         for number, (at, until) in enumerate(each.spans):
-            label = "" if number else f"{literal(each.name)}: {at / _NS:g} s to {until / _NS:g} s"
-            shade = EVENT_COLOURS[each.nature]
+            label = "" if number else f"{literal(each.label)}: {at / _NS:g} s to {until / _NS:g} s"
+            shade = PALETTE[each.nature]
             axis.axvspan(at / _NS, until / _NS, color=shade, alpha=0.12, lw=0, label=label)
-    title = f"The first {most:,} blocks" if rows.height == most else "Blocks"
-    axis.set(xlabel="time of the proposal (s)", ylabel="height", title=f"{title} and their parents")
+    title = f"Block tree (first {most:,} blocks)" if rows.height == most else "Block tree"
+    axis.set(xlabel="proposal time (s)", ylabel="height", title=title)
     axis.locator_params(axis="y", integer=True)
     axis.legend(loc="upper left", bbox_to_anchor=(1.01, 1))
     return figure
@@ -155,23 +154,23 @@ def attackers_weight(
         rows = owned_share(data)
         x = rows["epoch"].to_numpy()
         share = rows["share_ppm"].to_numpy() / 1e4
-        axis.plot(x, share, "o-", ms=3, color=COLOURS[1], label="weight of the attackers")
+        axis.plot(x, share, "o-", ms=3, color=PALETTE["attack"], label="attackers' weight")
         look: dict[str, Any] = {"color": INK, "ls": "--", "lw": 1}
         if "limit_ppm" in rows.columns:
-            label = "more silent weight halts the chain (follows the quorum)"
+            label = "liveness threshold (100 % minus the quorum)"
             edges = np.append(x, x[-1] + 1) - 0.5
             axis.stairs(rows["limit_ppm"] / 1e4, edges, baseline=None, label=label, **look)
         elif limit_ppm is not None:
-            label = f"more silent weight halts the chain at a quorum of {100 - limit_ppm / 1e4:g} %"
+            label = f"liveness threshold at a quorum of {100 - limit_ppm / 1e4:g} %"
             axis.axhline(limit_ppm / 1e4, label=label, **look)
         if _entry(data)["metrics"].get("halted_since_ns") is not None:
-            axis.plot(x[-1], share[-1], "X", ms=9, color=INK, label="the chain has halted")
+            axis.plot(x[-1], share[-1], "X", ms=9, color=PALETTE["failure"], label="chain halted")
         axis.set(xlabel="epoch", title=literal(name))
         axis.locator_params(axis="x", integer=True)
         entries |= {
             label: each for each, label in zip(*axis.get_legend_handles_labels(), strict=True)
         }
-    panels[0].set(ylabel="share of the voting weight (%)", ylim=(0, panels[0].get_ylim()[1] * 1.1))
+    panels[0].set(ylabel="voting weight (%)", ylim=(0, panels[0].get_ylim()[1] * 1.1))
     if ax is None:
         columns = min(3, len(runs))
         figure.legend(
@@ -238,7 +237,7 @@ def attacks(table: pl.DataFrame, seed: int | str) -> Figure:
             ("gap_ns", 1e6, "Longest commit gap (ms)"),
         ]
     if "served_percent" in table.columns and table["served_percent"].is_not_null().any():
-        panels.append(("served_percent", 1, "Honest requests served in time (%)"))
+        panels.append(("served_percent", 1, "Honest requests on time (%)"))
     has_shares = "lost_percent" in table.columns
     if has_shares:
         panels.append(("lost_percent", 1, "Attackers' stake burned (%)"))
@@ -248,16 +247,16 @@ def attacks(table: pl.DataFrame, seed: int | str) -> Figure:
     size = (max(9.0, 2.8 * len(panels)), 1.2 + 0.4 * rows.height)
     figure, axes = new_figure(f"seed {seed}, one run each", 1, len(panels), size, sharey=True)
     places = np.arange(rows.height)[::-1]
-    runs = (("", 1, "under attack"), ("calm_", 6, "the same time without attackers"))
+    runs = (("", PALETTE["attack"], "under attack"), ("calm_", COLOURS[6], "baseline, same period"))
     for axis, (column, unit, words) in zip(axes, panels, strict=True):
         shifts = (0.19, -0.19) if f"calm_{column}" in rows.columns else (0.0,)
         for (prefix, colour, label), shift in zip(runs, shifts, strict=False):
             values = rows[prefix + column].fill_null(0).to_numpy() / unit
-            bars = axis.barh(places + shift, values, 0.36, color=COLOURS[colour], label=label)
+            bars = axis.barh(places + shift, values, 0.36, color=colour, label=label)
             axis.bar_label(bars, _bar_labels(rows, prefix + column, unit), padding=2, size=7.5)
             for bar, row in zip(bars, rows.iter_rows(named=True), strict=True):
                 if _is_bound(row, prefix + column):
-                    bar.set(edgecolor=COLOURS[colour], **HATCHED)
+                    bar.set(edgecolor=colour, **HATCHED)
         axis.set(title=words, xlim=(0, 1.15 * max(1.0, axis.dataLim.x1)))
         axis.grid(visible=False, axis="y")
     names = [literal(name.replace("_", " ")) for name in rows["attack"]]
@@ -284,5 +283,5 @@ def _is_bound(row: dict[str, Any], column: str) -> bool:
 
 def _size(count: int, validators: int, weight_percent: float) -> str:
     if not count:
-        return "by agents, without a validator"
+        return "agents only, no validators"
     return f"{count} of {validators} validators, {number_text(weight_percent, 3)} % of the weight"

@@ -44,7 +44,7 @@ class PlotKind(NamedTuple):
     needs: str
 
 
-_REGIONS = f"agents' messages in 2 to {of_run.MOST_REGIONS} regions"
+_REGIONS = f"agent messages in 2 to {of_run.MOST_REGIONS} regions"
 REPORT_PLOTS = {
     "throughput": PlotKind(of_run.throughput, series.throughput, "agents or clients"),
     "consensus": PlotKind(of_run.consensus, series.block_latencies, "a committed block"),
@@ -56,10 +56,10 @@ REPORT_PLOTS = {
     "region_tails": PlotKind(
         of_run.region_tails, partial(series.pair_quantiles, percent=99), _REGIONS
     ),
-    "stations": PlotKind(of_run.stations, series.resource_loads, "the table `stations`"),
-    "agent_registry": PlotKind(registry, series.registry_load, "requests to the registry"),
-    "traffic": PlotKind(of_run.traffic, series.bit_rates, "the table `traffic`"),
-    "weights": PlotKind(of_run.weights, series.voting_weights, "the table `validators`"),
+    "stations": PlotKind(of_run.stations, series.resource_loads, "the `stations` table"),
+    "agent_registry": PlotKind(registry, series.registry_load, "registry requests"),
+    "traffic": PlotKind(of_run.traffic, series.bit_rates, "the `traffic` table"),
+    "weights": PlotKind(of_run.weights, series.voting_weights, "the `validators` table"),
 }
 """The standard plots of one replicate, in the order of a report."""
 RUN_PLOTS = REPORT_PLOTS | {
@@ -67,7 +67,7 @@ RUN_PLOTS = REPORT_PLOTS | {
 }
 """All plots of one replicate. Their functions take a `RunData`."""
 METRIC_PLOTS = {
-    "curves": PlotKind(of_study.curves, study_frames.means, "a grid or a zip, and a value"),
+    "curves": PlotKind(of_study.curves, study_frames.means, "a grid or zip sweep with data"),
     "heat_map": PlotKind(of_study.heat_map, study_frames.means, "a grid of two or more settings"),
     "differences": PlotKind(of_study.differences, study_frames.differences, "points that differ"),
     "sensitivity": PlotKind(of_study.sensitivity, study_frames.indices, "a Sobol sweep"),
@@ -89,7 +89,7 @@ class Plot(NamedTuple):
         """Draw the plot. Raises RunError if the run has nothing to draw."""
         figure = self.kind.draw(*self.subject, ax=ax)
         if figure is None:
-            raise RunError(f"nothing to draw: the plot {self.name!r} needs {self.kind.needs}")
+            raise RunError(f"nothing to draw: the {self.name!r} plot needs {self.kind.needs}")
         return figure
 
     def frame(self) -> pl.DataFrame:
@@ -118,7 +118,7 @@ def plot_of(
         draw = partial(plot.kind.draw, x=x, series=series, point=point)
         return plot._replace(kind=plot.kind._replace(draw=draw))
     if x is not None or series is not None:
-        raise RunError("`x` and `series` apply to the curves and the heat map of a swept metric")
+        raise RunError("`x` and `series` apply only to the curves and heat maps of a sweep")
     return plot
 
 
@@ -126,7 +126,9 @@ def _plot_named(
     run: Run, name: str, point: int, replicate: int, confidence: float, kind: str | None
 ) -> Plot:
     if kind is not None and (kind not in METRIC_PLOTS or name in (*RUN_PLOTS, "verdicts")):
-        raise RunError(f"`kind` applies to metrics, and is one of {', '.join(METRIC_PLOTS)}")
+        raise RunError(
+            f"`kind` applies only to metrics and must be one of {', '.join(METRIC_PLOTS)}"
+        )
     if name in RUN_PLOTS:
         return Plot(name, RUN_PLOTS[name], (RunData.of(run, point, replicate),))
     if name == "verdicts":
@@ -136,7 +138,7 @@ def _plot_named(
         metric = metric_of(name.removesuffix(f"_{kind}"))
     except RunError:
         known = [*RUN_PLOTS, "verdicts"]
-        listed = f"the plots are {', '.join(known)}, and the names of metrics"
+        listed = f"use a metric name or one of {', '.join(known)}"
         advice = hint(name, [*known, *map(plain_name, (*METRICS, *DERIVED))], listed)
         raise RunError(f"there is no plot or metric {name!r}; {advice}") from None
     study = Study(run, [metric.name], confidence)

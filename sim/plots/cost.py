@@ -9,7 +9,7 @@ from sim.analysis.cost.bill import MonthlyCosts, amount_text, priced_usd
 from sim.analysis.cost.difference import CostDifference
 from sim.analysis.cost.lines import ITEMS
 from sim.analysis.formatting import compact
-from sim.plots.style import COLOURS, literal, new_figure, style
+from sim.plots.style import SERIES, literal, new_figure, style
 from sim.scenario.names import place_texts
 
 if TYPE_CHECKING:
@@ -19,8 +19,8 @@ if TYPE_CHECKING:
 _MOST_REGIONS = 15
 _ROW_INCHES = 0.17
 _LONGEST_CHANGE = 100
-_MORE_COLOURS = ("#6B4C9A", "#8C564B", "#B5BD61", "#1B3A57", "#F2A7A0")
-_COLOUR = dict(zip(ITEMS, (*COLOURS, *_MORE_COLOURS), strict=True))
+_MORE_COLOURS = ("#4B3580", "#5F5F5F", "#8FD6BF", "#1B3A57", "#E8D58A")
+_COLOUR = dict(zip(ITEMS, (*SERIES, *_MORE_COLOURS), strict=True))
 
 
 @style()
@@ -34,7 +34,7 @@ def bill(found: MonthlyCosts) -> Figure:
         others = (f"{len(rest)} other regions", [line for _, lines in rest for line in lines])
         by_region = [*by_region[: _MOST_REGIONS - 1], others]
     rows = (len(by_item), len(by_region))
-    caption = f"{found.scenario.name}: hatched parts rest on assumed prices"
+    caption = f"{found.scenario.name}: hatched parts use assumed prices"
     size = (5.2, 1.3 + _ROW_INCHES * sum(rows))
     figure, panels = new_figure(caption, 2, size=size, heights=[count + 0.5 for count in rows])
     for axes, groups in zip(panels, (list(by_item.items()), by_region), strict=True):
@@ -50,7 +50,7 @@ def bill(found: MonthlyCosts) -> Figure:
             _label(axes, left, row, amount_text(lines))
         _frame(axes, [name for name, _ in groups])
     panels[1].set_xlabel("US dollars per month")
-    figure.suptitle(literal(f"Monthly bill: {amount_text(found.lines)}"), fontsize=8.5)
+    figure.suptitle(literal(f"Monthly cost: {amount_text(found.lines)}"), fontsize=8.5)
     return figure
 
 
@@ -69,7 +69,7 @@ def difference(found: CostDifference) -> Figure:
         lines = [grouped[place].get(name, []) for name in names]
         rows = [row + 0.4 * place - 0.2 for row in range(len(names))]
         label = literal(f"{side}: {amount_text(each.lines)}")
-        axes.barh(rows, list(map(priced_usd, lines)), 0.38, color=COLOURS[place], label=label)
+        axes.barh(rows, list(map(priced_usd, lines)), 0.38, color=SERIES[place], label=label)
         for row, own in zip(rows, lines, strict=True):
             _label(axes, priced_usd(own), row, amount_text(own))
     _frame(axes, names)

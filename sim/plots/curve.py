@@ -7,7 +7,7 @@ from math import isfinite, isnan
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from sim.analysis.formatting import compact, thousands
-from sim.plots.style import COLOURS, MARKERS, literal, new_figure, style
+from sim.plots.style import MARKERS, SERIES, literal, new_figure, style
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -71,15 +71,15 @@ def plot_curves(lines: Sequence[Line], statistic: str, ax: Axes | None = None) -
     unit, scale = ("s", 1000) if top_ms >= 3000 else ("ms", 1)
     for line in lines:
         _draw(axes, line, scale)
-    key: dict[str, Any] = {"color": COLOURS[-1], "mfc": "none", "ls": "none"}
+    key: dict[str, Any] = {"color": SERIES[-1], "mfc": "none", "ls": "none"}
     if any(line.is_measured and not line.label for line in lines):
         axes.plot([], [], marker="o", ms=3.8, mew=0.8, label="measured", **key)
     if any(line.knee and not line.is_measured for line in lines):
         axes.plot([], [], marker="o", ms=8, mew=0.7, label="knee", **key)
     if has_bounds:
-        axes.plot([], [], color=COLOURS[-1], label="lower bound", **_BOUND)
+        axes.plot([], [], color=SERIES[-1], label="lower bound", **_BOUND)
     if ranges:
-        axes.plot([], [], color=COLOURS[-1], label="range of knee", **_RANGE)
+        axes.plot([], [], color=SERIES[-1], label="knee range", **_RANGE)
     rates = [mark.per_s for line in lines for mark in line.marks]
     widest = max([*rates, *(high for _, high in ranges)], default=1.0)
     lowest = min((mark.ms for line in lines for mark in line.marks), default=top_ms)
@@ -107,7 +107,7 @@ def plot_curves(lines: Sequence[Line], statistic: str, ax: Axes | None = None) -
 
 
 def _draw(axes: Axes, line: Line, scale: float) -> None:
-    colour = COLOURS[line.look % len(COLOURS)]
+    colour = SERIES[line.look % len(SERIES)]
     marker = MARKERS[line.look % len(MARKERS)]
     x, y = [mark.per_s for mark in line.marks], [mark.ms / scale for mark in line.marks]
     label = literal(line.label) if line.label else None
@@ -115,7 +115,7 @@ def _draw(axes: Axes, line: Line, scale: float) -> None:
         hollow: dict[str, Any] = {"ls": "none", "ms": 3.8, "mfc": "white", "mew": 0.8, "zorder": 3}
         axes.plot(x, y, marker=marker, color=colour, label=label, **hollow)
     else:
-        dashes = ("-", "--", ":")[line.look // len(COLOURS) % 3]
+        dashes = ("-", "--", ":")[line.look // len(SERIES) % 3]
         values = [at for at, mark in enumerate(line.marks) if not mark.is_bound]
         solid: dict[str, Any] = {"ms": 2.6, "lw": 1.1, "ls": dashes, "markevery": values}
         axes.plot(x, y, marker=marker, color=colour, label=label, **solid)

@@ -5,20 +5,23 @@ from __future__ import annotations
 import polars as pl
 
 from sim.extras import missing_library
-from sim.plots.style import COLOURS, HOUSE_STYLE
+from sim.plots.style import COLOURS, HOUSE_STYLE, PALETTE
 
 
 def use_notebook_style() -> None:
     """Apply the shipped notebooks' style to all subsequent Matplotlib figures and Polars tables.
 
-    Colours `C0` to `C6` become a colour-blind-safe palette. Figure text is rendered literally, so a
-    dollar sign in a validator's name does not start a formula.
+    Colours `C0` to `C6` become a colour-blind-safe palette. The report's colours get the names
+    `fault`, `attack`, `stall`, `failure`, `block`, `message` and `transaction`. Figure text is
+    rendered literally, so a dollar sign in a validator's name does not start a formula.
     """
     try:
         import matplotlib.pyplot as plt
+        from matplotlib.colors import get_named_colors_mapping
     except ModuleNotFoundError as error:
         raise missing_library("drawing a figure", "matplotlib") from error
 
+    get_named_colors_mapping().update(PALETTE)
     plt.style.use(HOUSE_STYLE)
     plt.rc("figure", figsize=(7.5, 3.0), dpi=115)
     plt.rc("figure.constrained_layout", use=True)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from sim.analysis.events import EventLane, disturbances, lanes, merge_spans
 from sim.analysis.replicate import RunData
-from sim.plots.style import COLOURS, literal, new_figure, style
+from sim.plots.style import COLOURS, PALETTE, literal, new_figure, style
 from sim.protocol.units import SECOND_NS
 
 if TYPE_CHECKING:
@@ -15,8 +15,8 @@ if TYPE_CHECKING:
     from matplotlib.figure import Figure
 
 EVENT_COLOURS = {
-    **dict.fromkeys(("fault", "violation", "critical"), COLOURS[1]),
-    "attack": COLOURS[3],
+    **PALETTE,
+    **dict.fromkeys(("violation", "critical"), PALETTE["failure"]),
     "fork": COLOURS[0],
     "reaction": COLOURS[2],
     "warning": COLOURS[4],
@@ -45,7 +45,7 @@ def figure_over_time(data: RunData, panels: int, ax: Axes | None) -> tuple[Figur
     if len(rows) > _MOST_ROWS:
         rows = rows[: _MOST_ROWS - 1]
         rest = len(found) - sum(map(len, rows))
-        rows.append([(EventLane("", f"and {rest} more: see the plot of events", "fault", ()), 0.0)])
+        rows.append([(EventLane("", f"and {rest} more: see the events plot", "fault", ()), 0.0)])
     heights = ([_ROW_INCHES * len(rows)] if rows else []) + [_PANELS_INCHES / panels] * panels
     size = (4.7, 1 + sum(heights))
     figure, axes = new_figure(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from sim.plots.style import COLOURS, literal, new_figure, style
+from sim.plots.style import PALETTE, literal, new_figure, style
 
 if TYPE_CHECKING:
     import polars as pl
@@ -24,14 +24,14 @@ def attack_prices(prices: pl.DataFrame) -> Figure:
     rows = prices.to_dicts()
     goals = list(dict.fromkeys(row["goal"] for row in rows))
     designs = list(dict.fromkeys(row.get("design", "") for row in rows))
-    caption = "Each bar is an upper bound. None: the known attacks failed with half of the stake."
+    caption = "Bars are upper bounds. None: no known attack succeeded with half of the stake."
     size = (max(4.2, 1.5 + 0.95 * len(goals)), 0.95 + 0.21 * len(designs))
     figure, panels = new_figure(caption, 1, len(goals), size, sharex=True, sharey=True)
     for row in rows:
         panel = panels[goals.index(row["goal"])]
         place = designs.index(row.get("design", ""))
         percent = 100 * (row["stake"] or 0)
-        panel.barh(place, percent, height=0.7, color=COLOURS[0])
+        panel.barh(place, percent, height=0.7, color=PALETTE["attack"])
         label = f" {percent:.{1 if percent >= 0.1 else 2}f}" if percent else " none"
         panel.text(percent, place, label, va="center", fontsize=6.5)
     for panel, goal in zip(panels, goals, strict=True):
@@ -40,5 +40,5 @@ def attack_prices(prices: pl.DataFrame) -> Figure:
         panel.grid(visible=False)
     panels[0].set_yticks(range(len(designs)), [literal(each) for each in designs])
     panels[0].invert_yaxis()
-    panels[len(goals) // 2].set_xlabel("share of all stake (%)")
+    panels[len(goals) // 2].set_xlabel("share of total stake (%)")
     return figure

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 import polars as pl
 
 from sim.analysis.formatting import number_text
-from sim.plots.style import COLOURS, INK, literal, new_figure, style
+from sim.plots.style import INK, PALETTE, literal, new_figure, style
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -35,8 +35,8 @@ def slowdowns(frame: pl.DataFrame, *, ax: Axes | None = None) -> Figure:
     panels = frame.partition_by("attackers", maintain_order=True)
     counts = " or ".join(map(str, frame["validators"].unique().sort()))
     caption = (
-        f"{counts} validators, 50 ms apart, view timer 1 s; up to {max(frame['tried'])} attacks "
-        "made of rules in each cell; each bar is a lower bound, confirmed under new seeds"
+        f"{counts} validators, 50 ms apart, 1 s view timeout; up to {max(frame['tried'])} "
+        "rule-based attacks per bar; bars are lower bounds, confirmed with fresh seeds"
     )
     size = (8.6, 1.5 + 0.3 * len(protocols))
     figure, axes = new_figure(caption, 1, len(panels), size, ax=ax, sharex=True, sharey=True)
@@ -56,9 +56,11 @@ def slowdowns(frame: pl.DataFrame, *, ax: Axes | None = None) -> Figure:
         axis.set_yticks(range(len(protocols)), [literal(name) for name in protocols])
         axis.grid(False, axis="y")
     middle = axes[len(axes) // 2]
-    middle.set_xlabel("mean wait of honest users, as a multiple of that in a calm run")
-    middle.plot([], [], "s", color=COLOURS[0], label="worst attack found")
-    middle.plot([], [], "D", ms=4, color=COLOURS[1], label="crash of the same validators")
+    middle.set_xlabel("slowdown: honest users' mean latency relative to a fault-free run")
+    middle.plot([], [], "s", color=PALETTE["attack"], label="worst attack found")
+    middle.plot(
+        [], [], "D", ms=5, mec="white", color=PALETTE["fault"], label="crash of the same validators"
+    )
     middle.legend(loc="lower center", bbox_to_anchor=(0.5, 1), borderaxespad=3.2, ncols=2)
     return figure
 
@@ -66,12 +68,12 @@ def slowdowns(frame: pl.DataFrame, *, ax: Axes | None = None) -> Figure:
 def _draw_cell(axis: Axes, place: int, cell: dict[str, Any]) -> None:
     slowdown = cell["slowdown"]
     crash = cell["crash_slowdown"]
-    text = f"nothing in {cell['tried']} attacks"
+    text = f"none in {cell['tried']} attacks"
     if slowdown is not None:
-        axis.barh(place, slowdown - 1, 0.62, left=1, color=COLOURS[0])
+        axis.barh(place, slowdown - 1, 0.62, left=1, color=PALETTE["attack"])
         text = number_text(slowdown, 2)
         if crash > _APART * slowdown:
             text += f" (crash {number_text(crash, 2)})"
-    axis.plot(crash, place, "D", ms=4, color=COLOURS[1])
+    axis.plot(crash, place, "D", ms=5, mec="white", color=PALETTE["fault"])
     end = (max(slowdown or 1, crash), place)
     axis.annotate(text, end, (5, 0), textcoords="offset points", va="center", size=7, color=INK)

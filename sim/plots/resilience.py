@@ -9,13 +9,13 @@ import polars as pl
 
 from sim.analysis.formatting import number_text
 from sim.escapes import printable
-from sim.plots.style import COLOURS, FAINT, HATCHED, INK, literal, new_figure, style
+from sim.plots.style import COLOURS, FAINT, HATCHED, INK, PALETTE, literal, new_figure, style
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
     from matplotlib.figure import Figure
 
-_LOST = COLOURS[1]
+_LOST = PALETTE["failure"]
 _REST = COLOURS[0]
 _ROW_INCHES = 0.19
 
@@ -70,7 +70,7 @@ def _draw_shares(axes: Axes, groupings: Sequence[pl.DataFrame], spare_percent: f
     axes.grid(visible=False)
     axes.set(xlim=(0, 100), ylim=(len(names) - 0.4, -0.6), xlabel="voting weight (%)")
     axes.set_title(
-        f"The fewest (orange) that halt the chain; over {spare_percent:.3g} % leaves no quorum"
+        f"Fewest failures (red) that halt the chain: over {spare_percent:.3g} % of the weight"
     )
 
 
@@ -100,11 +100,13 @@ def _draw_losses(left: Axes, right: Axes, rows: Sequence[Mapping[str, Any]]) -> 
         most = max(row[column] or 0 for row in rows) or 1
         axes.set(xlim=(0, most * (1.6 if axes is left else 1.2)), ylim=(len(rows) - 0.5, -0.5))
         axes.grid(visible=False)
-    names = [f"{_cut(r['by'], 12)}: {_cut(r['group'], 24)}" if r["by"] else "no loss" for r in rows]
+    names = [
+        f"{_cut(r['by'], 12)}: {_cut(r['group'], 24)}" if r["by"] else "fault-free" for r in rows
+    ]
     left.set_yticks(range(len(rows)), list(map(literal, names)), fontsize=6.5)
     right.set_yticks([])
-    left.set(title="Throughput after the loss", xlabel="blocks per second")
-    right.set(title="Latency after the loss", xlabel=f"median time to commit {what} (s)")
+    left.set(title="Throughput after the outage", xlabel="blocks per second")
+    right.set(title="Latency after the outage", xlabel=f"median time to commit {what} (s)")
 
 
 def _cut(text: str, width: int) -> str:

@@ -17,10 +17,12 @@ from sim.analysis import series
 from sim.analysis.formatting import compact, thousands
 from sim.analysis.replicate import RunData
 from sim.analysis.stats.intervals import F64
-from sim.plots.over_time import EVENT_COLOURS, figure_over_time
+from sim.plots.over_time import figure_over_time
 from sim.plots.style import (
     COLOURS,
     INK,
+    PALETTE,
+    SERIES,
     draw_heat_map,
     legend_beside,
     literal,
@@ -35,12 +37,10 @@ if TYPE_CHECKING:
     from matplotlib.figure import Figure
 
 KIND_COLOURS = {
-    "message": COLOURS[0],
-    "transaction": COLOURS[1],
-    "messages, directory": COLOURS[0],
-    "transaction batches": COLOURS[1],
-    "block": COLOURS[2],
-    "lookup id": COLOURS[3],
+    **dict.fromkeys(("message", "messages, directory"), PALETTE["message"]),
+    **dict.fromkeys(("transaction", "transaction batches"), PALETTE["transaction"]),
+    "block": PALETTE["block"],
+    "lookup id": SERIES[5],
     "lookup capability": COLOURS[4],
     "registration": COLOURS[5],
     "renewal": COLOURS[6],
@@ -52,8 +52,8 @@ _MOST_DOTS = 2_000
 """Up to this many blocks are drawn one by one."""
 _CELL_UNITS = ((10, "s", 1, ".1f"), (1, "s", 1, ".2f"), (0, "ms", 1e-3, ".0f"))
 """From so many seconds on: the unit, its size and a format. A cell has room for three digits."""
-_SCOPES = {"validators": "Traffic between validators", "requests": "Requests of agents and clients"}
-_ATTACK = EVENT_COLOURS["attack"]
+_SCOPES = {"validators": "Traffic between validators", "requests": "Agent and client requests"}
+_ATTACK = PALETTE["attack"]
 _SERVED = {"message": "Messages delivered", "transaction": "Transactions committed"}
 
 
@@ -77,7 +77,7 @@ def throughput(data: RunData, ax: Axes | None = None) -> Figure | None:
         top = _draw_demand(axis, data.edges, part) if "attack_per_s" in part else rates.max() * 1.1
         axis.set(ylim=(0, top + 1), ylabel="per second", title=_SERVED[kind] + whose)
         axis.yaxis.set_major_formatter(thousands)
-    means = f"; means of {data.step_s:,} s, shaded down to the worst second"
+    means = f"; {data.step_s:,} s means, shaded down to the worst second"
     data.time_axis(axes[-1], means if data.step_s > 1 else "")
     return figure
 
@@ -103,7 +103,7 @@ def consensus(data: RunData, ax: Axes | None = None) -> Figure | None:
     figure, (latencies, *below) = figure_over_time(data, 1 if epochs.is_empty() else 2, ax)
     and_quorum = " and quorum" if below else ""
     stages = (
-        ("until_committed_s", "until a quorum has committed", KIND_COLOURS["block"]),
+        ("until_committed_s", "until committed by a quorum", KIND_COLOURS["block"]),
         ("until_certified_s", "until certified", COLOURS[6]),
     )
     for column, label, colour in stages:
@@ -115,7 +115,7 @@ def consensus(data: RunData, ax: Axes | None = None) -> Figure | None:
         else:
             latencies.plot(proposed, took, ".", markersize=3, color=colour, label=label)
     if blocks.height > _MOST_DOTS:
-        latencies.set(yscale="log", title=f"Block latency (median and longest){and_quorum}")
+        latencies.set(yscale="log", title=f"Block latency (median and maximum){and_quorum}")
         low, high = latencies.get_ylim()
         latencies.set_ylim(low / 2, max(10 * low, high * (high / low) ** 0.5))
         latencies.yaxis.set_major_formatter(thousands)
@@ -157,7 +157,7 @@ def _colours(names: Iterable[str]) -> list[str]:
     """Return a colour for each name: that of its kind, or else one that no listed kind has."""
     names = list(names)
     taken = [KIND_COLOURS.get(name) for name in names]
-    free = cycle([colour for colour in COLOURS if colour not in taken] or [INK])
+    free = cycle([colour for colour in SERIES if colour not in taken] or [INK])
     return [colour or next(free) for colour in taken]
 
 
@@ -173,7 +173,7 @@ def latency(data: RunData, ax: Axes | None = None) -> Figure | None:
     names = [part["kind"][0].removesuffix(series.OF_ATTACKERS) for part in kinds]
     for part, name, colour in zip(kinds, names, _colours(names), strict=True):
         is_attack = name != part["kind"][0]
-        label = f"{name} of\nattackers" if is_attack else name
+        label = f"attackers'\n{name}" if is_attack else name
         label += f" ({compact(int(part['count'].sum()))})"
         # Inside a row, the latencies are taken to be spread evenly.
         x = np.column_stack((part["least_s"] * 1e3, part["ms"])).ravel()
@@ -186,14 +186,14 @@ def latency(data: RunData, ax: Axes | None = None) -> Figure | None:
     # Within one decade the numbers of a logarithmic axis run together.
     axis.set_xscale("log" if high >= 10 * low else "linear")
     axis.set(xlim=(low / 1.2, high * 1.2), ylim=(0, 100.5), title="Latency")
-    axis.set(xlabel="latency (ms)", ylabel="share completed within it (%)")
+    axis.set(xlabel="latency (ms)", ylabel="cumulative share (%)")
     if axis.get_xscale() == "log" and high < 100 * low:
         ticks = [step * 10.0**power for power in range(-6, 10) for step in (1, 2, 5)]
         axis.set_xticks([tick for tick in ticks if low / 1.2 <= tick <= high * 1.2])
     axis.xaxis.set_major_formatter(thousands)
     axis.tick_params(axis="x", which="minor", labelbottom=False)
     if series.has_open_waits(data):
-        axis.set_title("Latency of what was completed\n(longer waits had not ended with the run)")
+        axis.set_title("Latency of completed requests\n(slower ones were still pending at the end)")
     legend_beside(axis)
     return figure
 
@@ -213,10 +213,10 @@ def weights(data: RunData, ax: Axes | None = None) -> Figure | None:
         axis.plot(part["rank"], share, ".-", ms=4, lw=1, color=colour, label=label)
     if (attackers := rows.filter("is_attacker")).height:
         places = attackers["rank"], attackers["weight_percent"]
-        axis.plot(*places, "o", ms=6, mfc="none", color=COLOURS[1], label="attacker")
-    axis.axhline(100 / len(share), color=COLOURS[6], lw=0.8, linestyle="--", label="equal shares")
+        axis.plot(*places, "o", ms=6, mfc="none", color=_ATTACK, label="attacker")
+    axis.axhline(100 / len(share), color=COLOURS[6], lw=0.8, linestyle="--", label="equal weights")
     axis.set(ylim=(0, axis.get_ylim()[1] * 1.5), title="Voting weights")
-    axis.set(xlabel="validator, ranked by weight", ylabel="share of the weight (%)")
+    axis.set(xlabel="validator, ranked by weight", ylabel="voting weight (%)")
     axis.locator_params(axis="x", integer=True)
     axis.legend(loc="upper right", fontsize=6.5)
     return figure
@@ -240,13 +240,13 @@ def stations(data: RunData, ax: Axes | None = None) -> Figure | None:
     places = np.arange(loads.height)[::-1]
     peak = loads["peak_percent"]
     axis.barh(places, loads["sustained_percent"], 0.66, color=COLOURS[5], label="busiest validator")
-    axis.plot(loads["mean_percent"], places, "|", color=INK, ms=7, label="mean of all")
-    axis.plot(peak, places, "o", color=COLOURS[1], ms=2.5, label=f"busiest {data.step_name}")
+    axis.plot(loads["mean_percent"], places, "|", color=INK, ms=7, label="validator mean")
+    axis.plot(peak, places, "o", color=INK, ms=2.5, label=f"busiest {data.step_name}")
     axis.set_yticks(places, loads["resource"], fontsize=6.5)
     names = Names(data.scenario)
     for place, load in zip(places, loads.iter_rows(named=True), strict=True):
         region = place_text(load["region"]).split(":")[-1]
-        who = shorten_name(names.own(load["validator"])) or f"no. {load['validator']}"
+        who = shorten_name(names.own(load["validator"])) or f"validator {load['validator']}"
         axis.annotate(
             literal(f"{load['sustained_percent']:.1f} %, {who}, {region}"),
             (1, place), (3, 0), xycoords=("axes fraction", "data"), textcoords="offset points",
@@ -254,7 +254,7 @@ def stations(data: RunData, ax: Axes | None = None) -> Figure | None:
         )  # fmt: skip
     axis.set(xlim=(0, min(103, max(peak) * 1.1) or 1), ylim=(-0.6, loads.height - 0.4))
     axis.set_xlabel("utilisation (% of capacity)")
-    axis.set_title(f"Resources{_batches_note(data, 'batches' in loads['lane'])}")
+    axis.set_title(f"Resource utilisation{_batches_note(data, 'batches' in loads['lane'])}")
     if ax is None:
         figure.legend(loc="outside upper right", ncols=3, fontsize=6.2)
     else:
@@ -283,7 +283,7 @@ def _stack_bit_rates(data: RunData, axis: Axes, kinds: Sequence[pl.DataFrame]) -
     """Stack the bit rates of some kinds of traffic: the largest lowest, the smallest as one."""
     kinds = sorted(kinds, key=lambda part: -part["bit_per_s"].sum())
     bits = np.array([part["bit_per_s"] for part in kinds])
-    most = len(COLOURS) - 1
+    most = len(SERIES) - 1
     labels = [literal(part["name"][0]) for part in kinds[:most]]
     if len(kinds) > most:
         bits = np.vstack([bits[:most], bits[most:].sum(axis=0)])
@@ -299,12 +299,12 @@ def _stack_bit_rates(data: RunData, axis: Axes, kinds: Sequence[pl.DataFrame]) -
 
 def region_medians(data: RunData, ax: Axes | None = None) -> Figure | None:
     """Plot the median direct-message latency for each pair of regions."""
-    return _region_pairs(data, ax, 50, "Median latency of messages")
+    return _region_pairs(data, ax, 50, "Message latency, p50")
 
 
 def region_tails(data: RunData, ax: Axes | None = None) -> Figure | None:
     """Plot the 99th-percentile direct-message latency for each pair of regions."""
-    return _region_pairs(data, ax, 99, "Latency of messages, 99th percentile")
+    return _region_pairs(data, ax, 99, "Message latency, p99")
 
 
 @style()

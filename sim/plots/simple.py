@@ -29,7 +29,7 @@ def bars(
     NaN has a name, but no bar.
     """
     if not values:
-        return note("There is nothing to draw.", ax)
+        return note("There is no data to plot.", ax)
     with style():
         width = max(5.6, _BARS_INCHES + _LETTER_INCHES * max(map(len, values)))
         figure, (axes,) = new_figure("", size=(width, 1.2 + 0.24 * len(values)), ax=ax)

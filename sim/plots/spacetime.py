@@ -10,7 +10,7 @@ import polars as pl
 from sim.analysis.formatting import thousands
 from sim.analysis.message_trace import NOBODY, ReplayEvent, Scene
 from sim.monitor.base import kind_of
-from sim.plots.style import COLOURS, FAINT, INK, literal, new_figure, shorten_name, style
+from sim.plots.style import FAINT, INK, PALETTE, SERIES, literal, new_figure, shorten_name, style
 from sim.protocol.messages import Message
 
 if TYPE_CHECKING:
@@ -19,33 +19,33 @@ if TYPE_CHECKING:
     from matplotlib.lines import Line2D
 
 KINDS = {
-    "proposal": COLOURS[0],
-    "vote": COLOURS[2],
-    "timeout": COLOURS[1],
-    "timeout_certificate": COLOURS[3],
-    "late_votes": COLOURS[5],
-    "evidence": COLOURS[4],
+    "proposal": SERIES[0],
+    "vote": SERIES[1],
+    "timeout": SERIES[2],
+    "timeout_certificate": SERIES[3],
+    "late_votes": SERIES[4],
+    "evidence": SERIES[5],
 }
 """The colours of the consensus messages. All other kinds share the colour `OTHER`."""
-OTHER = COLOURS[6]
+OTHER = SERIES[6]
 HEADED = 600
 """Up to this many arrows get heads. With more, a dot marks where each one ends."""
 _MS = 1e6
 _MARKS: dict[str, tuple[str, str, str]] = {
-    "proposed": ("s", COLOURS[0], "proposes"),
-    "certified": ("D", COLOURS[2], "certifies first"),
-    "timeout_certified": ("D", COLOURS[3], "has a timeout certificate"),
-    "timed_out": ("v", COLOURS[1], "times out"),
+    "proposed": ("s", KINDS["proposal"], "proposes"),
+    "certified": ("D", KINDS["vote"], "forms the first QC"),
+    "timeout_certified": ("D", KINDS["timeout_certificate"], "has a timeout certificate"),
+    "timed_out": ("v", KINDS["timeout"], "times out"),
     "committed": ("o", INK, "commits"),
-    "down": ("X", COLOURS[1], "goes down"),
-    "up": ("P", COLOURS[2], "comes back"),
-    "accused": ("*", COLOURS[4], "is accused"),
-    "violated": ("8", COLOURS[1], "is where an invariant breaks"),
+    "down": ("X", PALETTE["fault"], "goes down"),
+    "up": ("P", SERIES[1], "recovers"),
+    "accused": ("*", KINDS["evidence"], "is accused"),
+    "violated": ("8", PALETTE["failure"], "invariant violated"),
 }
 """The marker, the colour and the label of each event on a validator's line."""
-_HISTORIES = (("<", COLOURS[4]), (">", COLOURS[5]))
+_HISTORIES = (("<", PALETTE["block"]), (">", PALETTE["failure"]))
 """The marker and the colour of commits in each of two conflicting histories."""
-_RULED = {"violated": (COLOURS[1], "-"), "level": (COLOURS[3], ":"), "disturbed": (OTHER, ":")}
+_RULED = {"violated": (PALETTE["failure"], "-"), "level": (INK, ":"), "disturbed": (OTHER, ":")}
 """The colour and the line style of the events that concern all validators."""
 
 
@@ -60,7 +60,7 @@ def draw(
     """
     nodes = shown.involved() if validators is None else tuple(validators)
     if not nodes:
-        raise ValueError("nothing happens in this time window: choose a longer one")
+        raise ValueError("this time window has no events; choose a longer one")
     rank = {node: place for place, node in enumerate(nodes)}
     rows = shown.messages.filter(
         pl.col("source").is_in(nodes),
@@ -94,7 +94,7 @@ def draw(
     handles = _legend(rows, [seen for seen in shown.inside() if seen.node in rank])
     if step > 1 and rank.keys() & shown.attackers:
         # Not every row has a label, so the legend must explain the bands.
-        handles += axis.plot([], [], color=COLOURS[3], alpha=0.3, lw=6, label="attacker")
+        handles += axis.plot([], [], color=PALETTE["attack"], alpha=0.3, lw=6, label="attacker")
     if ax is None:
         figure.legend(handles=handles, loc="outside upper center", ncols=7, **look)
     else:
@@ -109,7 +109,7 @@ def _lines(axis: Axes, shown: Scene, rank: dict[int, int]) -> None:
     for node, place in rank.items():
         if node in shown.attackers:
             band = [place - 0.3] * 2, [place + 0.3] * 2
-            axis.fill_between(axis.get_xlim(), *band, color=COLOURS[3], alpha=0.18, lw=0)
+            axis.fill_between(axis.get_xlim(), *band, color=PALETTE["attack"], alpha=0.18, lw=0)
         since = 0
         up = True
         for seen in shown.happenings:
@@ -125,7 +125,7 @@ def _segment(axis: Axes, place: int, ends: tuple[int, int], up: bool, wide: floa
     if ended > began:
         look: dict[str, Any] = {"color": FAINT, "alpha": 0.6, "lw": wide}
         if not up:
-            look = {"color": COLOURS[1], "alpha": 0.5, "lw": 0.7, "ls": (0, (1, 3))}
+            look = {"color": PALETTE["fault"], "alpha": 0.5, "lw": 0.7, "ls": (0, (1, 3))}
         axis.plot([began / _MS, ended / _MS], [place, place], zorder=1, **look)
 
 
@@ -185,10 +185,10 @@ def _columns(points: Sequence[tuple[float, float]]) -> tuple[list[float], list[f
 def _look(seen: ReplayEvent) -> tuple[str, str, str] | None:
     """Return the marker, the colour and the label of an event on a validator's line."""
     if seen.kind == "entered" and seen.note == "timeout":
-        return "|", COLOURS[1], "enters a view by timeout"
+        return "|", KINDS["timeout"], "enters a view on timeout"
     if seen.branch:
         marker, colour = _HISTORIES[(seen.branch - 1) % len(_HISTORIES)]
-        return marker, colour, f"commits conflicting history {seen.branch}"
+        return marker, colour, f"commits on branch {seen.branch}"
     return _MARKS.get(seen.kind)
 
 
@@ -232,7 +232,7 @@ def _rules(axis: Axes, events: Sequence[ReplayEvent]) -> None:
             axis.axvline(x, color=colour, lw=0.9, ls=line, zorder=1)
             # The label points to the middle, so that the edge of the figure cannot cut it.
             is_late = x > (left + right) / 2
-            text = f"{seen.note} broken" if seen.kind == "violated" else seen.note
+            text = f"{seen.note} violated" if seen.kind == "violated" else seen.note
             axis.annotate(
                 literal(text.replace("_", " ")), (x, 1.0), xycoords=("data", "axes fraction"),
                 xytext=(-3 if is_late else 3, -8 - 8 * (len(named) % 3)), fontsize=7, color=colour,

@@ -24,6 +24,7 @@ from sim.plots.style import (
     FAINT,
     INK,
     MARKERS,
+    SERIES,
     draw_curve,
     draw_heat_map,
     drawn_ends,
@@ -109,14 +110,14 @@ def curves(
                 axes.plot(at, mean.estimate / scale, **_CROSS)
             points.append((at, replace(mean, upper=inf) if is_bound else mean))
             if is_bound:
-                bounds.append((at, mean.estimate / scale, mean.upper / scale, COLOURS[look]))
-        draw_curve(axes, points, COLOURS[look], label, scale, MARKERS[look], joined=is_numeric)
+                bounds.append((at, mean.estimate / scale, mean.upper / scale, SERIES[look]))
+        draw_curve(axes, points, SERIES[look], label, scale, MARKERS[look], joined=is_numeric)
     for at, least, most, colour in bounds:
         for end in filter(isfinite, (least, most)):
             axes.plot(at, end, "_", color=colour, ms=6, clip_on=False, zorder=3)
     _label_x_axis(axes, along, places)
     if dodge and is_numeric:
-        axes.set_xlabel(f"{axes.get_xlabel()}; curves are shifted slightly apart")
+        axes.set_xlabel(f"{axes.get_xlabel()}; curves offset for legibility")
     low, high = axes.get_ylim()
     # No metric is negative, although the interval of a mean may reach below 0.
     low = 0 if low < 0.5 * high else low
@@ -263,7 +264,7 @@ def differences(study: Study, metric: RunMetric, ax: Axes | None = None) -> Figu
         return None
     scale, unit = _scale(study, metric)
     rows = [
-        _Row(each.point, each.limits, COLOURS[1] if each.clear else COLOURS[6], any(each.marks))
+        _Row(each.point, each.limits, COLOURS[0] if each.clear else COLOURS[6], any(each.marks))
         for each in found
     ]
     figure, axes = _points(study, rows, _title(metric), scale, ax, with_zero=True)
@@ -387,14 +388,14 @@ def draw_indices(
         found: The indices, from `sim.stats.sobol_indices` or `sim.stats.sobol_of`.
         metric: The metric's name, for the title.
         caption: A line below the plot, such as the seed.
-        ax: Matplotlib axes to draw into. By default the plot gets a figure of its own.
+        ax: Matplotlib axes to draw into. By default a new figure is created.
     """
     found = sorted(found, key=lambda row: -row.total.estimate)
     figure, (axes,) = new_figure(caption, size=(4.7, max(2.2, 1.1 + 0.35 * len(found))), ax=ax)
     places = np.arange(len(found))[::-1]
     parts = (
-        ("with its\ninteractions", [row.total for row in found], 0.18, COLOURS[0]),
-        ("by itself", [row.first for row in found], -0.18, COLOURS[4]),
+        ("total effect", [row.total for row in found], 0.18, COLOURS[0]),
+        ("first order", [row.first for row in found], -0.18, COLOURS[4]),
     )
     for label, indices, shift, colour in parts:
         shares = [index.estimate for index in indices]
@@ -405,7 +406,8 @@ def draw_indices(
     axes.axvline(0, color=FAINT, linewidth=0.8)
     axes.set_xlim(right=max(1.05, axes.get_xlim()[1]))
     axes.set(
-        xlabel="share of the variance", title=literal(f"What matters for {metric_label(metric)}")
+        xlabel="Sobol index (share of variance)",
+        title=literal(f"Sensitivity of {metric_label(metric)}"),
     )
     legend_beside(axes)
     return _finish_figure(figure, ax)

@@ -29,6 +29,19 @@ _LONGEST_NAME = 24
 COLOURS = ("#2F86C8", "#D55E00", "#009E73", "#CC79A7", "#E69F00", "#56B4E9", "#8A8A8A")
 """The colour-blind safe palette of Okabe and Ito (2008). Black and yellow are left out because they
 vanish on dark and light paper, and the blue is lighter for dark paper."""
+PALETTE = {
+    "fault": COLOURS[1],
+    "attack": COLOURS[3],
+    "stall": "#8A5A00",
+    "failure": "#B3261E",
+    "block": COLOURS[2],
+    "message": COLOURS[0],
+    "transaction": "#8A6FD1",
+}
+"""Colours with a fixed meaning, which the report's and the viewer's style sheets repeat. A failure
+is a fork, a halt, a missed target or a request that was not served."""
+SERIES = (COLOURS[0], COLOURS[2], COLOURS[4], "#8A6FD1", COLOURS[5], "#A3A83B", COLOURS[6])
+"""Colours for arbitrary series. None of them stands for a fault, attack, stall or failure."""
 MARKERS = ("o", "s", "^", "D", "v", "P", "X")
 """One marker for each colour, which tells curves apart in grey print."""
 INK = "#010203"

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
-from sim.plots.style import COLOURS, INK, literal, new_figure, style
+from sim.plots.style import COLOURS, INK, PALETTE, literal, new_figure, style
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
 
 _MET = COLOURS[0]
-_MISSED = COLOURS[1]
+_MISSED = PALETTE["failure"]
 _ROOM_FOR_LABELS = 0.3
 """The axis reaches beyond the longest bars by this share of their span."""
 
@@ -45,7 +45,7 @@ def margins(bars: Sequence[MarginBar]) -> Figure:
     axes.set(xscale="log", xlim=(min(ends) / room, max(ends) * room))
     axes.xaxis.set_major_formatter("{x:g}")
     axes.xaxis.set_minor_formatter("")
-    axes.set(xlabel="margin as a factor: missed to the left of 1, and met to its right")
+    axes.set(xlabel="headroom factor (below 1: target missed)")
     axes.set_yticks(range(len(bars)), [literal(bar.name) for bar in bars])
     axes.set_ylim(len(bars) - 0.4, -0.6)
     axes.grid(visible=False, axis="y")

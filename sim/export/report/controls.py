@@ -36,8 +36,8 @@ FRAMEWORKS: Mapping[str, str] = {
 LEVELS = ("logic", "partial", "plan", "no")
 DISCLAIMER = (
     "This is evidence from a simulation. It shows how the modelled mechanisms behave under the "
-    "faults and attacks of this run. It is not an assessment, it certifies nothing, and it says "
-    "nothing about the people, sites, cryptographic modules or configuration of a real system."
+    "faults and attacks of this run. It is not an assessment and certifies nothing. It does not "
+    "cover the people, sites, cryptographic modules or configuration of a real system."
 )
 
 
@@ -95,7 +95,7 @@ def collect(run: Run) -> list[ControlEvidence]:
     if not _count(run, "audit", "true"):
         raise RunError(
             f"{run.path.name}: its scenario has no `compliance` section; "
-            "`creto-sim list compliance` shows scenarios that have one"
+            "`creto-sim list compliance` lists scenarios that do"
         )
     proofs: dict[str, dict[str, Any]] = {"": {"proof": "", "rows": 0, "contrary": 0}}
     for name, probe in PROBES.items():

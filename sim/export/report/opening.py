@@ -111,7 +111,8 @@ def incident_rows(diagnosis: Diagnosis) -> list[IncidentRow]:
         how = () if each.causes or not each.suspects else each.how
         why = " ".join(how).removesuffix(".") or capitalise(each.reason)
         evidence = " ".join(text for text in sentences if text not in how)
-        rows.append(IncidentRow(each.kind, each.when, each.what, why, evidence))
+        kind = "stall" if each.kind == "pause" else each.kind
+        rows.append(IncidentRow(kind, each.when, each.what, why, evidence))
     return rows
 
 
@@ -127,7 +128,7 @@ def block_curves(data: RunData) -> list[Curve]:
     times_ns = np.linspace(0, data.scenario.duration_ns, _SAMPLES)
     counts = commits_ns.searchsorted(times_ns, side="right")
     points = _points(times_ns, counts.astype(float))
-    return [Curve("Blocks committed so far", f"{counts[-1]:,} at the end", "block", points)]
+    return [Curve("Blocks committed", f"{counts[-1]:,} in total", "block", points)]
 
 
 def request_curves(data: RunData) -> list[Curve]:
@@ -145,7 +146,7 @@ def request_curves(data: RunData) -> list[Curve]:
         if "offered_per_s" in part.columns and not (rates.any() or part["offered_per_s"].sum()):
             # Only attackers sent these. A flat line would look like an outage.
             continue
-        scale = f"up to {number_text(rates.max(), 3)}/s{whose}"
+        scale = f"peak {number_text(rates.max(), 3)}/s{whose}"
         curves.append(Curve(_SERVED[kind], scale, kind, _points(times, np.repeat(rates, 2))))
     return curves
 
@@ -158,9 +159,9 @@ def _points(times: F64, values: F64) -> str:
 
 
 def _incident_bars(diagnosis: Diagnosis) -> TimelineRow:
-    """Return all pauses, the final halt or stall, and the fork."""
+    """Return all stalls, the final halt, and the fork."""
     end_ns = diagnosis.recorded.end_ns
-    periods = [("pause", *pause) for pause in diagnosis.pauses(0, end_ns)]
+    periods = [("stall", *pause) for pause in diagnosis.pauses(0, end_ns)]
     grave = [each for each in diagnosis.incidents if each.kind != "pause"]
     periods += [(each.kind, each.from_ns, each.to_ns) for each in reversed(grave)]
     bars = [_bar(kind, kind, at, to, end_ns) for kind, at, to in periods]
@@ -172,10 +173,10 @@ def _by_kind(lanes: Iterable[EventLane]) -> list[EventLane]:
     """Merge the lanes of each kind. Faults come before attacks, each in the order of time."""
     kinds: dict[tuple[str, str], list[EventLane]] = {}
     for lane in lanes:
-        kind = lane.label.rpartition(" ")[0]
+        kind = lane.name.rpartition(" ")[0]
         kinds.setdefault((lane.nature, kind), []).append(lane)
     found = [
-        _merge_lanes(same, kind if len(same) == 1 else f"{kind} ({len(same)})")
+        _merge_lanes(same, kind if len(same) == 1 else f"{kind} ({len(same)} times)")
         for (_, kind), same in kinds.items()
     ]
     return sorted(found, key=lambda lane: (lane.nature == "attack", lane.first_ns))
@@ -199,7 +200,7 @@ def _at_most(lanes: list[EventLane], rows: int) -> list[EventLane]:
 
 def _merge_lanes(lanes: Sequence[EventLane], name: str) -> EventLane:
     spans = merge_spans(span for lane in lanes for span in lane.spans)
-    return replace(lanes[0], name=name, spans=tuple(spans))
+    return replace(lanes[0], title=name, spans=tuple(spans))
 
 
 def _row(lane: EventLane, end_ns: int) -> TimelineRow:

@@ -22,7 +22,7 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 
 from sim.analysis.card import title_of
 from sim.analysis.diagnosis import Diagnosis
-from sim.analysis.events import forks
+from sim.analysis.events import FORK_LABELS, forks, scenario_path
 from sim.analysis.formatting import (
     DIGITS,
     in_words,
@@ -161,6 +161,7 @@ def render_template(template: str, values: Mapping[str, Any]) -> str:
         lstrip_blocks=True,
     )
     environment.filters |= {"words": lambda name: name.replace("_", " "), "watched": _meaning_of}
+    environment.globals |= {"fork_labels": FORK_LABELS, "scenario_path": scenario_path}
     return with_navigation(environment.get_template(template).render(values, biases=biases()))
 
 
@@ -258,7 +259,7 @@ def _how_to_repeat(run: Run, scenario: Scenario) -> dict[str, Any]:
         "facts": _facts(scenario, run),
         "command": shlex.join(without_time_limit(manifest["command"])),
         "verify": None if run.is_collected else command_line("verify", run.path),
-        "digest": run.digest or "none: the run did not end",
+        "digest": run.digest or "none (the run did not finish)",
         "seed": scenario.seed,
         "versions": sorted(manifest["versions"].items()),
         "scenario": portable(run.scenario_text),
@@ -361,10 +362,10 @@ def _outcomes(metrics: dict[str, int | None]) -> list[tuple[str, list[str]]]:
 def _mean_spread(name: str, mean: Interval) -> str:
     """Describe the confidence interval of a metric's mean over several replicates."""
     if mean.width == 0:
-        return f"the same in all {mean.n} replicates"
+        return f"identical in all {mean.n} replicates"
     if mean.is_lopsided:
-        return f"mean of {mean.n} replicates, {mean_text(name, mean)} with 95 % confidence"
-    reach = f",{quantity_spread(name, mean)} with 95 % confidence" if mean.reach > 0 else ""
+        return f"mean of {mean.n} replicates, {mean_text(name, mean)} (95 % CI)"
+    reach = f",{quantity_spread(name, mean)} (95 % CI)" if mean.reach > 0 else ""
     return f"mean of {mean.n} replicates{reach}"
 
 
@@ -422,7 +423,7 @@ def _commit_spread(run: Run, point: int, replicate: int) -> str:
     decimals = DIGITS - len(str(round(found.upper)))
     ends = -rounded_up(-found.lower, decimals), rounded_up(found.upper, decimals)
     lower, upper = (time_text(round(end)) for end in ends)
-    return f"between {lower} and {upper} with 95 % confidence"
+    return f"95 % CI: {lower} to {upper}"
 
 
 def _faults(data: RunData) -> list[dict[str, Any]]:
@@ -488,7 +489,7 @@ def _facts(scenario: Scenario, run: Run) -> list[tuple[str, str]]:
     if joined := sum(
         each.identities for each in groups_of(scenario.adversaries) if not each.seated
     ):
-        validators += f", and {joined:,} more that attackers register"
+        validators += f", plus {joined:,} registered by attackers"
     facts = [
         ("simulated time", time_text(scenario.duration_ns, 6)),
         ("validators", validators),
@@ -498,7 +499,7 @@ def _facts(scenario: Scenario, run: Run) -> list[tuple[str, str]]:
     ]
     taken = run.manifest.get("cpu_ns")
     if taken is not None:
-        facts.append(("CPU time taken", f"{taken / 1e9:.1f} s"))
+        facts.append(("CPU time", f"{taken / 1e9:.1f} s"))
     return facts
 
 

@@ -22,7 +22,7 @@ MOST_VIEWS = 4_000
 """The number of single views, and of blocks and certificates, that a page holds."""
 MERGED = 600
 """The number of periods into which the other views are merged."""
-OUTCOMES = ("committed", "timed out", "never ended", "undone", "not committed")
+OUTCOMES = ("committed", "timed out", "never ended", "reverted", "not committed")
 UNCOMMITTED = -1
 """The branch of a block that no honest validator committed. The surviving chain is branch 0."""
 _BRANCHES = 4
@@ -107,7 +107,7 @@ def with_outcomes(views: pl.DataFrame, blocks: pl.DataFrame, has_stopped: bool) 
         pl.when(is_last & has_stopped).then(OUTCOMES.index("never ended"))
         .when("timed_out").then(OUTCOMES.index("timed out"))
         .when(pl.col("branch") == 0).then(OUTCOMES.index("committed"))
-        .when(pl.col("branch") > 0).then(OUTCOMES.index("undone"))
+        .when(pl.col("branch") > 0).then(OUTCOMES.index("reverted"))
         .otherwise(OUTCOMES.index("not committed"))
     )  # fmt: skip
     return rows.with_columns(outcome=outcome)
@@ -127,8 +127,8 @@ def view_strip(
     if views.height > MOST_VIEWS:
         source.note(
             f"Of {plural(views.height, 'view')}, the {MOST_VIEWS:,} around the first faults, the "
-            "stalls and the end are shown singly, and the others are merged. A shorter window "
-            "(--from and --to) shows each of its views."
+            "stalls and the end are shown individually, and the others are merged. Narrow the "
+            "window with --from and --to to see every view."
         )
     own = -1 - pl.int_range(pl.len())
     near = is_near("from_ns", moments_ns, MOST_VIEWS)
@@ -171,7 +171,7 @@ def commit_bands(
     than three usual intervals between commits. The list is empty if commits were not recorded.
     """
     if source.data.run.detail == "rounds":
-        source.note("Commits of single validators are only recorded with --detail blocks.")
+        source.note("Per-validator commits are only recorded with --detail blocks.")
         return []
     width_ns = (source.to_ns - source.from_ns) / steps
     pause_ns = max(width_ns, 3 * source.usual_gap_ns)

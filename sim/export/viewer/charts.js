@@ -5,7 +5,7 @@ function drawEvents() {
   const rowOf = lane => (lane.group === "alerts" ? "alerts" : lane.name);
   const rows = [...new Set(data.lanes.map(rowOf))];
   const least = (3 * (shown.range[1] - shown.range[0])) / plotWidth();
-  const names = { faults: "fault", attacks: "attack", chain: "on the chain", alerts: "alert" };
+  const names = { faults: "fault", attacks: "attack", chain: "chain event", alerts: "alert" };
   const traces = Object.entries(GROUP_COLOURS).map(([group, hue]) =>
     boxes(
       names[group],
@@ -49,7 +49,7 @@ function shortfalls() {
     return fits ? [{ x: (from + to) / 2, y: share > 15 ? share - 7 : share + 7, text }] : [];
   });
   const [x, y, text] = ["x", "y", "text"].map(key => labels.map(label => label[key]));
-  return { mode: "text", x, y, text, textfont: { color: colour("red"), size: 12, weight: 700 } };
+  return { mode: "text", x, y, text, textfont: { color: colour("failure"), size: 12, weight: 700 } };
 }
 
 function drawWeight() {
@@ -85,22 +85,22 @@ function drawWeight() {
     "weight",
     [
       stepped("up and connected", hasSilent ? "sky" : "blue", weight.signing, { width: 3 }),
-      stepped("without silent validators", "blue", weight.voting, { width: 3 }, hasSilent),
+      stepped("excluding silent validators", "blue", weight.voting, { width: 3 }, hasSilent),
       stepped(
-        "next largest group",
+        "second-largest partition",
         "amber",
         weight.second.map(w => w || null),
         {},
         weight.second.some(Boolean),
       ),
-      stepped("attackers", "purple", weight.attackers, {}, hasAttackers),
-      signed("certificate", "green", false),
+      stepped("attackers", "attack", weight.attackers, {}, hasAttackers),
+      signed("quorum certificate", "green", false),
       signed("timeout certificate", "amber", true),
       stepped("quorum", "ink", indices(steps).map(statedQuorum), { dash: "dash", width: 1.5 }),
-      lacking("short of the quorum", "red", weight.signing, i => isShort(weight.signing, i)),
+      lacking("quorum shortfall", "failure", weight.signing, i => isShort(weight.signing, i)),
       lacking(
-        "short of votes",
-        "purple",
+        "shortfall from silence",
+        "attack",
         weight.voting,
         i => isShort(weight.voting, i) && !isShort(weight.signing, i),
       ),
@@ -115,7 +115,9 @@ function drawWeight() {
 function drawCurves(id, curves, yaxis) {
   find(`#${id}`).hidden = !curves.length;
   const traces = curves.map(({ name, edges, values }, i) =>
-    line(name, KIND_COLOURS[i], edges, [...values, values.at(-1)], { shape: "hv" }),
+    line(name, REQUEST_COLOURS[name] ?? KIND_COLOURS[i], edges, [...values, values.at(-1)], {
+      shape: "hv",
+    }),
   );
   return curves.length && draw(id, traces, 120, yaxis);
 }
@@ -160,7 +162,7 @@ function drawViews() {
   traces.push(
     boxes(
       "led by an attacker",
-      "purple",
+      "attack",
       byAttackers.map(i => box(i, -0.3, -0.08)),
     ),
   );
@@ -196,7 +198,7 @@ function drawViews() {
         ];
   const ticktext = [
     "outcome and leader",
-    sized.length ? `block size, to ${bytes(largest)}` : "no block",
+    sized.length ? `block size, max ${bytes(largest)}` : "no block",
   ];
   return draw(
     "views",

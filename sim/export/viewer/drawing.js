@@ -6,11 +6,17 @@ const data = JSON.parse(document.getElementById("data").textContent);
 const { views, blocks, messages, validators, weight, steps } = data;
 const MARGIN = { l: 170, r: 12, t: 4, b: 20 };
 const OPTIONS = { displayModeBar: false, showTips: false, showAxisDragHandles: false };
-const BRANCH_COLOURS = ["green", "blue", "olive", "sky", "amber"];
-const OUTCOME_COLOURS = ["green", "amber", "red", "blue", "grey"];
-const STATE_COLOURS = [null, "olive", "purple", "amber", "sky", "grey", "red", "grid"];
-const GROUP_COLOURS = { faults: "red", attacks: "purple", chain: "blue", alerts: "grey" };
-const KIND_COLOURS = ["blue", "green", "amber", "purple", "sky", "olive", "red", "grey"];
+const BRANCH_COLOURS = ["green", "failure", "violet", "sky", "blue"];
+const OUTCOME_COLOURS = ["green", "amber", "stall", "failure", "grey"];
+const STATE_COLOURS = [null, "olive", "attack", "amber", "sky", "grey", "fault", "grid"];
+const GROUP_COLOURS = { faults: "fault", attacks: "attack", chain: "blue", alerts: "grey" };
+const KIND_COLOURS = ["blue", "green", "amber", "violet", "sky", "olive", "grey"];
+const REQUEST_COLOURS = {
+  messages: "blue",
+  transactions: "violet",
+  lookups: "olive",
+  registrations: "sky",
+};
 const MOST_ROWS = 200;
 const MOST_ARROWS = 4000;
 const shown = { range: [...data.window], time: data.cursor, validator: null, view: null };
@@ -111,9 +117,10 @@ function draw(id, traces, height, yaxis, layout = {}) {
   find(`#${id} .legend`).replaceChildren(...named.map(legendEntry));
   const axis = { gridcolor: colour("grid"), zeroline: false, automargin: false };
   const whole = { type: "rect", yref: "paper", y0: 0, y1: 1, layer: "below", line: { width: 0 } };
-  const shapes = data.stalls.map(([x0, x1]) => ({ ...whole, x0, x1, fillcolor: colour("stall") }));
+  const shade = colour("stall-shade");
+  const shapes = data.stalls.map(([x0, x1]) => ({ ...whole, x0, x1, fillcolor: shade }));
   if (data.fork !== null) {
-    const look = { color: colour("red"), width: 1.5, dash: "dot" };
+    const look = { color: colour("failure"), width: 1.5, dash: "dot" };
     shapes.push({
       ...whole,
       type: "line",

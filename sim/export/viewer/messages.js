@@ -15,17 +15,17 @@ function howToRecord(i) {
       : [
           element(
             "p",
-            "This page does not hold all recorded messages of this view. To see more of them, run:",
+            "This page contains only some of this view's recorded messages. To see more, run:",
           ),
           narrower,
         ];
   }
   const isPartial = messages.recorded.some(([start, end]) => start < to && from < end);
   const lack = isPartial
-    ? "Only a part of this view was recorded."
-    : "The messages of this view were not recorded.";
+    ? "Only part of this view was recorded."
+    : "This view's messages were not recorded.";
   return [
-    element("p", `${lack} To record its messages, replay it and write this page again:`),
+    element("p", `${lack} To record its messages, replay it and regenerate this page:`),
     element("pre", `creto-sim replay ${data.target} ${period}\ncreto-sim view ${data.target}`),
   ];
 }
@@ -62,7 +62,7 @@ function drawMessages(chosen) {
   traces.push(
     dots(
       "lost",
-      "red",
+      "failure",
       lost.map(m => ended[m]),
       lost.map(arrival),
       { symbol: "x", size: 7 },
@@ -111,7 +111,7 @@ function messageTables(chosen) {
       ((ended[m] - sent[m]) * 1e3).toFixed(3),
     ]);
   const limits =
-    `The list has the first ${MOST_ROWS} of ${number(chosen.length)} messages` +
+    `The table shows the first ${MOST_ROWS} of ${number(chosen.length)} messages` +
     (chosen.length > MOST_ARROWS ? `, and the diagram the first ${number(MOST_ARROWS)}.` : ".");
   return [
     table(["kind", "outcome", "messages", "senders"], totals),
@@ -133,8 +133,8 @@ function openView(i) {
   const chosen = views.count[i] > 1 ? [] : indices(sent).filter(belongs);
   const advice = howToRecord(i);
   if (!advice.length && !chosen.length)
-    advice.push(element("p", "No message of this view was sent."));
-  find("#detail h2").textContent = `Messages of ${viewName(i)}`;
+    advice.push(element("p", "No messages were sent in this view."));
+  find("#detail h2").textContent = `Messages in ${viewName(i)}`;
   find("#detail .text").replaceChildren(
     element(
       "p",

@@ -18,7 +18,7 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 from sim.analysis.card import title_of
 from sim.analysis.diagnosis import Diagnosis, Incident, diagnose
 from sim.analysis.diagnosis.service import honest_outcomes
-from sim.analysis.events import EventLane, lanes, merge_spans
+from sim.analysis.events import lanes, merge_spans
 from sim.analysis.formatting import in_words, join, plural, time_text
 from sim.analysis.replicate import RunData
 from sim.analysis.results import is_single, point_label, shown_replicate, stored_result
@@ -38,14 +38,6 @@ _ASSETS = ("viewer.css", "drawing.js", "charts.js", "cursor.js", "messages.js", 
 _MOST_SPANS = 400
 _MOST_LANES = 40
 _MOST_BANDS = 600
-_RIVALS = {
-    "fork: view_change": "block skipped",
-    "fork: equivocation": "two blocks in one view",
-    "fork: partition": "rival blocks certified",
-    "fork: amnesia": "voting rule broken",
-    "fork: finality": "conflicting commits",
-}
-"""Names for the kinds in the table `forks`. The page says "fork" only of conflicting commits."""
 _FIRST_EVENTS = 6
 """Single views are kept around the beginnings of this many faults and attacks."""
 
@@ -87,8 +79,8 @@ def write_viewer(
     source = ReplicateWindow(data, from_ns or 0, end_ns if to_ns is None else min(to_ns, end_ns))
     if source.from_ns >= source.to_ns:
         raise RunError(
-            f"the time window must begin before it ends, and before the run does, at "
-            f"{time_text(end_ns)}"
+            "the time window must start before its own end and before the end of the run "
+            f"({time_text(end_ns)})"
         )
     environment = Environment(
         loader=PackageLoader("sim.export.viewer", "."),
@@ -194,7 +186,7 @@ def _plain(text: str) -> str:
 def _notes(source: ReplicateWindow, diagnosis: Diagnosis) -> list[str]:
     """Return the sentences about what the page leaves out."""
     for name in {**source.damaged, **diagnosis.recorded.damaged}:
-        source.note(f"The table {name} is missing or damaged, so the page is incomplete.")
+        source.note(f"The {name} table is missing or damaged, so this page is incomplete.")
     if omitted := diagnosis.omitted_pauses_text(source.from_ns, source.to_ns):
         source.note(omitted)
     return list(source.notes)
@@ -217,7 +209,7 @@ def _heading(source: ReplicateWindow, stored: StoredResult, standing: Standing) 
         "" if result.state == "complete" else f"the run is {result.state}",
     ]
     if not is_single(data.run):
-        source.note("This is one run of a study. --point and --replicate choose another.")
+        source.note("This is one run of a study. Use --point and --replicate to view another.")
     lines = [(outcome, in_words(what), in_words(seen)) for what, outcome, seen in stored.lines]
     return {
         "title": title_of(data.scenario),
@@ -242,19 +234,10 @@ def _lanes(source: ReplicateWindow) -> list[dict[str, Any]]:
             spans = [(a, b - gap_ns) for a, b in merge_spans((a, b + gap_ns) for a, b in spans)]
         if spans:
             times = [list(map(seconds, span)) for span in spans]
-            found.append({"name": _lane_name(lane, every), "group": lane.group, "spans": times})
+            found.append({"name": lane.label, "group": lane.group, "spans": times})
     if len(found) > _MOST_LANES:
-        source.note(f"Of {len(found):,} rows of events, the first {_MOST_LANES} are shown.")
+        source.note(f"Only the first {_MOST_LANES} of {len(found):,} event rows are shown.")
     return found[:_MOST_LANES]
-
-
-def _lane_name(lane: EventLane, every: list[EventLane]) -> str:
-    """Name a row of events. A bare index after a fault's kind would read as a validator."""
-    if lane.nature not in ("fault", "attack"):
-        return _RIVALS.get(lane.name, lane.label)
-    kind, _, index = lane.label.rpartition(" ")
-    alike = sum(other.label.rpartition(" ")[0] == kind for other in every)
-    return f"{kind} (item {index})" if alike > 1 else kind
 
 
 def _standing(standing: Standing) -> dict[str, Any]:

@@ -18,7 +18,7 @@ from sim.faults.effects import FaultEffect
 
 STATES = (
     "up",
-    "impaired",
+    "degraded",
     "attacking",
     "cut off",
     "cannot sign",
@@ -147,7 +147,7 @@ def _starts(
     most = max(20, min(MOST_STEPS, MOST_CELLS // course.size) // 2)
     if max(len(events), len(epochs)) > most:
         source.note(
-            "States and weights change too often to show each change, so they are sampled. "
-            "A shorter window (--from and --to) shows all of them."
+            "States and weights change too often to show in full, so they are sampled. "
+            "Narrow the window with --from and --to to see every change."
         )
     return inside(source.from_ns, *moments_ns, *sample(events, most), *sample(epochs, most))

@@ -64,7 +64,7 @@ def test_a_study_answers_with_the_point_that_failed_and_shows_it(study, tmp_path
     text = page.read_text("utf-8")
     assert "show replicate 0 of point 1" in text
     assert "<b>validators" not in text
-    assert "longest_commit_gap at most" not in text.partition("How to repeat it")[0]
+    assert "longest_commit_gap at most" not in text.partition("Reproducing this run")[0]
     assert {file.suffix for file in tmp_path.glob("latency.*")} == {".svg", ".png", ".pdf", ".csv"}
 
 

@@ -40,7 +40,7 @@ def test_a_halt_stands_beside_its_fault(tmp_path: Path) -> None:
     halted = open_run(run(load_scenario(tmp_path / "halting.yaml"), tmp_path).path)
     found = content(halted)
     rows = {row.label: [bar[:2] for bar in row.bars] for row in found["picture"].rows}
-    assert rows == {"Fault: slow node (2)": [(5, 5), (15, 5)], "Fault: crash": [(25, 75)]}
+    assert rows == {"Fault: slow node (2 times)": [(5, 5), (15, 5)], "Fault: crash": [(25, 75)]}
     (halt,) = found["picture"].incidents.bars
     assert halt.kind == "halt"
     assert halt.left == pytest.approx(25, abs=3)
@@ -74,7 +74,7 @@ def test_the_runs_of_earlier_releases_have_a_picture(name: str) -> None:
     stored = open_run(STORED / name)
     blocks = content(stored)["picture"].curves[0]
     committed = stored.summary["replicates"][0]["metrics"]["blocks_committed"]
-    assert blocks.scale == f"{committed:,} at the end"
+    assert blocks.scale == f"{committed:,} in total"
 
 
 @pytest.mark.slow
@@ -82,7 +82,7 @@ def test_an_interval_is_given_only_if_its_ends_differ() -> None:
     for name in ("smoke", "stall_4149a9c1"):
         tiles = content(open_run(STORED / name))["tiles"]
         (spread,) = (t["spread"] for t in tiles if t["name"] == "99th percentile commit latency")
-        lower, _, upper = spread.removeprefix("between ").partition(" with")[0].partition(" and ")
+        lower, _, upper = spread.removeprefix("95 % CI: ").partition(" to ")
         assert not spread or lower != upper
 
 

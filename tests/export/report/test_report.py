@@ -114,8 +114,8 @@ def test_the_page_says_what_the_run_says(finished: Run, page: str) -> None:
     for said in (
         finished.digest,
         "2 of 2",
-        "crash (fault 0)",
-        "double vote (adversary 0)",
+        "crash (faults.0)",
+        "double vote (adversaries.0)",
         "safety held",
         "Government regions",
         "aws:us-gov-west-1",
@@ -185,6 +185,7 @@ def test_what_happened_stands_on_one_time_axis(finished: Run) -> None:
     found = {lane.name: lane for lane in lanes(data)}
     assert found["crash 0"].spans == ((2 * SECOND, 4 * SECOND),)
     assert found["slow_node 1"].spans == ((3 * SECOND, 6 * SECOND),)
+    assert found["slow_node 1"].label == "slow node"
     assert found["double_vote 0"].spans == ((SECOND, 8 * SECOND),)
     assert [found[name].group for name in ("crash 0", "double_vote 0")] == ["faults", "attacks"]
     struck = data.table("evidence").filter(pl.col("event") == "punished").collect()
@@ -222,7 +223,8 @@ def test_forks_are_counted_once_however_many_saw_them(tmp_path: Path) -> None:
     ids = seen.select("parent", "first", "second").unique()
     assert row["count"] == ids.height
     assert row["first_ns"] == min(seen["time_ns"])
-    assert "<h2>Forks</h2>" in render(finished)
+    assert "<td>two blocks in one view</td>" in render(finished)
+    assert not any("fork" in lane.label for lane in lanes(data))
 
 
 @pytest.mark.integration
@@ -278,7 +280,7 @@ def test_without_matplotlib_the_page_has_its_picture_and_names_the_extra(
 ) -> None:
     monkeypatch.setitem(sys.modules, "matplotlib", None)
     page = html.unescape(render(finished))
-    assert "Blocks committed so far" in page
+    assert "Blocks committed" in page
     assert "The other figures need Matplotlib" in page
     assert sys.prefix not in page
     monkeypatch.setattr(sys, "argv", ["creto-sim", "report", str(finished.path)])

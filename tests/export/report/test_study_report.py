@@ -129,7 +129,7 @@ def test_every_figure_says_seed_and_replicates(grid: Run) -> None:
 @pytest.mark.integration
 def test_indices_are_drawn_for_a_sobol_sweep_only(sobol: Run, grid: Run) -> None:
     text = svg(sensitivity(Study(sobol), Study(sobol).metrics[0]))  # type: ignore[arg-type]
-    assert "What matters for blocks committed" in text
+    assert "Sensitivity of blocks committed" in text
     assert "store blocks" in text
     section = study_section(sobol)
     assert section is not None
@@ -153,7 +153,7 @@ def test_the_page_tells_points_pairs_and_failures(grid: Run, tmp_path: Path) -> 
         "2 (-1)",
         "point 3, replicate 1",
         "schema None",
-        "Paired differences to min_block_interval 20 ms, count 4",
+        "Paired differences from min_block_interval 20 ms, count 4",
     ):
         assert said in text, said
     assert "<script" not in page

@@ -110,7 +110,7 @@ def test_events_are_not_named_like_validators_or_forks(run_of) -> None:
         return {lane["name"] for lane in read(run_of(run).view())[1]["lanes"]}
 
     assert {"crash", "block skipped"} <= names("crash")
-    assert {"crash (item 0)", "crash (item 1)"} <= names("late")
+    assert {"crash (faults.0)", "crash (faults.1)"} <= names("late")
 
 
 @pytest.mark.slow
@@ -129,7 +129,7 @@ def test_conflicting_certificates_without_a_fork_are_explained(run_of) -> None:
         in text
     )
     assert "neither forked" not in text
-    assert "violated Expected: safety held. Found: certificate uniqueness broken" in text
+    assert "violated Expected: safety held. Observed: certificate uniqueness broken" in text
 
 
 def test_a_fault_that_adds_to_a_halt_is_drawn_but_not_blamed(run_of) -> None:
@@ -190,7 +190,7 @@ def test_viewing_runs_none_of_a_scenarios_code(tmp_path: Path, monkeypatch) -> N
         "sim.settings.user_code.own._module", lambda *_: pytest.fail("code was loaded")
     )
     data = read(sim.open_run(path).view(tmp_path / "page.html"))[1]
-    assert data["state_names"][int(data["states"][3][data["steps"].index(1.0)])] == "impaired"
+    assert data["state_names"][int(data["states"][3][data["steps"].index(1.0)])] == "degraded"
 
 
 def test_a_fork_has_two_branches_and_two_quorums(run_of) -> None:
@@ -329,7 +329,7 @@ def test_the_command_writes_a_window_and_names_mistakes(run_of, tmp_path, monkey
     assert out.stat().st_size < 10e6
     for options, words in (
         (("--point", "1"), "there is no point 1"),
-        (("--from", "9 s"), "the time window must begin before"),
+        (("--from", "9 s"), "the time window must start before"),
         (("--to", "soon"), "--to"),
     ):
         ended = view(*options)

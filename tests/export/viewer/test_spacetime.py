@@ -29,4 +29,4 @@ def test_a_large_diagram_explains_its_marks_and_hides_none() -> None:
     marks = {line.get_label(): line for line in axis.lines}
     assert marks["proposes"].get_markersize() > marks["commits"].get_markersize()
     assert marks["proposes"].get_zorder() < marks["commits"].get_zorder()
-    assert marks["commits"].get_zorder() < marks["commits conflicting history 2"].get_zorder()
+    assert marks["commits"].get_zorder() < marks["commits on branch 2"].get_zorder()

@@ -134,7 +134,7 @@ class Comparison(Displayed):
     def notes(self) -> Iterator[str]:
         """Yield notes that explain the table and what it omits."""
         rows = self.differences
-        yield f"{plural(self.pairs, 'pair')} of replicates with the same random numbers"
+        yield f"{plural(self.pairs, 'pair')} of replicates with common random numbers"
         if intervals := sum(row.difference.n > 1 for row in rows):
             yield (
                 f"differences have a {percent(self.confidence)} confidence interval (Student's t); "
@@ -156,9 +156,9 @@ class Comparison(Displayed):
             if points:
                 yield f"{text}: {plural(len(points), 'point')}"
         if any(row.unmeasured for row in rows):
-            yield "(-n): pairs in which one side had nothing to measure; they are left out"
+            yield "(-n): pairs in which one side has no value, which are left out"
         if any("> " in row.marks for row in rows):
-            yield ">: a lower bound, because a run ended during a wait; it leaves B - A open"
+            yield ">: a lower bound, because a run ended during a wait; B - A is undetermined"
 
 
 def _others(runs: Sequence[Run]) -> Iterator[tuple[str, Run]]:

@@ -37,7 +37,7 @@ def table_state(metrics: Mapping[str, int | None]) -> str | None:
         return None
     status = "stale" if stale else "under-filled" if short else "converged"
     return (
-        f"routing tables {status}: {short / 10_000:.2f} % of the buckets lacked contacts, and "
+        f"routing tables {status}: {short / 10_000:.2f} % of buckets were short of contacts, and "
         f"{stale / 10_000:.2f} % of the contacts were gone"
     )
 
@@ -52,10 +52,7 @@ def directory_lines(
         f"{_host_text(host.node, names)} ({host.share_ppm / 10_000:.1f} %, {host.peak_per_s:,}/s)"
         for host in hot_hosts(run, result.point, result.replicate, step_s=step_s)
     )
-    hosts = (
-        "The busiest hosts of the registry, with their share of its operations and their rate in "
-        f"their busiest {when}: {named}"
-    )
+    hosts = f"Busiest registry hosts (share of operations, rate in the busiest {when}): {named}"
     return [*filter(None, [table_state(result.metrics)]), hosts]
 
 

@@ -22,7 +22,7 @@ UNRECORDED = "not recorded"
 """Stands for a value that the version which made a run did not store."""
 SAME = "(same)"
 """Stands for the interval of values that are all the same, and so show no spread."""
-RANGE_NOTE = "x to y: the data tells this value only within these limits"
+RANGE_NOTE = "x to y: the recorded data only bounds this value"
 DIGITS = 3
 """Significant digits of a number in a sentence."""
 REACH_DIGITS = 2

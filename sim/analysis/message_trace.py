@@ -344,10 +344,10 @@ def _event(
         "up": f"{named} {are} back",
         "disturbed": seen.note,
         "accused": f"{who}is accused of {offence}",
-        "punished": f"{who}is punished for {offence}",
+        "punished": f"{who}is penalised for {offence}",
         "level": f"the quorum level goes from {seen.note}",
-        "forked": f"{who}sees competing blocks ({offence})",
-        "violated": f"the invariant {seen.note} is broken",
+        "forked": f"{who}sees conflicting blocks ({offence})",
+        "violated": f"the invariant {seen.note} is violated",
     }
     one = seen.kind in ("disturbed", "down", "up")
     return (seen.kind, -1 if one else seen.node, seen.note, seen.time_ns), plain[seen.kind]

@@ -148,7 +148,7 @@ class ClassLoad:
         if self.station == token_buckets.ALL_REGISTRATIONS:
             return "all gateways"
         if self.lane == LEADER:
-            return "whichever validator leads"
+            return "the current leader"
         if self.node < 0 or self.station == "disk":
             return "every validator"
         if self.lane == tunnels.LANE:
@@ -170,7 +170,7 @@ class ClassLoad:
     @property
     def description(self) -> str:
         """The resource, its validator and region, and its sustained utilisation, in one line."""
-        return f"{self.located}: {self.sustained_ppm / 1e4:.1f} % in use"
+        return f"{self.located}: {self.sustained_ppm / 1e4:.1f} % utilisation"
 
 
 def resource_name(station: str, lane: str) -> str:

@@ -41,9 +41,9 @@ def ask_for_consent(
         raise UsageError(f"{path}: refused by --no-code, because this would {code}")
     if code.is_own or not (sys.stdin and sys.stdin.isatty()):
         return
-    print_error(f"{path} was not made by you. To go on, creto-sim has to")
+    print_error(f"{path} was not created by you. To continue, creto-sim must")
     for action in code.actions:
         print_error(f"  {action}")
-    print_error("That code can do anything that you can do. Execute it? [y/N]")
+    print_error("That code runs with your privileges. Execute it? [y/N]")
     if sys.stdin.readline().strip().lower() not in ("y", "yes"):
         raise UsageError("nothing was executed")

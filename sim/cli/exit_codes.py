@@ -91,7 +91,7 @@ def _error_code(error: Exception) -> int:
         print_error(str(error))
         return USAGE
     if isinstance(error, NotADirectoryError):
-        print_error(f"creto-sim: {error.filename}: this is a file, but a folder is needed")
+        print_error(f"creto-sim: {error.filename}: expected a folder, but this is a file")
         return USAGE
     if isinstance(error, OSError) and error.errno in (errno.EACCES, errno.EROFS):
         print_error(

@@ -183,7 +183,7 @@ def workers_of(
 
     if scheduler is not None and count is not None:
         raise UsageError(
-            "--scheduler and --workers exclude each other: a cluster has its own workers"
+            "--scheduler and --workers cannot be combined: a cluster has its own workers"
         )
     limit_s = None if time_limit is None else duration_ns("--time-limit", time_limit) / 1e9
     if limit_s == 0:

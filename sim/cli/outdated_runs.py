@@ -34,7 +34,7 @@ def remark_on_run(run: Path, file: Path) -> str:
     except (KeyError, TypeError):
         return ""
     except (ScenarioErrors, OSError):
-        return f"warning: {file} now has errors, so this run may be of an earlier version of it"
+        return f"warning: {file} now has errors, so this run may be from an earlier version of it"
     if current.digest == digest:
         return ""
     options = _overriding_options(manifest.get("command") or ())
@@ -44,8 +44,8 @@ def remark_on_run(run: Path, file: Path) -> str:
     if current.digest == digest:
         return f"note: this run was made with {shlex.join(w for pair in options for w in pair)}"
     return (
-        f"warning: this run is not of {file} as it is now{_differences_text(run, current)}; "
-        f"`{command_line('run', file)}` makes a new one"
+        f"warning: this run does not match {file} as it is now{_differences_text(run, current)}; "
+        f"`{command_line('run', file)}` runs it again"
     )
 
 

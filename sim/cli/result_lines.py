@@ -11,10 +11,12 @@ from sim.cli.terminal import COLOURS, print_hanging
 from sim.escapes import command_line
 
 if TYPE_CHECKING:
+    from sim.analysis.card import TextTable
     from sim.monitor.verdict import VerdictLine
     from sim.record.folder.runs import Run
 
 TROUBLE_STYLES = {
+    "violated": "red",
     "forked": "red",
     "halted": "red",
     "stalled": "yellow",
@@ -41,7 +43,20 @@ def print_sentences(screen: Console, run: Run, sentences: Sequence[str]) -> None
 def print_labelled(screen: Console, lines: Sequence[tuple[str, str]]) -> None:
     """Print texts beside their labels, with troubles in colour."""
     for label, text in lines:
-        print_hanging(screen, f"{label:<14}", text, TROUBLE_STYLES.get(label))
+        key = label.lower()
+        if label in ("Safety", "Liveness"):
+            key = text.partition(" ")[0].rstrip(":")
+        print_hanging(screen, f"{label:<14}", text, TROUBLE_STYLES.get(key))
+
+
+def print_rates(screen: Console, rates: TextTable) -> None:
+    """Print the small table of a run's summary, aligned with the labelled lines above it."""
+    rows = [rates.heads, *rates.rows]
+    widths = [max(8, *map(len, column)) for column in zip(*rows, strict=True)][1:]
+    for label, *cells in rows:
+        text = "  ".join(cell.rjust(width) for cell, width in zip(cells, widths, strict=True))
+        screen.out(f"{label:<14}{text}", style=None if label else "dim")
+    screen.out("")
 
 
 def print_lines(screen: Console, lines: Sequence[VerdictLine], *, wrapped: bool) -> None:
@@ -65,4 +80,4 @@ def print_gaps(screen: Console, run: Run) -> None:
     for line in left_out(run):
         screen.out(line)
     if ended := ENDINGS.get(run.state):
-        screen.out(f"the run {ended}; {command_line('resume', run.path)} runs what is missing")
+        screen.out(f"the run {ended}; to finish it, run {command_line('resume', run.path)}")

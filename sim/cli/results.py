@@ -20,11 +20,12 @@ from sim.cli import options
 from sim.cli.answers import print_answer, print_card, print_frame, print_table, screen_for
 from sim.cli.consent import NoCode, ask_for_consent
 from sim.cli.exit_codes import UsageError, print_error, with_exit_code
-from sim.cli.result_lines import print_gaps, print_labelled, print_lines, print_sentences
+from sim.cli.result_lines import print_gaps, print_labelled, print_lines, print_rates
 from sim.cli.scenarios import find
 from sim.cli.screenful import print_parts
 from sim.cli.stored_runs import run_folder
 from sim.cli.terminal import COLOURS, console, print_data, print_hanging
+from sim.escapes import command_line
 
 if TYPE_CHECKING:
     from sim.record.folder.runs import Run
@@ -34,7 +35,6 @@ app = typer.Typer()
 ROWS = 40
 """The most points that a printed table shows."""
 _FEW_LINES = 3
-_THE_REST = "for details, run `creto-sim show` on the folder below"
 _Causes = Annotated[
     bool,
     typer.Option(
@@ -56,47 +56,53 @@ class Spent(NamedTuple):
     cpu_ns: int = 0
 
 
-def print_glance(
+def print_summary(
     screen: Console, run: sim.Result, scenario: Scenario | None, *, no_causes: bool = False
-) -> Spent:
-    """Print the answer of a run or study that has just ended, its troubles and its main figures.
+) -> None:
+    """Print the summary of a run or study that has just ended, and then its verdict.
 
-    If the run is repeated to test causes, its verdict is printed before that. Return the time that
-    the answer took.
+    If the run is repeated to test causes, its verdict is also printed before that.
     """
+    from sim.analysis.diagnosis.incidents import causes_command
     from sim.analysis.results import is_single, shown_replicate
-    from sim.analysis.story.answer import answer, answer_of
+    from sim.analysis.story import summary
     from sim.analysis.story.headlines import Headlines
+    from sim.analysis.story.troubles import study_troubles
     from sim.record.machine import cpu_time_ns
 
-    if scenario is None or not any(result.tables for result in run.results):
-        return Spent()
+    has_tables = scenario is not None and any(result.tables for result in run.results)
+    if scenario is None or not has_tables or (stored := shown_replicate(run)) is None:
+        return print_verdict(screen, run)
     wall_ns, cpu_ns = time.monotonic_ns(), cpu_time_ns()
 
     def announce() -> None:
         screen.out(f"{_verdict_text(run)}; now repeating the run to test the causes", style="bold")
 
-    test = False if no_causes else None
-    if is_single(run) and (stored := shown_replicate(run)) is not None:
-        lines = Headlines(run, scenario.points()[0].scenario, stored.result, announce, test)
-        print_sentences(screen, run, answer_of(lines, stored))
-        print_labelled(screen, lines.at_a_glance())
-    else:
-        print_sentences(screen, run, answer(run, announce, test))
-        print_study_troubles(screen, run, scenario)
-    return Spent(time.monotonic_ns() - wall_ns, cpu_time_ns() - cpu_ns)
+    of_point = scenario.points()[stored.result.point].scenario
+    lines = Headlines(run, of_point, stored.result, announce, False if no_causes else None)
+    status = summary.status_lines(lines)
+    if not is_single(run):
+        counts, shown = summary.study_lines(lines, stored)
+        troubles = [(label.capitalize(), text) for label, text in study_troubles(run, scenario)]
+        status = [counts, *troubles, shown, *status]
+    screen.out("")
+    print_labelled(screen, status)
+    screen.out("")
+    if is_single(run):
+        print_rates(screen, summary.rates_table(lines))
+    for note in summary.notes(lines):
+        print_hanging(screen, "Note: ", note)
+    diagnosis = lines.diagnosis
+    is_untested = any(each.suspects for each in (*diagnosis.incidents, *diagnosis.shortfalls))
+    command = causes_command(run) if is_untested else command_line("show", run.path)
+    spent = Spent(time.monotonic_ns() - wall_ns, cpu_time_ns() - cpu_ns)
+    return print_verdict(screen, run, spent, [command, command_line("view", run.path)])
 
 
-def print_study_troubles(screen: Console, run: Run, scenario: Scenario | None) -> None:
-    """Print in how many runs of a study the chain forked, halted, stalled or was overloaded."""
-    from sim.analysis.story.troubles import study_troubles
-
-    if scenario is not None:
-        print_labelled(screen, study_troubles(run, scenario))
-
-
-def print_verdict(screen: Console, outcome: sim.Result, answering: Spent | None = None) -> None:
-    """Print each expectation that was not met, a count of the others, and the verdict.
+def print_verdict(
+    screen: Console, outcome: sim.Result, answering: Spent | None = None, then: Sequence[str] = ()
+) -> None:
+    """Print each unmet expectation, a count of the others, the next commands, and the verdict.
 
     The last line has the time and memory that the run took, and its digest. The times include those
     of `answering`, which may have repeated the run.
@@ -118,9 +124,12 @@ def print_verdict(screen: Console, outcome: sim.Result, answering: Spent | None 
     if left := len(lines) - met - len(shown):
         screen.out(f"{plural(left, 'more line')} in summary.json", style="dim")
     if verdict.points:
-        screen.out(f"points: {tally([each.outcome for each in verdict.points])}; the worst decides")
+        screen.out(f"points: {tally([each.outcome for each in verdict.points])}")
     count = f"met: {plural(met, 'other expectation' if shown else 'expectation')}"
-    screen.out(join(count if met and not verdict.points else "", _THE_REST, by="; "))
+    if met and not verdict.points:
+        screen.out(count)
+    for place, command in enumerate(then):
+        screen.out(f"{'' if place else 'Next:':<6}{command}")
     screen.out(_verdict_text(outcome), style=f"bold {COLOURS[verdict.outcome]}")
     wall_ns, cpu_ns = answering or Spent()
     peak_bytes = max((result.peak_memory_bytes for result in outcome.results), default=0)
@@ -154,7 +163,7 @@ def supervision_line(supervision: Mapping[str, int]) -> str:
         plural(supervision["workers"], "worker"),
         f"busy {supervision['occupancy_ppm'] / 10_000:.1f} % of the time",
         f"{plural(supervision['units_run'], 'run')} simulated",
-        f"{supervision['units_kept']:,} kept from before" if supervision["units_kept"] else "",
+        f"{supervision['units_kept']:,} reused" if supervision["units_kept"] else "",
         f"{plural(died, 'worker')} lost" if died else "",
         f"{overdue} over the time limit" if overdue else "",
         by=", ",
@@ -225,7 +234,7 @@ def show(
 
 def _check_one_form(latex: bool, markdown: bool, is_data: bool) -> None:
     if latex + markdown + is_data > 1:
-        raise UsageError("--latex and --markdown exclude each other, --csv, --json and --whole")
+        raise UsageError("--latex and --markdown cannot be combined with another output format")
 
 
 def _show_folder(
@@ -246,7 +255,7 @@ def _show_folder(
     is_run = isinstance(found, sim.Result) or Path(folder, "manifest.json").is_file()
     run = sim.open_run(found.path or folder) if is_run else None
     if metrics and run is None:
-        raise UsageError(f"--metric is for runs and studies; this folder is of `{found.kind}`")
+        raise UsageError(f"--metric needs a run or a study, not a result of `{found.kind}`")
     if whole:
         print_answer(found, csv, True)
     elif run is not None and (csv or json) and table != "resilience":

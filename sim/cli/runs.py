@@ -18,8 +18,8 @@ from sim.cli import options
 from sim.cli.answers import answer, print_answer, screen_for
 from sim.cli.consent import NoCode, ask_for_consent
 from sim.cli.exit_codes import USAGE, UsageError, invocation, print_error, with_exit_code
-from sim.cli.results import print_glance, print_points, print_verdict, supervision_line
-from sim.cli.scenarios import load, print_found, size_of
+from sim.cli.results import print_points, print_summary, supervision_line
+from sim.cli.scenarios import find, load, print_found, size_of
 from sim.escapes import command_line, printable
 from sim.study.progress import run_progress, study_progress
 
@@ -72,6 +72,7 @@ def run(
     workers.
     """
     from sim.engine.run import Detail
+    from sim.scenario.loading.library import ships
     from sim.study.runner import WorkerPool
 
     asked = options.workers_of(workers, scheduler, time_limit, attempts)
@@ -86,7 +87,7 @@ def run(
     def introduce(path: Path) -> None:
         screen.out(path)
         print_found(screen, scenario)
-        print_banner(screen, loaded)
+        print_banner(screen, loaded, is_shipped=ships(find(scenario)))
         if advice := asked.compile_advice(loaded):
             screen.out(advice, style="yellow")
 
@@ -104,8 +105,7 @@ def run(
     with run_progress(screen, sparse=True) as status:
         recorded |= {"progress": status, "phase": status.phase, "started": introduce}
         result, code = _until_stopped(lambda: sim.run(loaded, out, **recorded))
-    answering = print_glance(screen, result, loaded, no_causes=no_causes)
-    print_verdict(screen, result, answering)
+    print_summary(screen, result, loaded, no_causes=no_causes)
     output.end(result)
     return code
 
@@ -151,7 +151,7 @@ def _refuse_too_large(scenario: Scenario) -> None:
     from sim.scenario.notes.estimate import memory_excess
 
     if (excess := memory_excess(scenario)) is not None:
-        raise UsageError(f"{excess}; --ignore-memory runs it anyway")
+        raise UsageError(f"{excess}; pass --ignore-memory to run it anyway")
 
 
 @app.command(epilog="Example: creto-sim resume results/million_agents/latest")
@@ -189,7 +189,7 @@ def resume(
             ask_for_consent(opened.path, no_code, of_search=True)
         return answer(sim.resume, run, budget=budget, workers=asked, csv=csv, json=json)
     if budget is not None:
-        raise UsageError("--budget is for searches; --time-limit limits the replicates of a run")
+        raise UsageError("--budget applies only to searches; for a run, use --time-limit")
     check_resumable(opened)
     ask_for_consent(opened.path, no_code, checkpoints=True)
     return _supervise(
@@ -236,8 +236,7 @@ def _supervise(
         print_error(own.partition("AuthorError: ")[2])
         screen.out(run.path)
         return USAGE
-    answering = print_glance(screen, run, readable_scenario(run), no_causes=output.no_causes)
-    print_verdict(screen, run, answering)
+    print_summary(screen, run, readable_scenario(run), no_causes=output.no_causes)
     if not is_single(run):
         screen.out(supervision_line(run.summary["supervision"]), style="dim")
         print_points(screen, run, (), 0.95)
@@ -247,17 +246,19 @@ def _supervise(
     return code
 
 
-def print_banner(screen: Console, scenario: Scenario) -> None:
+def print_banner(screen: Console, scenario: Scenario, *, is_shipped: bool) -> None:
     """Print what is about to run, in a box; without a terminal, as plain lines.
 
-    The box has the scenario's question without the explanations that follow it.
+    The box has the scenario's question without the explanations that follow it. A shipped
+    scenario gets no note on its format, because the user cannot upgrade it.
     """
     from sim.engine.judging.untested import untested_warnings
     from sim.scenario.notes.data_notes import data_notes
     from sim.scenario.notes.format_notes import format_notes
     from sim.scenario.notes.warnings import warnings_of
 
-    notes = [printable(note) for note in (*data_notes(scenario), *format_notes(scenario))]
+    of_format = [] if is_shipped else format_notes(scenario)
+    notes = [printable(note) for note in (*data_notes(scenario), *of_format)]
     warnings = [f"warning: {warning}" for warning in warnings_of(scenario)]
     warnings += [f"warning: {sentence}" for sentence in untested_warnings(scenario)]
     if not screen.is_terminal:

@@ -67,13 +67,13 @@ def files_in(folder: Path) -> list[Path]:
     """Return the scenario files in a folder, sorted. Raises UsageError if there are none."""
     files = files_of(folder)
     if not files:
-        raise UsageError(f"{folder}: no scenarios there; name a folder that has some")
+        raise UsageError(f"{folder}: this folder contains no scenarios")
     return files
 
 
 def label(path: Path) -> str:
     """Return how to show a scenario or folder: its path, or its name if it is a shipped one."""
-    return f"{short_name(path)} (ships with creto-sim)" if ships(path) else str(path)
+    return f"{short_name(path)} (built in)" if ships(path) else str(path)
 
 
 def load(
@@ -191,10 +191,10 @@ def _print_checked(screen: Console, name: str, loaded: Scenario) -> int:
     # The files of a program are inputs, and checking does not run them.
     code_files = [file for file in input_files(loaded) if not file.startswith("inputs/")]
     if command := getattr(loaded.protocol, "command", None):
-        started = f"`{shlex.join(command)}` was not started; a run starts it with your rights"
+        started = f"`{shlex.join(command)}` was not started; a run executes it with your privileges"
         screen.out(printable(f"{name}: {started}"))
     if files := [file for file in code_files if file.endswith(".py")]:
-        screen.out(f"{name}: to check it, the code of {', '.join(files)} was run")
+        screen.out(f"{name}: checking it executed the code in {', '.join(files)}")
     for note in (*file_notes(loaded), *data_notes(loaded)):
         screen.out(printable(f"{name}: {note}"))
     for warning in warnings_of(loaded):
@@ -358,14 +358,16 @@ def new(
     kinds = {"--notebook": notebook, "--protocol": protocol, "--program": program}
     _one_of(kinds | {"--validators" if validators else "--latency": data})
     if (measures or unit or places) and latency is None:
-        raise UsageError("--measures, --unit and --places describe --latency; name that file")
+        raise UsageError("--measures, --unit and --places require --latency")
     source = protocol or (data and Path(data.name.removesuffix(".gz")))
     source = Path("program") if program else source
     file = file or (Path("first_run") if notebook else source and source.with_suffix(".yaml"))
     if file is None:
-        raise UsageError("name a file: creto-sim new mine.yaml, or new --protocol my_protocol.py")
+        raise UsageError(
+            "specify a file: creto-sim new mine.yaml, or new --protocol my_protocol.py"
+        )
     if not file.name:
-        raise UsageError(f"{file}: is a folder; name a file")
+        raise UsageError(f"{file}: is a folder; specify a file")
     if notebook and file.suffix != ".ipynb":
         file = file.with_name(f"{file.name}.ipynb")
     file = file if file.suffix else file.with_name(f"{file.name}.yaml")
@@ -423,7 +425,7 @@ def _check_new(file: Path) -> int:
         _print_checked(screen, str(file), load(str(file)))
     except ScenarioErrors as errors:
         print_error(printable(str(errors)))
-        print_error(f"wrote {file}; correct it or its data, then: {command_line('check', file)}")
+        print_error(f"wrote {file}; fix it or its data, then run: {command_line('check', file)}")
         return USAGE
     steps = (command_line(command, file) for command in ("run", "resilience"))
     screen.out(f"wrote {file}; next: {', or '.join(steps)}")
@@ -439,7 +441,7 @@ def _write_new(texts: dict[Path, str], scenario: Path | None) -> None:
 
     for path in texts:
         if os.path.lexists(path):
-            raise UsageError(f"{path}: already exists; name a new file")
+            raise UsageError(f"{path}: already exists; choose another name")
         if not path.parent.exists():
             raise UsageError(f"{path.parent}: no such folder")
     for path, text in texts.items():

@@ -101,7 +101,7 @@ def _headline_parts(screen: Console, run: Run) -> Iterator[OutputPart]:
     figures = [line for line in lines if line[0] != EVIDENCE]
     explanations = [line for line in lines if line[0] == EVIDENCE]
     brief = [(k, text.partition("\n")[0] if k in GROUPS else text) for k, text in figures]
-    phrase = "the outcomes of requests"
+    phrase = "the request outcomes"
     if not is_single(run):
         brief = [line for line in figures if line[0] in _WARNINGS]
         phrase = "the figures of replicate 0"

@@ -47,8 +47,8 @@ def run_folder(given: Path) -> Path:
             return latest
     what = "this command needs a run" if os.path.isfile(given) else "no such directory"
     raise UsageError(
-        f"{given}: {what}, and {results_of(names[0])} holds no run. "
-        "`creto-sim list` shows the stored runs; for a search, or a run with --out, name its folder"
+        f"{given}: {what}, and {results_of(names[0])} has no run. "
+        "See `creto-sim list`; for a search, or a run with --out, specify its folder"
     )
 
 
@@ -119,5 +119,5 @@ def _outcome(run: ListedRun) -> str:
     if (run.path / NAME).is_file():
         return "experiment"
     outcome = run.outcome()
-    is_poor = outcome == "met" and reservation_of(open_run(run.path))
-    return "met, but poor service" if is_poor else outcome
+    is_qualified = outcome == "met" and reservation_of(open_run(run.path))
+    return "met, with failures" if is_qualified else outcome

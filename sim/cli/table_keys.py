@@ -48,7 +48,7 @@ def alternatives(text: str) -> list[str]:
 def table_keys(path: str | Path | None, settings: Sequence[str] | None) -> dict[str, Any] | None:
     """Return the keys of a table as a scenario would state them, or None without a file."""
     if path is None and settings:
-        raise UsageError("--table says how to read the file of --prices, and there is none")
+        raise UsageError("--table requires --prices")
     keys: dict[str, Any] = {"file": path}
     for key, value in pairs("--table", settings).items():
         outer, _, inner = key.partition(".")

@@ -52,7 +52,7 @@ def timeline(
     from sim.api.checks import Timeline
 
     if bool(runs) == (threats is not None):
-        raise UsageError("name either runs, or a folder of scenarios with --threats")
+        raise UsageError("specify either runs or a folder of scenarios with --threats")
     screen = screen_for(csv, json)
     missed = list[str]()
     files = [] if threats is None else files_in(find_folder(threats))

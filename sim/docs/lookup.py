@@ -85,7 +85,7 @@ def look_up(name: str) -> list[Entry]:
     found = exact or ending
     found = [each for each in found if not each.is_repeat] or found
     if not found:
-        raise UnknownName(f"nothing is called `{name}`; {_suggestion(wanted, candidates)}")
+        raise UnknownName(f"no entry is named `{name}`; {_suggestion(wanted, candidates)}")
     if len(found) <= _MOST_SHOWN:
         return [each.entry() for each in found]
     text = f"{len(found)} entries match. Name one of them to see more."

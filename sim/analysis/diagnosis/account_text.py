@@ -32,10 +32,10 @@ _PHRASES = {
     FailureKind.NO_PROPOSAL: ("proposed nothing", "during"),
     FailureKind.LATE: ("proposed late", "during"),
     FailureKind.BEHIND: ("had fallen behind", "during"),
-    FailureKind.BUSY_LINK: ("{} held up by a full link", "during"),
+    FailureKind.BUSY_LINK: ("{} held up by a saturated link", "during"),
     FailureKind.BUSY_CPU: ("{} held up by a busy CPU", "during"),
-    FailureKind.RIVAL_BLOCKS: ("proposed rival blocks", "during"),
-    FailureKind.HEARD_BY_FEW: ("{} heard by too few", "during"),
+    FailureKind.RIVAL_BLOCKS: ("proposed conflicting blocks", "during"),
+    FailureKind.HEARD_BY_FEW: ("reached too few peers", "during"),
     FailureKind.LOSSY_LINKS: ("{} behind lossy links", "due to"),
     FailureKind.SLOW_LINKS: ("{} behind slow links", "due to"),
 }
@@ -50,12 +50,12 @@ def account_sentences(account: Account, names: Names) -> tuple[str, ...]:
     """Return how the chain was held up, and what the tables cannot tell."""
     views = views_text(account, names)
     if account.without_quorum:
-        besides = f"besides, {views}" if views else _remainder(account)
+        besides = f"in addition, {views}" if views else _remainder(account)
         clauses = [_quorum_text(account, names), besides]
     elif views:
         clauses = [views, _remainder(account) or _meanwhile(account, names) or _slow(account)]
     elif not account.has_views:
-        clauses = ["the tables do not record the views of this run", _meanwhile(account, names)]
+        clauses = ["this run did not record its views", _meanwhile(account, names)]
     elif account.entered_views > _VIEWS_TO_COMMIT:
         # A protocol may act on a timer without leaving its view by a timeout.
         passed = f"validators went through {plural(account.entered_views, _noun(account))}"
@@ -106,9 +106,9 @@ def _reason(views: Sequence[FailedView], causes: Sequence[Cause], names: Names) 
     failure = views[0].failure
     their = "their" if views[1:] else "its"
     if failure == FailureKind.UNKNOWN:
-        return "for reasons that the tables do not show"
+        return "for unknown reasons"
     if failure == FailureKind.NO_QUORUM:
-        return "because no quorum could sign"
+        return "because no quorum was available"
     if failure == FailureKind.CUT_SHORT:
         during = f" during {list_text(each.name for each in causes)}" if causes else ""
         return f"because validators timed out early{during}"
@@ -136,7 +136,7 @@ def _quorum_text(account: Account, names: Names) -> str:
     elif account.is_final and to_ns == account.to_ns:
         when = f"from {instant_text(from_ns)} on"
     because = f", because {_absences_text(account.absences, names)}" if account.absences else ""
-    return f"no quorum could sign {when}{because}"
+    return f"no quorum was available {when}{because}"
 
 
 def _absences_text(absences: Sequence[Absence], names: Names) -> str:
@@ -144,7 +144,7 @@ def _absences_text(absences: Sequence[Absence], names: Names) -> str:
         f"{validators_text(nodes, share, names)} {predicate(failure, causes, len(nodes))}"
         for failure, causes, nodes, share in absences[:_MOST_REASONS]
     ]
-    clauses += ["others were hindered too"] if absences[_MOST_REASONS:] else []
+    clauses += ["others were also affected"] if absences[_MOST_REASONS:] else []
     return list_text(clauses, len(clauses))
 
 
@@ -153,7 +153,7 @@ def _remainder(account: Account) -> str:
     if account.covers_most:
         return ""
     rest = time_text(account.unexplained_ns)
-    return f"the tables show no failed {_noun(account)} in the other {rest}"
+    return f"the tables show no failed {_noun(account)} in the remaining {rest}"
 
 
 def _slow(account: Account) -> str:
@@ -162,14 +162,14 @@ def _slow(account: Account) -> str:
         return ""
     size = SIZE.approximate(slow.payload_bytes, DIGITS)
     block = f"a block with {size} of transactions" if slow.payload_bytes else "another block"
-    return f"besides, {block} needed {time_text(slow.waited_ns)} to get its votes"
+    return f"in addition, {block} took {time_text(slow.waited_ns)} to collect its votes"
 
 
 def _meanwhile(account: Account, names: Names) -> str:
     """Say who was absent or slow, if some failure has no entry behind it."""
     if account.is_complete or not account.absences:
         return ""
-    return f"in this time, {_absences_text(account.absences, names)}"
+    return f"meanwhile, {_absences_text(account.absences, names)}"
 
 
 def _noun(account: Account) -> str:

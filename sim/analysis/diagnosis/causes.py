@@ -22,7 +22,7 @@ class Cause(NamedTuple):
         if self.section == "setting":
             return f"`{self.kind}`"
         if self.section == "resource":
-            return f"full resource: {self.kind}"
+            return f"saturated resource: {self.kind}"
         return f"{self.kind.replace('_', ' ')}, `{self.key}`"
 
     @property

@@ -39,16 +39,16 @@ from sim.analysis.diagnosis.wording import (
 _NAMED = 5
 _IN_A_REASON = 3
 OBSTACLES: dict[Obstacle, str] = {
-    "cost": "the test takes more than a few seconds",
-    "code": "that would execute code or a program that comes with the run",
-    "declined": "no test was asked for",
-    "collected": "no simulation can repeat a run of real validators",
+    "cost": "that would take more than a few seconds",
+    "code": "that would execute code stored with the run",
+    "declined": "no test was requested",
+    "collected": "a run of real validators cannot be repeated in simulation",
     "damaged": "the run's scenario or one of its files is damaged",
-    "unrepeatable": "the same does not happen when this version repeats the run",
+    "unrepeatable": "this version does not reproduce the incident",
 }
 _ON_REQUEST = ("cost", "code", "declined")
 _DOUBTS = {
-    "luck": "Other seeds did not always agree, so the order of the leaders may have decided.",
+    "luck": "Other seeds did not always agree, so the outcome may depend on the leader schedule.",
     "one seed": "Other seeds were not tried, so one cause may only have changed the timing.",
     "more": "The search stopped early, so there may be further causes.",
 }
@@ -59,10 +59,10 @@ _CHANGES = {
     GRAPH: "direct links between all validators",
     FLOW_LIMIT: "unlimited flows",
     PATH_LIMITS: "paths of unlimited bandwidth and equal delay",
-    KEY_SERVICE: "keys that the validators hold themselves",
+    KEY_SERVICE: "locally held keys",
     TUNNELS: "unlimited tunnels",
-    SLOW_START: "connections that have their full rate at once",
-    CONGESTION_CONTROL: "connections whose rate is not limited by loss",
+    SLOW_START: "no TCP slow start",
+    CONGESTION_CONTROL: "no congestion control",
     SEND_BUFFER: "send buffers that never fill",
 }
 
@@ -165,18 +165,12 @@ class Conclusion:
         return "; ".join(filter(None, [text, relation_text(self.sets)]))
 
     def _suspects_text(self, obstacle: Obstacle) -> str:
-        names = [each.name for each in self.suspects]
-        if not names and not self.entries:
+        if not self.suspects and not self.entries:
             return UNKNOWN
-        text = "no fault or attack is a suspect"
-        tested = "the causes"
-        if names:
-            named = list_text(names, most=1 if names[_IN_A_REASON:] else _IN_A_REASON)
-            text = f"the {'suspects are' if names[1:] else 'suspect is'} {named}"
-            tested = "them" if names[1:] else "it"
+        text = suspects_text(self.suspects)
         if obstacle in _ON_REQUEST:
-            return f"{text}; `{self.command}` tests {tested}"
-        return f"{text}, but the run cannot be repeated to test {tested}"
+            return f"{text}; to test this, run `{self.command}`"
+        return f"{text}, but the run cannot be repeated to test this"
 
     @property
     def _caveat(self) -> str:
@@ -191,17 +185,17 @@ class Conclusion:
         if isinstance(finding, str):
             if self.suspects:
                 names = list_text((each.name for each in self.suspects), _NAMED)
-                yield f"The {'suspects are' if self.suspects[1:] else 'suspect is'} {names}."
+                yield f"The suspected {'causes are' if self.suspects[1:] else 'cause is'} {names}."
             yield from filter(None, [self._caveat])
             return
         if not finding.runs:
             return
-        seeds = f", with its own seed and {finding.seeds} others" if finding.seeds else ""
-        times = "once" if finding.runs == 1 else f"{finding.runs} times"
+        seeds = f", with the original seed and {finding.seeds} others" if finding.seeds else ""
+        times = {1: "once", 2: "twice"}.get(finding.runs, f"{finding.runs} times")
         yield f"To test the causes, the run was repeated {times}{seeds}."
         if finding.fixed_until_ns:
             yield (
-                f"To keep the leaders as they were, nothing before "
+                f"To preserve the leader schedule, nothing before "
                 f"{instant_text(finding.fixed_until_ns)} was changed, so earlier events may have "
                 "contributed."
             )
@@ -218,23 +212,31 @@ class Conclusion:
     def _results(self, finding: Finding) -> Iterator[str]:
         if not finding.sets:
             if self.entries and not finding.bystanders:
-                yield "The same happens without any of its faults and attacks."
+                yield "It also happens without any faults or attacks."
             return
         if finding.needs_the_rest:
             keys = " or without ".join(f"`{each.key}`" for each in finding.entries)
             yield (
-                f"It does not happen without {keys}, but it comes back if all other faults and "
+                f"It does not happen without {keys}, but it recurs if all other faults and "
                 "attacks are removed too."
             )
             return
         enough = ", and with ".join(f"{keys_text(each)} alone" for each in finding.sets)
-        text = f"The same happens with {enough}"
+        text = f"It happens with {enough}"
         if len(finding.sets) > 1:
             yield f"{text}. Removing one of these causes is not enough."
         elif len(finding.entries) > 1:
             yield f"{text}, but not if one of them is removed."
         else:
             yield f"{text}, and does not happen without it."
+
+
+def suspects_text(suspects: Sequence[Cause]) -> str:
+    """Name the untested causes of an incident, or only the likeliest if there are many."""
+    if not suspects:
+        return "no fault or attack is suspected"
+    named = list_text((e.name for e in suspects), 1 if suspects[_IN_A_REASON:] else _IN_A_REASON)
+    return f"the suspected {'causes are' if suspects[1:] else 'cause is'} {named}"
 
 
 def _change_text(setting: Cause) -> str:

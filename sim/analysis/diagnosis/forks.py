@@ -16,18 +16,18 @@ from sim.faults.effects import FaultEffect
 
 _PHRASES = {
     "twins": "signed on both sides",
-    "long_range": "signed a second history",
+    "long_range": "signed a conflicting history",
     "double_vote": "voted twice",
-    "equivocate": "proposed rival blocks",
+    "equivocate": "proposed conflicting blocks",
     "sleeper": "signed twice",
-    "flood_blocks": "proposed rival blocks",
-    "forge_certificate": "proposed a rival of a final block",
-    "invented_history": "certified a history of their own",
-    "false_snapshot": "offered a false snapshot",
+    "flood_blocks": "proposed conflicting blocks",
+    "forge_certificate": "proposed a block that conflicts with a final one",
+    "invented_history": "certified a fabricated history",
+    "false_snapshot": "served a forged snapshot",
 }
 """What the validators of some attacks do. These words describe a cause, and do not choose one."""
 _OF_FAULTS = {
-    FaultEffect.DATA_LOST: "restarted without their signed state",
+    FaultEffect.DATA_LOST: "restarted without their signing state",
     FaultEffect.DOWN: "had been down",
     FaultEffect.FROZEN: "had been frozen",
 }
@@ -84,7 +84,7 @@ class ForkEvidence:
             # Whole stakes may add up to more than the rule asks for.
             opening = "Two" if quorum == figure else "With these stakes, two"
             shared = f"{overlap} of the voting weight"
-            yield f"{opening} quorums of {quorum} need to share only {shared}."
+            yield f"{opening} quorums of {quorum} may overlap in only {shared}."
         if lying := sorted(set(liars(self._course.scenario))):
             who = validators_text(lying, self._weights[lying].sum(), self._course.recorded.names)
-            yield sentence(f"{who} acted as Byzantine in the `lockstep` schedule")
+            yield sentence(f"{who} behaved arbitrarily in the `lockstep` schedule")

@@ -40,7 +40,7 @@ MOST_PAUSES = 3
 """The number of pauses that are explained."""
 _TIMERS_BEFORE = 3
 """Late removal begins this many view timers before a stall, so that validators can recover."""
-_STOPPED_AT_A_FORK = "honest validators stopped for good when they saw the conflicting commits"
+_STOPPED_AT_A_FORK = "honest validators stopped permanently on seeing the conflicting commits"
 
 
 def diagnose(
@@ -158,7 +158,7 @@ class Diagnosis:
         count = len(self.pauses(from_ns, to_ns))
         if count <= MOST_PAUSES:
             return ""
-        return f"Of {count:,} pauses, the {MOST_PAUSES} longest are explained."
+        return f"Only the {MOST_PAUSES} longest of {count:,} stalls are explained."
 
     @property
     def unfinished_pause_ns(self) -> int | None:
@@ -183,9 +183,9 @@ class Diagnosis:
             # A validator reported two final chains, but nobody honest had committed the other.
             what = "an honest validator saw two conflicting final chains"
             opening = capitalise(what)
-        opening += "" if height is None else f" from height {height:,} on"
+        opening += "" if height is None else f" from height {height:,}"
         if lost.height:
-            opening += f"; the branch that is not counted has {plural(lost.height, 'block')}"
+            opening += f"; the minority branch has {plural(lost.height, 'block')}"
         rivals = recorded.committed.filter(height=height or -1)["proposed_ns"]
         parted_ns = min(at_ns, max(rivals, default=at_ns))
         return self._two_quorums("fork", parted_ns, at_ns, what, f"{opening}.")
@@ -250,7 +250,7 @@ class Diagnosis:
         what = "no commit on the main branch"
         reason = f"the chain forked, and another branch committed until {instant_text(last_ns)}"
         if self._has_stopped_at_a_fork:
-            reason += "; the validators that saw the conflicting commits stopped for good"
+            reason += "; the validators that saw the conflicting commits stopped permanently"
         return replace(
             self.fork,
             kind="stall",
@@ -284,7 +284,7 @@ class Diagnosis:
         form: ReasonForm | None = "explanation" if blames_leaders else None
         reason = found.reason(
             lambda cause: _STOPPED_AT_A_FORK if cause in of_fork else evidence.clause(cause),
-            so="the graph of peers fell apart" if fell_apart else "",
+            so="the peer graph was partitioned" if fell_apart else "",
             lead="leaders failed" if blames_leaders else "",
         )
         sentences = tuple(evidence.sentences(found.causes))
@@ -428,11 +428,11 @@ class Diagnosis:
         able, figure = (SHARE.approximate(v, 6 if is_close else DIGITS) for v in (signing, quorum))
         needed = self.recorded.stated_quorum.text(quorum / PPM, figure)
         lack = (
-            f"only {able} of the voting weight can still sign together, and the quorum is {needed}"
+            f"only {able} of the voting weight can still vote together, and the quorum is {needed}"
         )
         if kind == "stall":
-            return f"{waited}; {lack}, but the run ended too soon to tell whether that is final"
-        return f"{lack}; nothing scheduled can change that{_setting_hint(self.scenario, signing)}"
+            return f"{waited}; {lack}, but the run ended too soon to tell whether that is permanent"
+        return f"{lack}; no scheduled event can change that{_setting_hint(self.scenario, signing)}"
 
 
 def in_time(incidents: Sequence[Incident]) -> list[Incident]:
@@ -450,7 +450,7 @@ def _stall_texts(kind: str, from_ns: int, to_ns: int) -> tuple[str, str, str]:
     began = instant_text(from_ns)
     if kind == "pause":
         when = f"from {began} to {instant_text(to_ns)}"
-        return f"No commit {when}", when, f"the chain paused {when}"
+        return f"No commit {when}", when, f"the chain stalled {when}"
     if not from_ns:
         return "No commit at all", "from the start", f"the chain {kind}ed from the start"
     event = f"the chain {kind}ed after its last commit at {began}"
@@ -467,5 +467,5 @@ def _setting_hint(scenario: Scenario, signing_ppm: int) -> str:
         return f" (the lowest quorum level would suffice: see `quorum.adaptive`{guard})"
     recovery = None if scenario.clouds is None else scenario.clouds.recovery
     if recovery is not None and recovery.standby != "none" and not recovery.sites:
-        return " (a run promotes a standby only at the sites of `clouds.recovery.sites`)"
+        return " (standbys are promoted only if `clouds.recovery.sites` is set)"
     return ""

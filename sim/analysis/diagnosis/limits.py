@@ -34,7 +34,7 @@ from sim.scenario.names import place_text
 from sim.settings.quantities import BANDWIDTH, SHARE, SIZE
 from sim.world.cloud.settings import TUNNEL_BITS_PER_S
 
-OF_EDGES = "single edges of the graph of peers count only if overloaded"
+OF_EDGES = "individual peer links are reported only if overloaded"
 _ROOM_PPM = 800_000
 """A link has room for a larger lane if less than this share of it is in use."""
 _SLOWING_PPM = PPM // 2
@@ -165,23 +165,23 @@ class RunLimits:
         if (busiest := self.busiest) is None:
             return ""
         if (limit := self.limit) is not None and limit.lane == WHOLE and self.overload:
-            return f"the limit is the {limit.located}"  # `overload` has the figure.
+            return f"the bottleneck is the {limit.located}"  # `overload` has the figure.
         if limit is busiest:
             space = self._full_space if busiest.sustained_ppm < SATURATED_PPM else None
             full = f"the {space.resource} is full, and " if space else ""
-            return f"{full}the limit is the {self.described(busiest)}"
+            return f"{full}the bottleneck is the {self.described(busiest)}"
         if self._longest_full is None:
-            used = f"{busiest.located}, with {busiest.sustained_ppm / 1e4:.1f} % in use"
+            used = f"{busiest.located}, at {busiest.sustained_ppm / 1e4:.1f} %"
             found = f"resource is saturated; the busiest is the {used}"
             if limited_graph(self.account.scenario) is not None:
                 return f"{OF_EDGES}, and no other {found}"
             return f"no {found}"
         load, from_ns, to_ns = self._longest_full
         if limit is not None:
-            return f"from {moment_text(from_ns)} on, the limit is the {self.described(limit)}"
+            return f"from {moment_text(from_ns)}, the bottleneck is the {self.described(limit)}"
         where = load.located if load.sustained_ppm >= SATURATED_PPM else load.resource
         return (
-            f"no resource is saturated throughout, but the {where} is full from "
+            f"no resource is saturated throughout, but the {where} is saturated from "
             f"{moment_text(from_ns)} to {time_text(to_ns)}"
         )
 
@@ -239,7 +239,7 @@ class RunLimits:
         if overload.station == "disk":
             owner = "every validator"
         machines = len(dict.fromkeys(each.node for each in self.account.overloads))
-        more = f", as one of {machines:,} overloaded machines" if machines > 1 else ""
+        more = f" (one of {machines:,} overloaded machines)" if machines > 1 else ""
         return (
             f"from {moment_text(overload.from_ns)} to {time_text(overload.to_ns)}, {owner} needs "
             f"{SHARE.approximate(overload.used_ppm, DIGITS)} of its "
@@ -289,7 +289,7 @@ class RunLimits:
         written = SIZE.approximate(round(use.written_bytes_per_s), DIGITS)
         cores = f"{number_text(use.cores, 2)} busy cores" if use.cores >= 0.1 else "1 core"
         leads = any(load.name == f"uplink, {LEADER}" for load in self.loads)
-        work = f"{cores}, {written} per second to disk"
+        work = f"{cores}, {written}/s of disk writes"
         if self.account.scenario.protocol.kind == "program":
             work = "the program's own CPU time and disk (not measured)"
         return (
@@ -301,8 +301,8 @@ class RunLimits:
 def with_effect(overload: str, *, is_too_good: bool) -> str:
     """Add to a clause about an overloaded machine what that means for the results of its run."""
     if is_too_good:
-        return f"{overload}; the run does not slow down for that, so its results are too optimistic"
-    return f"{overload}; it does not catch up, so a longer run at this load would be worse"
+        return f"{overload}; the model ignores this excess, so the results are too optimistic"
+    return f"{overload}; it never catches up, so a longer run at this load would be worse"
 
 
 def _is_space(load: ClassLoad) -> bool:
@@ -347,7 +347,9 @@ def lane_remark(load: ClassLoad, loads: Sequence[ClassLoad], scenario: Scenario)
     keys = [] if can_borrow else ["`network.consensus_share`"]
     keys += ["`network.dissemination_share`"] if is_divided else []
     share = SHARE.approximate(lane * PPM // whole, 2)
-    return f"; the link has room, but this traffic may use only {share} of it ({', '.join(keys)})"
+    return (
+        f"; the link has spare capacity, but this traffic is capped at {share} ({', '.join(keys)})"
+    )
 
 
 def unlimited_link(scenario: Scenario, bits_per_s: float, when: str = "") -> str:
@@ -356,8 +358,8 @@ def unlimited_link(scenario: Scenario, bits_per_s: float, when: str = "") -> str
     *others, last = dict.fromkeys(_CLOUDS.get(name, name) for name, colon, _ in places if colon)
     rate = BANDWIDTH.approximate(round(bits_per_s), DIGITS)
     # Only the main protocol can have tunnels.
-    advice = "; `clouds.tunnels` limits it" if scenario.protocol.kind == "creto" else ""
+    advice = ". Set `clouds.tunnels` to cap it" if scenario.protocol.kind == "creto" else ""
     return (
-        f"The link between {', '.join(others)} and {last} is assumed to be unlimited, and must "
-        f"carry {rate} one way{when}{advice}."
+        f"The link between {', '.join(others)} and {last} is uncapped and "
+        f"carries {rate} one way{when}{advice}."
     )

@@ -92,7 +92,7 @@ def _crossings(
         way = "to reach the validators behind a tunnel of {}"
         yield at(tunnels.bandwidth_bits_per_s, TUNNELS, way, copies)
     if course.graph is not None:
-        yield _across_graph_ns(course, size_bytes), GRAPH, "to cross the graph of peers"
+        yield _across_graph_ns(course, size_bytes), GRAPH, "to cross the peer graph"
     yield from _behind_windows(course, size_bytes)
 
 
@@ -104,7 +104,7 @@ def _behind_windows(course: RunCourse, size_bytes: int) -> Iterator[tuple[int, C
     trip_ns = int((course.delays_ns + course.delays_ns.T).max())
     if stated.slow_start is not None:
         new = stated.new_connection()
-        yield new.send(0, size_bytes, trip_ns, 0), SLOW_START, "on a connection that starts slowly"
+        yield new.send(0, size_bytes, trip_ns, 0), SLOW_START, "on a connection in slow start"
     if window_bytes := stated.congestion_window_bytes(int(course.tables.loss_ppb.max()), trip_ns):
         time_ns = size_bytes // window_bytes * trip_ns
         yield time_ns, CONGESTION_CONTROL, "on a connection whose rate is limited by loss"

@@ -38,10 +38,10 @@ def honest_outcomes(run: Run, result: ReplicateResult) -> tuple[Outcomes | None,
     """
     tables = partial(run.table, point=result.point, replicate=result.replicate)
     with suppress(RunError):
-        whose = " of honest users" if has_attack_traffic(tables) else ""
+        whose = " from honest users" if has_attack_traffic(tables) else ""
         return Outcomes(tables, honest=True), whose
     with suppress(RunError):
-        return Outcomes(tables), ", the attackers' included,"
+        return Outcomes(tables), " (including the attackers')"
     return None, ""
 
 
@@ -118,7 +118,7 @@ class ServiceEvidence:
 
 def _backlog_text(since_ns: int, requests: RequestCounts, what: str) -> str:
     waiting = f"{requests.count('waiting'):,} {what}"
-    return f"from {moment_text(since_ns)} on, a backlog builds up, and at the end {waiting} wait"
+    return f"a backlog grows from {moment_text(since_ns)}, leaving {waiting} pending"
 
 
 def _is_idle(limits: RunLimits) -> bool:
@@ -130,5 +130,5 @@ def _refusals_text(refusals: LoadFinding, whose: str) -> str:
     share = SHARE.approximate(int(refusals.share * PPM), DIGITS)
     return (
         f"from {refusals.from_ns // SECOND_NS:,} s to {refusals.to_ns // SECOND_NS:,} s, limits "
-        f"refused {share} of all {refusals.requests}{whose.rstrip(',')} (`{refusals.setting}`)"
+        f"refused {share} of all {refusals.requests}{whose} (`{refusals.setting}`)"
     )

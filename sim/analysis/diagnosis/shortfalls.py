@@ -41,12 +41,12 @@ def unserved_users(course: RunCourse, metrics: Metrics, conclude: Conclude) -> I
     entries = entries_of(course.recorded.scenario, before_ns=end_ns)
     entries.sort(key=lambda entry: entry not in absent)
     found = conclude(Shortfall(subject, end_ns, count), entries)
-    what = f"{count:,} {subject} of honest users were not served"
+    what = f"{count:,} {subject} from honest users were not served"
     if subject == STRANDED:
         what = f"{plural(count, 'agent')} had no gateway"
     return found.incident(
         *("unserved", 0, end_ns, end_ns),
-        title="Unserved users",
+        title="Unserved requests",
         when="at the end",
         what=what,
         event=what,

@@ -30,19 +30,19 @@ WAITS = {
     "downlink": "had up to {} of work queued for the downlink",
     "held vote": "voted up to {} late",
     "held proposal": "proposed up to {} late",
-    "transactions": "faced waits of up to {} for a block's transactions",
+    "transactions": "waited up to {} for a block's transactions",
 }
 """The words for each wait in the table `pauses`. For a queue, the table has the backlog at the
 speed of that time. Nobody waits that long if the speed rises or the run ends first."""
 _THROTTLED = {
-    "uplink": "had up to {} of work, at the throttled rate, queued for the uplink",
-    "downlink": "had up to {} of work, at the throttled rate, queued for the downlink",
+    "uplink": "had up to {} of work queued for the throttled uplink",
+    "downlink": "had up to {} of work queued for the throttled downlink",
 }
 """The words for the backlog of a link that will be faster again when its throttle ends."""
 _ENDLESS = {
-    "held vote": "held votes back beyond the end of the run",
-    "held proposal": "held proposals back beyond the end of the run",
-    "transactions": "waited in vain for a block's transactions",
+    "held vote": "withheld votes until the end of the run",
+    "held proposal": "withheld proposals until the end of the run",
+    "transactions": "never received a block's transactions",
 }
 """The words for a wait that is longer than the run."""
 _ABSENCES = {
@@ -353,7 +353,7 @@ class Situation:
             at_ns = max(punished[node] for node in nodes)
             share = sum(map(self._last_weight, nodes))
             who = validators_text(nodes, share, self._course.recorded.names)
-            clause = f"{who} had been jailed for an offence punished at {instant_text(at_ns)}"
+            clause = f"{who} had been jailed for an offence penalised at {instant_text(at_ns)}"
             yield Observation(clause, _SLIGHT * share, tuple(nodes))
 
     def _last_weight(self, node: int) -> float:

@@ -281,7 +281,7 @@ class StallEvidence:
         nodes = part.early_timeouts.get(cause)
         if not nodes or not any(cause in each.causes for each in cut_short):
             return []
-        clause = f"{part.who(nodes)} ended views by early timeouts"
+        clause = f"{part.who(nodes)} cut views short with early timeouts"
         return [Observation(clause, float(part.weights[nodes].sum()), tuple(nodes))]
 
     def _as_leaders(
@@ -358,7 +358,7 @@ class StallEvidence:
             yield self._blocks_text()
         if not part.lacks_quorum and self._full:
             full = list_text(f"the {load.located}" for load in self._full)
-            yield f"In this time, {full} {'were' if self._full[1:] else 'was'} saturated."
+            yield f"During this period, {full} {'were' if self._full[1:] else 'was'} saturated."
 
     def _are_named(self, causes: Sequence[Cause]) -> bool:
         """Return whether the entries behind the failed views are all among some causes."""
@@ -393,7 +393,7 @@ class StallEvidence:
         if len(nodes) == 1:
             return f"This validator is in {counts[0][0]}."
         if not counts[_REGIONS_NAMED:] and all(n == everyone[region] for region, n in counts):
-            return f"These are all the validators of {list_text(region for region, _ in counts)}."
+            return f"These are all the validators in {list_text(region for region, _ in counts)}."
         if len(counts) == 1:
             return f"These validators are in {counts[0][0]}."
         places = [(f"in {region}", n) for region, n in counts[:_REGIONS_NAMED]]
@@ -405,8 +405,8 @@ class StallEvidence:
         if part.has_fallen_apart and GRAPH not in causes:
             largest = np.flatnonzero(part.groups[0]).tolist()
             yield (
-                f"The graph of peers fell apart into {len(part.groups)} parts with no path between "
-                f"them. The largest had only {named_validators(largest, self._recorded.names)}."
+                f"The peer graph split into {len(part.groups)} components. "
+                f"The largest had only {named_validators(largest, self._recorded.names)}."
             )
         if part.lacks_quorum:
             reach, figure = shares_text(part.reach, part.quorum)
@@ -434,7 +434,7 @@ class StallEvidence:
         if others and part.weights[taken].sum() <= 1 - part.quorum + ROUNDING:
             yield (
                 f"The quorum was lost only because, in addition, {list_text(others)}. Even without "
-                "that, failed leaders stop the chain."
+                "that, failed leaders would stall the chain."
             )
 
     def _late_loss(self) -> Iterator[str]:
@@ -442,7 +442,7 @@ class StallEvidence:
         lost_ns = min((start_ns for start_ns, _ in self.account.without_quorum), default=0)
         if self._is_late(lost_ns):
             lost = instant_text(lost_ns)
-            yield f"Commits paused earlier, but a quorum could sign until {lost}."
+            yield f"Commits stopped earlier, but a quorum was available until {lost}."
 
     def _forerunners(self, causes: Sequence[Cause]) -> Iterator[str]:
         """Yield what held up the chain until its causes began, if they all began late."""
@@ -464,14 +464,14 @@ class StallEvidence:
         if healed_ns < self._to_ns:
             yield (
                 f"The links healed at {instant_text(healed_ns)}, but each connection resumes only "
-                "when its timer next expires (`network.connections`)."
+                "at its next retransmission (`network.connections`)."
             )
 
     def _signers(self, part: Situation) -> Iterator[str]:
         """Name the validators that sent no signed message in the period of the explanation."""
         activity = part.activity
         if not self._activity.is_recorded:
-            yield "The run did not record who signed in this time."
+            yield "The run did not record who signed during this period."
         elif activity.is_recorded:
             mute = np.flatnonzero((activity.copies("signed", "proposed") == 0) & (part.weights > 0))
             period = f"from {instant_text(activity.from_ns)} to {instant_text(activity.to_ns)}"
@@ -485,7 +485,7 @@ class StallEvidence:
         blocks = few(self._recorded.table("blocks").filter(inside).select("certified_ns"))
         certified = blocks.filter(pl.col("certified_ns").is_between(0, self._to_ns)).height
         proposed = plural(blocks.height, "block")
-        return f"In this time, validators proposed {proposed}, and certified {certified:,}."
+        return f"During this period, validators proposed {proposed} and certified {certified:,}."
 
 
 def stake_text(course: RunCourse, nodes: Sequence[int], at_ns: int) -> Iterator[str]:

@@ -119,7 +119,7 @@ def relation_text(sets: Sequence[Sequence[Cause]]) -> str:
         return "both causes were needed" if count == 2 else f"all {count} causes were needed"
     if all(len(each) == 1 for each in sets):
         return f"{'either' if count == 2 else 'each'} cause alone was enough"
-    return "it took " + ", or ".join(map(keys_text, sets))
+    return "it required " + ", or ".join(map(keys_text, sets))
 
 
 def shares_text(*shares: float) -> list[str]:

@@ -61,7 +61,7 @@ def overspent(account: MachineAccount, first: int) -> Iterator[LoadFinding]:
     use = max(_late_buckets(account, first), key=lambda each: each.used_ppm, default=None)
     if use is not None and use.used_ppm > _OVERSPENT * PPM:
         name = resource_name(use.station, use.lane)
-        yield LoadFinding("full", detail=f"the {name} spends more tokens than it earns")
+        yield LoadFinding("full", detail=f"the {name} is drained faster than it refills")
 
 
 def _late_buckets(account: MachineAccount, first: int) -> list[ResourceUse]:

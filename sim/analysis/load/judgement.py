@@ -26,12 +26,12 @@ LoadReason: TypeAlias = Literal[
 GROWING = "a growing backlog"
 NOUNS: dict[LoadReason, str] = {
     "machine": "an overloaded machine",
-    "provider": "a limit on what can be bought",
+    "provider": "a cloud provider's limit",
     "backlog": GROWING,
     "queue": GROWING,
-    "refusals": "refusals at a limit",
+    "refusals": "refused requests",
     "failures": "failed requests",
-    "full": "a full resource",
+    "full": "a saturated resource",
 }
 """The reasons that a sentence can name after "because of"."""
 CACHE_TTL = "agents.directory.cache_ttl"
@@ -68,11 +68,11 @@ class LoadFinding:
         length = DURATION.format(self.to_ns)
         match self.reason:
             case "backlog":
-                text = f"{part} stays behind over {length}"
+                text = f"{part} accumulates over {length}"
             case "refusals":
                 text = f"{part} is not served over {length}"
             case "failures":
-                text = f"{part} keeps failing, most often as `{self.detail}`"
+                text = f"{part} keeps failing, mostly with `{self.detail}`"
             case "queue":
                 rate = f"{self.share * 1_000:.0f} ms per second"
                 text = f"the wait for the {self.detail} grows by {rate}"
@@ -80,8 +80,8 @@ class LoadFinding:
                 return f"the service had not settled after {length}"
             case "stale":
                 return (
-                    f"{part} still fails while caches keep old answers about agents that moved or "
-                    f"registered, which should pass after `{CACHE_TTL}`"
+                    f"{part} still fails because of stale cache entries for agents that moved or "
+                    f"registered, which should clear after `{CACHE_TTL}`"
                 )
             case "short":
                 return f"a run of {length} is too short to tell whether a backlog grows"
@@ -108,7 +108,7 @@ class LoadJudgement:
     @property
     def state(self) -> LoadState:
         """`carried`, `overloaded` if it is not carried for any reason, or `unclear`."""
-        return "overloaded" if self.findings else "unclear" if self.doubts else "carried"
+        return "overloaded" if self.findings else "unclear" if self.doubts else "sustained"
 
     @property
     def reason(self) -> LoadReason | None:
@@ -126,7 +126,7 @@ class LoadJudgement:
         if self.reason in ("short", "undecided", "unsettled", "stale"):
             return str(self.doubts[0])
         return (
-            f"{self.doubts[0]}, which only a longer run can confirm" if self.doubts else "carried"
+            f"{self.doubts[0]}, which only a longer run can confirm" if self.doubts else "sustained"
         )
 
 

@@ -33,8 +33,8 @@ def limit_on_failover(scenario: Scenario, metrics: Mapping[str, int | None]) -> 
     refused = metrics.get("registrations_limited")
     if not (can_move and refused and has_stranded(metrics)):
         return ""
-    attempts = plural(refused, "attempt")
-    return f"the limit `agents.directory.registration_limits` refused {attempts} to register"
+    attempts = plural(refused, "registration")
+    return f"the limit `agents.directory.registration_limits` refused {attempts}"
 
 
 def stranded_text(run: Run, scenario: Scenario, result: ReplicateResult) -> str:
@@ -54,7 +54,7 @@ def stranded_text(run: Run, scenario: Scenario, result: ReplicateResult) -> str:
     unfinished = "their failover had not succeeded when the run ended"
     advice = join(unfinished, limit_on_failover(scenario, result.metrics), by=", and ")
     if scenario.agents is not None and scenario.agents.failover is None:
-        advice = "agents move to other gateways only with `agents.failover`"
+        advice = "set `agents.failover` to let them switch gateways"
     have = "has" if count == 1 else "have"
     return f"{since}: {plural(count, 'agent')}{where} {have} no working gateway ({advice})"
 
@@ -75,26 +75,26 @@ def availability_text(run: Run, scenario: Scenario, result: ReplicateResult) -> 
     recovery_ns = metrics["agent_recovery_time_ns"]
     outage = f"the longest outage in a region lasted {time_text(recovery_ns)}"
     if not recovery_ns:
-        outage = "too few requests failed for that to be an outage"
+        outage = "too few requests failed to count as an outage"
     if isinstance(recovery_ns, AtLeast):
         is_open = any(each.open_since_ns is not None for each in regions.values())
         recovered = "had not recovered" if is_open or not regions else "may have been failing"
         outage = f"service {recovered} when the run ended"
     if cut_off := metrics["agents_cut_off"]:
-        outage = f"up to {cut_off:,} were cut off, and {outage}"
+        outage = f"up to {cut_off:,} agents were cut off, and {outage}"
     if moves := metrics["agents_failed_over"]:
         outage += f"; {moves:,} failed over to another gateway"
     if moves := metrics.get("agents_re_homed"):
         outage += f"; {moves:,} switched to their secondary gateway"
     if scenario.agents and scenario.agents.directory.replicas == 1 and metrics["agents_cut_off"]:
-        outage += "; each record has one replica, so see `agents.directory.replicas`"
+        outage += "; each record has only one replica (`agents.directory.replicas`)"
     # The metric is rounded up to whole minutes, so without the tables it is only a bound.
     lost_ns = sum(each.lost_ns for each in regions.values())
     share_ppm = metrics["agent_availability_ppm"] or 0
     lost = f"at most {plural(int(range_of(minutes)[1]), 'agent-minute')}"
     if regions:
         lost = ("at least " if isinstance(share_ppm, AtLeast) else "") + _agent_time(lost_ns)
-    lines = [f"{_share_text(share_ppm)} were served, {lost} lost", outage]
+    lines = [f"{_share_text(share_ppm)} availability, {lost} lost", outage]
     places = place_texts(regions)
     named = [f"{places[region]} {_share_text(each.share_ppm)}" for region, each in regions.items()]
     if named:

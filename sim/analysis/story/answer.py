@@ -5,7 +5,7 @@ Causes and limits are quoted from `sim.analysis.diagnosis`.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Container, Mapping
 from contextlib import suppress
 
 from sim.analysis.diagnosis.account import FailureKind
@@ -19,6 +19,7 @@ from sim.analysis.story.headlines import Headlines
 from sim.analysis.story.peaks import missed_peak
 from sim.analysis.story.poor_service import poorly_served, reservation_of
 from sim.analysis.story.requests import (
+    Metrics,
     expired_text,
     in_time_shares,
     of_honest_users,
@@ -33,13 +34,13 @@ from sim.scenario.names import Names
 from sim.scenario.sections.checks import LivenessCheck, MetricCheck, summary_name
 from sim.settings.quantities import AtLeast, Between
 
-_FAR_BELOW_PPM = 100_000
+_FAR_BELOW_PPM = 50_000
 """A group of requests is named if its share served in time is this far below that of all."""
 _PROBABLY = "probably because "
 _VERDICTS = {
     "met": "met all expectations",
     "missed": "missed an expectation",
-    "violated": "broke an invariant",
+    "violated": "violated an invariant",
     "not tested": "did not test all expectations",
     "inconclusive": "left an expectation undecided",
 }
@@ -64,7 +65,7 @@ def answer_of(lines: Headlines, stored: StoredResult) -> list[str]:
     """Return the answer of a run or a study, from the replicate that is shown."""
     run = lines.run
     found = dict(lines.troubles)
-    worst = _worst_incident(lines)
+    worst = worst_incident(lines)
     verdict = _why_collected(stored) if run.is_collected else _why(stored, lines.scenario, found)
     happened = _sentences(_outcome_text(lines, stored), *_consequences(lines))
     limit = _limit(lines)
@@ -80,7 +81,7 @@ def answer_of(lines: Headlines, stored: StoredResult) -> list[str]:
         has_limit = lines.diagnosis.limits.limit is not None or lines.diagnosis.shortfalls or found
         verdict = _sentences(verdict, *_how(worst, names))
         if worst.suspects and not has_limit:
-            limit = f"for this pause, {worst.reason}"
+            limit = f"for this stall, {worst.reason}"
         else:
             verdict = _sentences(verdict, _reason_for_pause(worst, names))
             # Beside the cause of a pause, a resource that limits nothing is not worth a sentence.
@@ -93,8 +94,8 @@ def answer_of(lines: Headlines, stored: StoredResult) -> list[str]:
     passages = [verdict, happened, limit]
     if len(run.settings) > 1 or run.manifest["replicates"] > 1:
         shown = _sentences(verdict, happened)
-        shown = f"{_place(run, stored)}, {shown[0].lower()}{shown[1:]}"
-        passages = [join(_tally(run), reservation_of(run), by=", "), shown, limit]
+        shown = f"{place_of(run, stored)}, {shown[0].lower()}{shown[1:]}"
+        passages = [join(verdict_counts(run), reservation_of(run), by=", "), shown, limit]
     return [f"{capitalise(text)}.".replace("`", "") for text in passages if text]
 
 
@@ -119,28 +120,38 @@ def _how(incident: Incident, names: Names) -> list[str]:
 def _consequences(lines: Headlines) -> list[str]:
     """Return a wait at the end, and what became of victims, offenders and those left behind."""
     metrics = lines.result.metrics
-    found = targeted_agents(lines.scenario, metrics)
-    if waited_ns := lines.diagnosis.unfinished_pause_ns:
-        found.insert(
-            0, f"when the run ended, nothing had been committed for {time_text(waited_ns)}"
-        )
-    if limit := limit_on_failover(lines.scenario, metrics):
-        found.append(f"agents must register to fail over, and {limit}")
-    # An incident concerns everybody, and matters more than how a few validators fared.
-    if not lines.diagnosis.incidents:
-        found += targeted_validators(lines.scenario, metrics)
-    if punished := metrics.get("offenders_punished"):
-        found.append(
-            f"{plural(punished, 'validator')} {'were' if punished > 1 else 'was'} punished"
-        )
-    elif metrics.get("stake_slashed"):
-        found.append("stake was slashed for downtime")
-    if behind := metrics.get("validators_not_rejoined"):
-        found.append(f"{plural(behind, 'validator')} needed a snapshot and had not yet rejoined")
-    return found
+    waited_ns = lines.diagnosis.unfinished_pause_ns
+    limit = limit_on_failover(lines.scenario, metrics)
+    return [
+        f"nothing was committed in the last {time_text(waited_ns)}" if waited_ns else "",
+        *victims(lines),
+        limit and f"agents must register to fail over, and {limit}",
+        penalties(metrics),
+        left_behind(metrics),
+    ]
 
 
-def _worst_incident(lines: Headlines) -> Incident | None:
+def victims(lines: Headlines) -> list[str]:
+    """Return clauses on the targets of attacks. An incident matters more than a few validators."""
+    metrics = lines.result.metrics
+    validators = [] if lines.diagnosis.incidents else targeted_validators(lines.scenario, metrics)
+    return targeted_agents(lines.scenario, metrics) + validators
+
+
+def penalties(metrics: Metrics) -> str:
+    """Return a clause on slashing and jailing; empty if there was none."""
+    if count := metrics.get("offenders_punished"):
+        return f"{plural(count, 'validator')} {'were' if count > 1 else 'was'} slashed or jailed"
+    return "stake was slashed for downtime" if metrics.get("stake_slashed") else ""
+
+
+def left_behind(metrics: Metrics) -> str:
+    """Return a clause on the validators that were still in state sync; empty if none was."""
+    count = metrics.get("validators_not_rejoined")
+    return f"{plural(count, 'validator')} had not finished state sync" if count else ""
+
+
+def worst_incident(lines: Headlines, kinds: Container[str] | None = None) -> Incident | None:
     """Return the worst incident. A pause that ended before any bound applied comes last."""
     checks = [check for check in lines.scenario.expect if isinstance(check, LivenessCheck)]
     bound_from_ns = min((check.liveness.after_ns or 0 for check in checks), default=0)
@@ -148,7 +159,8 @@ def _worst_incident(lines: Headlines) -> Incident | None:
     def is_excused(incident: Incident) -> bool:
         return incident.kind == "pause" and incident.to_ns <= bound_from_ns
 
-    return min(lines.diagnosis.incidents, key=is_excused, default=None)
+    incidents = (e for e in lines.diagnosis.incidents if kinds is None or e.kind in kinds)
+    return min(incidents, key=is_excused, default=None)
 
 
 def _outcome_text(lines: Headlines, stored: StoredResult) -> str:
@@ -163,8 +175,8 @@ def _outcome(lines: Headlines) -> str:
     """Return the worst thing that happened, how honest users fared, and what was committed."""
     result = lines.result
     found = dict(lines.troubles)
-    users = _users(lines)
-    worst = _worst_incident(lines)
+    users = service(lines)
+    worst = worst_incident(lines)
     if worst is not None and worst.kind != "pause":
         what = worst.event
         if lines.diagnosis.limits.is_too_good:
@@ -182,22 +194,22 @@ def _outcome(lines: Headlines) -> str:
     return f"the network was overloaded: {text}" if "overloaded" in found else text
 
 
-def _users(lines: Headlines) -> str:
+def service(lines: Headlines) -> str:
     """Return the share of honest requests served in time, and that of a group far below it."""
     metrics = lines.result.metrics
     if (share_ppm := metrics.get("served_in_time_ppm")) is None:
         return ""
     within = deadline_text(lines.scenario.deadline_ns)
-    text = f"honest users had {share_text(share_ppm)} of their requests served within {within}"
+    text = f"{share_text(share_ppm)} of honest requests were served within {within}"
     shares = in_time_shares(metrics)
     group = min(shares, key=shares.__getitem__)
     is_far_below = shares[group] < share_ppm - _FAR_BELOW_PPM
-    worst = f" (but only {share_text(shares[group])} of their {group})"
+    worst = f" (but only {share_text(shares[group])} of {group})"
     text += worst if is_far_below else ""
     if lines.confirms_on_rival_branch:
-        text += ", but that includes confirmations on a rival branch of the fork"
-    excluded = join(unregistered_text(of_honest_users(metrics)), expired_text(metrics), by=", and ")
-    return f"{text}, not counting that {excluded}" if excluded else text
+        text += ", including confirmations on a conflicting branch"
+    excluded = join(unregistered_text(of_honest_users(metrics)), expired_text(metrics), by=" and ")
+    return f"{text}; this excludes {excluded}" if excluded else text
 
 
 def _pause(pause: Incident, pauses: int) -> str:
@@ -206,31 +218,32 @@ def _pause(pause: Incident, pauses: int) -> str:
     start = f", starting at {instant_text(pause.from_ns)}" if pause.from_ns else " at the start"
     if pauses > 1:
         times = "twice" if pauses == 2 else f"{pauses:,} times"
-        return f"the chain paused {times}. The worst pause lasted {length}{start}"
-    return f"the chain paused for {length}{start}"
+        return f"the chain stalled {times}. The worst stall lasted {length}{start}"
+    return f"the chain stalled for {length}{start}"
 
 
 def _reason_for_pause(pause: Incident, names: Names) -> str:
     """Return the cause of a pause. It is only named after failed leaders, or beside others."""
     is_explained = pause.form == "explanation" and any(_how(pause, names))
     if sum(map(len, pause.sufficient)) > 1 or (pause.sufficient and is_explained):
-        return f"the chain paused {pause.because_of}"
+        return f"the chain stalled {pause.because_of}"
     return _cause(pause)
 
 
 def _cause(incident: Incident) -> str:
     is_probable = incident.certainty == "probable"
+    noun = "stall" if incident.kind == "pause" else incident.kind
     if incident.form == "unknown":
-        return f"the cause of the {incident.kind} is unknown"
+        return f"the cause of the {noun} is unknown"
     if incident.form == "inherent":
         doubt = "probably " if is_probable else ""
-        return f"the {incident.kind} {doubt}{INHERENT.removeprefix('it ')}"
+        return f"the {noun} {doubt}{INHERENT.removeprefix('it ')}"
     if not incident.causes or incident.form == "explanation":
         return incident.reason
     if is_probable:
         cause = incident.reason.removeprefix(_PROBABLY)
-        return f"the cause of the {incident.kind} is probably that {cause}"
-    return f"the cause of the {incident.kind} is that {incident.reason}"
+        return f"the {noun} probably occurred because {cause}"
+    return f"the {noun} occurred because {incident.reason}"
 
 
 def _limit(lines: Headlines) -> str:
@@ -238,7 +251,7 @@ def _limit(lines: Headlines) -> str:
     found = dict(lines.troubles)
     limits = lines.diagnosis.limits
     for each in lines.diagnosis.shortfalls[:1]:
-        subject = "transactions wait" if "unserved" in found else "users were left unserved"
+        subject = "transactions are stuck" if "unserved" in found else "requests went unserved"
         subject = "the expectation failed" if each.kind == "missed" else subject
         is_single = each.is_explained and len(each.causes) == 1
         if is_single and each.form != "name":
@@ -250,13 +263,18 @@ def _limit(lines: Headlines) -> str:
     if "unserved" in found:
         is_explained = any(each.causes for each in lines.diagnosis.incidents)
         has_news = limits.limit is not None or not is_explained
-        return f"transactions wait, but {limits.summary}" if has_news else ""
+        return f"transactions are stuck, but {limits.summary}" if has_news else ""
     # If limits refuse requests, the busiest resource is not the cause.
-    load = lines.diagnosis.load
-    is_refused = bool(load.refusals)
-    if not found and load.state == "unclear" and any(e.reason == "full" for e in load.doubts):
-        return f"{limits.summary}, so this run cannot tell whether a longer one would be overloaded"
-    return "" if is_refused and limits.limit is None else limits.summary
+    return "" if lines.diagnosis.load.refusals and limits.limit is None else resources(lines)
+
+
+def resources(lines: Headlines) -> str:
+    """Return the bottleneck or the busiest resource, and whether it leaves the load in doubt."""
+    load, text = lines.diagnosis.load, lines.diagnosis.limits.summary
+    is_full = load.state == "unclear" and any(each.reason == "full" for each in load.doubts)
+    if is_full and not lines.troubles:
+        return f"{text}, so this run cannot tell whether a longer one would be overloaded"
+    return text
 
 
 def _events(lines: Headlines, stored: StoredResult) -> str:
@@ -299,7 +317,7 @@ def _why(stored: StoredResult, scenario: Scenario, found: Mapping[str, str]) -> 
         if value is not None and not isinstance(value, Between):
             # The wait so far may still be within the bound, which would read like a contradiction.
             is_endless = is_open and verdict == "missed" and "halted" in found
-            seen = "the wait can never end" if is_endless else f"the value was {seen}"
+            seen = "the chain has halted" if is_endless else f"the value was {seen}"
     more = f", and {len(lines) - 1} more" if len(lines) > 1 else ""
     return f"the run {_VERDICTS[verdict]}: “{what}” ({seen}){more}"
 
@@ -307,13 +325,13 @@ def _why(stored: StoredResult, scenario: Scenario, found: Mapping[str, str]) -> 
 def _why_collected(stored: StoredResult) -> str:
     """Return why a run of real validators has its verdict, in which `expect` has no part."""
     verdict = stored.result.verdict
-    seen = "they committed the same blocks, and none contradicted itself"
+    seen = "they committed the same blocks, and none equivocated"
     if verdict != "met":
         seen = " and ".join(text for _, outcome, text in stored.lines if outcome == verdict)
-    return f"these are the records of real validators: {seen}; expectations were not judged"
+    return f"this run was recorded from real validators: {seen}. Expectations were not checked"
 
 
-def _tally(run: Run) -> str:
+def verdict_counts(run: Run) -> str:
     """Return how many runs of a study had each verdict."""
     verdicts = [s.result.verdict for s in stored_results(run) if s.result.state == "complete"]
     points = len(run.settings)
@@ -326,7 +344,7 @@ def _tally(run: Run) -> str:
     return f"of {runs}, {', '.join(parts[:-1])}{' and ' if len(parts) > 1 else ''}{parts[-1]}"
 
 
-def _place(run: Run, stored: StoredResult) -> str:
+def place_of(run: Run, stored: StoredResult) -> str:
     """Name the replicate that is shown, with the settings of its point."""
     result = stored.result
     if len(run.settings) == 1:

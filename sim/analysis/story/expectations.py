@@ -18,15 +18,14 @@ from sim.record.folder.runs import Run, RunError
 from sim.scenario.sections.checks import HONEST
 
 _MOST_RANGES = 8
-_OVER_TIME = "were served, averaged over time; `served_in_time` averages over the requests"
+_OVER_TIME = "averaged over time; `served_in_time` averages over requests"
 _REMARKS = {
-    "lookup_success": "of the gateways' own directory queries, not of the agents' lookups",
-    "lost_messages": "vanished without an outcome; this checks the simulator, and counts no "
-    "message that failed",
-    "registrations_lost": "vanished after they were confirmed; this counts none that failed",
+    "lookup_success": "counts the gateways' directory queries, not the agents' lookups",
+    "lost_messages": "a self-check of the simulator; failed messages are not counted",
+    "registrations_lost": "failed registrations are not counted",
     "agent_availability": _OVER_TIME,
     "worst_region_availability": _OVER_TIME,
-    "commit_share": "are in committed blocks, whether or not a quorum has confirmed them",
+    "commit_share": "in committed blocks, whether or not confirmed by a quorum",
 }
 _COUNTED_AS = {
     "transactions_committed": "transactions_served",

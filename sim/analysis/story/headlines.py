@@ -1,6 +1,6 @@
 """Summarise a replicate in labelled lines: what went wrong, how users fared, and what limits it.
 
-`run` prints a few of these lines, and `show`, cards and the report print all, so they always agree.
+`show`, cards and the report print these lines, so they always agree.
 A metric that an older run lacks is shown as "not recorded".
 """
 
@@ -12,7 +12,6 @@ from functools import cached_property
 
 from sim.analysis.diagnosis import Diagnosis
 from sim.analysis.diagnosis.service import honest_outcomes
-from sim.analysis.diagnosis.wording import UNKNOWN
 from sim.analysis.formatting import DIGITS, UNRECORDED, rate_text, time_text
 from sim.analysis.story.agent_outages import availability_text
 from sim.analysis.story.incidents import narrate_incidents
@@ -30,19 +29,17 @@ from sim.analysis.story.victims import targeted_validators
 from sim.protocol.units import SECOND_NS
 from sim.record.folder.runs import ReplicateResult, Run, RunError
 from sim.record.metrics.outcomes import Outcomes
-from sim.scenario.hardware import hardware_of
 from sim.scenario.model import Scenario
 from sim.settings.quantities import BANDWIDTH, SIZE, plural
 from sim.world.agents.kinds import GROUPS
 
 Line = tuple[str, str]
 """A label and its text, which may have several lines."""
-ON_ANY_BRANCH = "counting every branch of the fork"
+ON_ANY_BRANCH = "counted on every branch of the fork"
 EVIDENCE = "explanation"
 """The label of the lines that explain a fork, a halt, a stall, a pause or a shortfall."""
-_NOT_APART = f"their own requests are {UNRECORDED} apart, so the lines above include them"
+_NOT_APART = "their requests were not recorded separately, so the lines above include them"
 _NAMED_ALERTS = 3
-_GROUPS_AT_A_GLANCE = 2
 
 
 class Headlines:
@@ -81,34 +78,6 @@ class Headlines:
             diagnosis.recorded.committed["status"] != "committed"
         )
 
-    def at_a_glance(self) -> list[Line]:
-        """Return the troubles and the main figures, for a reader who has seen the answer."""
-        groups = self._groups(None)[:_GROUPS_AT_A_GLANCE]
-        figures = [self._blocks, *groups]
-        hardware = hardware_of(self.scenario.network, self.scenario.validators)
-        troubles = list(self.troubles)
-        if troubles:
-            # The answer has quoted the cause of the worst trouble, or else the limit.
-            label, text = troubles[0]
-            diagnosis = self.diagnosis
-            for each in filter(None, (diagnosis.fork, diagnosis.stop, diagnosis.unserved)):
-                text = text.removesuffix(f"; {each.labelled_reason}")
-            text = text.removesuffix(f"; {UNKNOWN}")
-            has_cause = any(each.causes for each in diagnosis.shortfalls[:1])
-            if label == "overloaded" and not has_cause and (limit := diagnosis.limits.summary):
-                text = text.replace(f"; {limit}", "")
-            troubles[0] = label, text
-        lines = [
-            *troubles,
-            self._load,
-            self._in_time(_GROUPS_AT_A_GLANCE),
-            *((label, text.partition("\n")[0]) for label, text in figures),
-            self._attackers,
-            *([] if all(each.machine for each in hardware) else [self._needs]),
-            *self._unlimited_lines,
-        ]
-        return [line for line in lines if line[1]]
-
     def in_full(self) -> list[Line]:
         """Return all lines."""
         metrics = self.result.metrics
@@ -116,8 +85,8 @@ class Headlines:
         outcomes = honest_outcomes(self.run, self.result)[0]
         lines = [
             *self.troubles,
-            self._load,
-            self._in_time(len(GROUPS)),
+            self.load,
+            self._in_time,
             self._blocks,
             ("state sync", "" if metrics.get("rejoin_time_ns") is None else _state_sync(metrics)),
             ("agents", availability_text(self.run, self.scenario, self.result)),
@@ -127,8 +96,8 @@ class Headlines:
             ("alerts", _alerts(self.run, self.result)),
             ("network", _network(metrics, lasted_ns)),
             ("busiest", self._busiest),
-            self._needs,
-            *self._unlimited_lines,
+            ("machine needs", self.diagnosis.limits.needs),
+            *(("unlimited", text) for text in self.diagnosis.limits.unlimited),
             *self._evidence(),
         ]
         return [line for line in lines if line[1]]
@@ -168,11 +137,12 @@ class Headlines:
         """Whether the shares served in time include transactions, in a run with a rival branch."""
         return "transactions" in in_time_shares(self.result.metrics) and self.has_rival_branch
 
-    def _in_time(self, most: int) -> Line:
-        text = in_time_text(self.result.metrics, self.scenario.deadline_ns, most)
+    @property
+    def _in_time(self) -> Line:
+        text = in_time_text(self.result.metrics, self.scenario.deadline_ns)
         if self.confirms_on_rival_branch:
             text += f", {ON_ANY_BRANCH}"
-        return "in time", text
+        return "service", text
 
     @property
     def _blocks(self) -> Line:
@@ -180,14 +150,14 @@ class Headlines:
         return "blocks", f"on the main branch: {text}" if self.has_rival_branch else text
 
     @property
-    def _load(self) -> Line:
-        """Why the load is not carried, unless a trouble has said so, or that caches hide that."""
+    def load(self) -> Line:
+        """Why the load is not sustained, unless a trouble has said so, or that caches hide that."""
         load = self.diagnosis.load
         if load.reason == "stale":
-            return "load", f"unclear: {load}"
+            return "load", f"inconclusive: {load}"
         if self.troubles or load.state != "overloaded":
             return "load", ""
-        return "load", f"not carried, because of {load}"
+        return "load", f"not sustained, because of {load}"
 
     @property
     def _busiest(self) -> str:
@@ -202,14 +172,6 @@ class Headlines:
         is_mixed = "served_in_time_ppm" not in metrics and honest_outcomes(self.run, self.result)[1]
         return "attackers", _NOT_APART if is_mixed else attackers_text(metrics)
 
-    @property
-    def _needs(self) -> Line:
-        return "machine needs", self.diagnosis.limits.needs
-
-    @property
-    def _unlimited_lines(self) -> list[Line]:
-        return [("unlimited", text) for text in self.diagnosis.limits.unlimited]
-
 
 def headlines(run: Run, scenario: Scenario, result: ReplicateResult) -> list[Line]:
     """Return all lines of a replicate, given the scenario of its point."""
@@ -220,7 +182,7 @@ def _blocks(metrics: Metrics, duration_ns: int) -> str:
     pace = rate_text(metrics.get("blocks_committed"), duration_ns)
     text = f"{pace} committed, latency {latency_text(metrics, 'block_latency')}"
     gap_ns = metrics.get("longest_commit_gap_ns")
-    return text if gap_ns is None else f"{text}\nlongest time without a commit: {time_text(gap_ns)}"
+    return text if gap_ns is None else f"{text}\nlongest gap between commits: {time_text(gap_ns)}"
 
 
 def _state_sync(metrics: Metrics) -> str:

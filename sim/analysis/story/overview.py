@@ -151,17 +151,17 @@ def mean_notes(
     if any(mean and mean.is_lopsided for _, _, mean in cells):
         notes.append(RANGE_NOTE)
     if any(mean.n == 1 and mean.reach > 0 for _, _, mean in plain):
-        notes.append("± after a single run: the recorded data cannot tell the value more exactly")
+        notes.append("± after a single run: the resolution of the recorded data")
     if any(mean and mean.width == 0 for _, _, mean in cells):
         notes.append(f"{SAME}: every replicate gave this value")
     if any(row.missing for row in rows):
         notes.append("(-n): n replicates are not complete")
     if any(mean and row.unmeasured[name] for row, name, mean in cells):
-        notes.append("[n]: only n replicates had a value to measure; the others are left out")
+        notes.append("[n]: only n replicates have a value")
     if any(results.mark(row.point, name) == "> " for row, name, _ in plain):
         notes.append(">: a lower bound, because a run ended during a wait")
     if too_wide := _wider_than_asked(run):
-        notes.append(f"at {plural(too_wide, 'point')}, the interval is wider than `until` asks for")
+        notes.append(f"at {plural(too_wide, 'point')}, the interval is wider than `until` requires")
     return notes
 
 
@@ -210,10 +210,10 @@ def sobol_table(run: Run, metrics: Sequence[str], confidence: float) -> TextTabl
             cells = [plus_minus(row.first), plus_minus(row.total)]
             rows.append(["" if rank else metric.title, row.path, *cells])
     notes.append(
-        "share of the metric's variance that a setting explains by itself, and takes part in "
-        f"(Sobol), ± half of the {percent(confidence)} bootstrap interval"
+        "Sobol indices: the share of the variance due to a setting alone (first-order) and with "
+        f"its interactions (total), ± half of the {percent(confidence)} bootstrap interval"
     )
-    return TextTable(("metric", "setting", "by itself", "in all"), rows, 2, notes)
+    return TextTable(("metric", "setting", "first-order", "total"), rows, 2, notes)
 
 
 def result_card(run: Run, verdict: str) -> Card:
@@ -221,7 +221,7 @@ def result_card(run: Run, verdict: str) -> Card:
     scenario = readable_scenario(run)
     warnings = []
     if run.state != "complete":
-        advice = "; sim.resume_study(result.path) finishes it" if run.state in ENDINGS else ""
+        advice = "; finish it with sim.resume_study(result.path)" if run.state in ENDINGS else ""
         warnings.append((run.state, f"the run {ENDINGS.get(run.state, 'has not ended')}{advice}"))
     if "error" in run.manifest:
         warnings.append(("error", str(run.manifest["error"])))

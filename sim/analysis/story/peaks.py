@@ -50,8 +50,8 @@ def missed_peak(run: Run, scenario: Scenario, result: ReplicateResult) -> str:
         return ""
     peak = f"{number_text(peaks[lowest], 3)} {_REQUESTS[lowest]} per second"
     return (
-        f"the run reached only {100 * shares[lowest]:.0f} % of the load's peak of {peak}; "
-        "`creto-sim capacity` tests the peak"
+        f"the run reached only {100 * shares[lowest]:.0f} % of the peak load of {peak}; "
+        "use `creto-sim capacity` to test the peak"
     )
 
 

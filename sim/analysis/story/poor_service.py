@@ -1,6 +1,6 @@
-"""The words that accompany the verdict `met` if a run failed most of its users.
+"""The clause that qualifies the verdict `met` if the chain failed, or failed most of its users.
 
-A scenario that expects nothing of the service is met however few requests are served.
+`met` only means that the scenario's expectations held, and a scenario may expect a halt.
 """
 
 from __future__ import annotations
@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import suppress
 
+from sim.analysis.diagnosis.recorded import stop_of
 from sim.analysis.results import stored_results
 from sim.analysis.story.requests import Metrics, in_time_shares, share_text
 from sim.protocol.units import PPM
@@ -27,7 +28,11 @@ def poorly_served(metrics: Metrics) -> tuple[str, int] | None:
 
 
 def reservation(verdict: str, replicates: Sequence[Metrics]) -> str:
-    """Return a clause that begins with "but" if a verdict is `met` in spite of poor service."""
+    """Return a clause that begins with "but" if a verdict is `met` in spite of a failure."""
+    failures = list(filter(None, map(chain_failure, replicates))) if verdict == "met" else []
+    if failures:
+        runs = f" in {len(failures):,} of {len(replicates):,} runs" if replicates[1:] else ""
+        return f"but {', or '.join(sorted(set(failures)))}{runs}"
     poor = list(filter(None, map(poorly_served, replicates))) if verdict == "met" else []
     if not poor:
         return ""
@@ -38,6 +43,13 @@ def reservation(verdict: str, replicates: Sequence[Metrics]) -> str:
     group, share_ppm = poor[0]
     amount = f"only {share_text(share_ppm)}" if share_at_best(share_ppm) else "none"
     return f"but {amount} of the {group} were served in time"
+
+
+def chain_failure(metrics: Metrics) -> str:
+    """Return a clause if an invariant was violated, or if the run ended in a halt or a stall."""
+    kind, since_ns = stop_of(metrics)
+    broken = "an invariant was violated" if metrics.get("violations") else ""
+    return " and ".join(filter(None, [broken, "" if since_ns is None else f"the chain {kind}ed"]))
 
 
 def reservation_of(run: Run) -> str:

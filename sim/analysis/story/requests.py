@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from sim.analysis.formatting import DIGITS, UNRECORDED, deadline_text, rate_text, time_text
+from sim.analysis.formatting import DIGITS, UNRECORDED, deadline_text, join, rate_text, time_text
 from sim.protocol.units import PPM
 from sim.record.metrics.outcomes import OUTCOMES, RequestCounts, outcome_of
 from sim.scenario.sections.checks import HONEST
@@ -18,7 +18,7 @@ from sim.world.agents.kinds import GROUPS
 Metrics = Mapping[str, int | None]
 
 OUTCOME_WORDS = dict(zip(OUTCOMES, OUTCOMES, strict=True)) | {
-    "waiting": "waiting in the network",
+    "waiting": "still pending",
     "held": "held for offline agents",
 }
 SERVED = {
@@ -79,9 +79,9 @@ def latency_text(metrics: Metrics, name: str) -> str:
     if metrics.get(f"{name}_p50_ns", 0) is None:
         is_opaque = name == "block_latency" and metrics.get("blocks_discarded", 0) is None
         return (
-            "unknown: a program reports no proposals"
+            "unknown: external programs do not report proposals"
             if is_opaque
-            else "unknown: none was completed"
+            else "unknown: none completed"
         )
     return ", ".join(f"{p} {time_text(metrics.get(f'{name}_{p}_ns'))}" for p in ("p50", "p99"))
 
@@ -92,11 +92,9 @@ def in_time_shares(metrics: Metrics) -> dict[str, int]:
     return {group: share for group, share in shares.items() if share is not None}
 
 
-def in_time_text(metrics: Metrics, deadline_ns: int, most: int = len(GROUPS)) -> str:
-    """Return the shares served in time of the `most` worst groups; empty if not recorded."""
-    every = in_time_shares(metrics)
-    worst = sorted(every, key=every.__getitem__)[:most]
-    shares = [(group, share) for group, share in every.items() if group in worst]
+def in_time_text(metrics: Metrics, deadline_ns: int) -> str:
+    """Return each group's share that was served within the deadline; empty if not recorded."""
+    shares = in_time_shares(metrics).items()
     named = ", ".join(f"{share_text(share)} of {group}" for group, share in shares)
     return named and f"served within {deadline_text(deadline_ns)}: {named}"
 
@@ -105,7 +103,7 @@ def attackers_text(metrics: Metrics) -> str:
     """Return a line for each group of requests that attacks sent; empty if they sent none."""
     return "\n".join(
         f"sent {offered:,} {group} ({by_attackers(metrics, f'{group}_served'):,} "
-        f"{SERVED[group][0]}), not counted above"
+        f"{SERVED[group][0]}), excluded from the other figures"
         for group in GROUPS
         if (offered := by_attackers(metrics, f"{group}_offered"))
     )
@@ -132,7 +130,8 @@ def expired_text(metrics: Metrics) -> str:
     expired, offered = (metrics.get(f"messages_{what}") or 0 for what in ("expired", "offered"))
     if not offered or expired * PPM < _TELLING_PPM * offered:
         return ""
-    return f"{share_text(expired * PPM // offered)} of the messages expired while they were held"
+    share = share_text(expired * PPM // offered)
+    return f"the {share} of messages that expired while their recipients were offline"
 
 
 def unregistered_text(metrics: Metrics) -> str:
@@ -142,7 +141,7 @@ def unregistered_text(metrics: Metrics) -> str:
     if in_time_ppm is None or refused_ppm - (PPM - in_time_ppm) < _MANY_REFUSED_PPM:
         return ""
     share = share_text(refused_ppm)
-    return f"{share} of the messages were refused, as when an agent's registration has lapsed"
+    return f"the {share} of messages that were refused (for example, after a registration lapsed)"
 
 
 def _rate_text(metrics: Metrics, group: str, duration_ns: int) -> str:
@@ -152,17 +151,23 @@ def _rate_text(metrics: Metrics, group: str, duration_ns: int) -> str:
     if metrics[f"{latency}_p50_ns"] is not None:
         which = "latency by id" if group == "lookups" else "latency"
         text += f", {which} {latency_text(metrics, latency)}"
-    if (share_ppm := metrics[f"{group}_refused_share_ppm"] or 0) >= _TELLING_PPM:
-        text += f", not counting the {share_text(share_ppm)} that were refused"
-    waiting_ppm = (metrics[f"{group}_waiting"] or 0) * PPM // (metrics[f"{group}_offered"] or 1)
-    if waiting_ppm >= PPM // 4:
-        text += f"; {share_text(waiting_ppm)} still wait"
+    text = join(text, unfinished_text(metrics, group), by="; ")
     released = metrics["messages_released"] or 0
     if group == "messages" and released * 100 > (metrics["messages_served"] or 0):
-        text += (
-            f"\nthe latency includes the time for which {released:,} were held for offline agents"
-        )
+        text += f"\nthe latency includes {released:,} messages that waited for offline agents"
     return text
+
+
+def unfinished_text(metrics: Metrics, group: str, of: str = "") -> str:
+    """Return a clause on the refused and pending requests of a group, if there are many."""
+    refused_ppm = metrics.get(f"{group}_refused_share_ppm") or 0
+    waiting, offered = (metrics.get(f"{group}_{what}") or 0 for what in ("waiting", "offered"))
+    waiting_ppm = waiting * PPM // max(offered, 1)
+    return join(
+        f"{share_text(refused_ppm)}{of} were refused" if refused_ppm >= _TELLING_PPM else "",
+        f"{share_text(waiting_ppm)}{of} were still pending" if waiting_ppm >= PPM // 4 else "",
+        by=" and ",
+    )
 
 
 def _counts(metrics: Metrics, group: str, requests: RequestCounts | None) -> list[str]:
@@ -191,7 +196,7 @@ def _reason(requests: RequestCounts | None, outcome: str) -> str:
     if not counts or counts[-1][1] == outcome:
         return ""
     most, reason = counts[-1]
-    return f": {reason}" if len(counts) == 1 else f", most often {reason} ({most:,})"
+    return f": {reason}" if len(counts) == 1 else f", mostly {reason} ({most:,})"
 
 
 def _of_earlier_release(metrics: Metrics, group: str, duration_ns: int) -> str:

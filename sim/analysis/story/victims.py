@@ -57,7 +57,7 @@ def _of_requests(metrics: Metrics, whose: str) -> Iterator[str]:
     if (share_ppm := metrics.get("victim_served_in_time_ppm")) is not None:
         requests = plural(count or 0, "request")
         served = share_text(share_ppm)
-        rest = ", and some still waited" if isinstance(share_ppm, Between) else ""
+        rest = ", and some were still pending" if isinstance(share_ppm, Between) else ""
         yield f"of the {requests} addressed to {whose}, {served} were served in time{rest}"
     elif count is not None:
         yield "no honest request was addressed to the victims"
@@ -81,6 +81,6 @@ def _of_validators(metrics: Metrics, who: str) -> Iterator[str]:
     if (behind := metrics.get("victim_blocks_behind") or 0) > _USUAL_LAG:
         yield f"one of them was {behind:,} blocks behind at the end"
     if jailed := metrics.get("victims_jailed"):
-        yield f"{jailed:,} of them ended in jail"
+        yield f"{jailed:,} of them were jailed at the end"
     if (wait_ns := metrics.get("victim_operation_wait_ns")) is not None:
         yield f"their operations waited up to {time_text(wait_ns)}"

@@ -67,7 +67,7 @@ class Answer(Displayed):
             return next(iter(frames.values()), pl.DataFrame())
         if name not in frames:
             advice = hint(name, list(frames), f"choose {' or '.join(frames)}")
-            raise Unworkable(f"there is no frame {name!r}: {advice}")
+            raise Unworkable(f"unknown frame {name!r}: {advice}")
         return frames[name]
 
     def plot(self) -> Figure:

@@ -91,7 +91,7 @@ def read_request(folder: Path, request: Mapping[str, Any]) -> tuple[list[Any], d
     def verified_file(name: str) -> Path:
         file = folder / name
         if not has_digest(file, request["files"].get(name)):
-            raise RunError(f"{file} is not the file that the search has used")
+            raise RunError(f"{file} has changed since the search used it")
         return file
 
     def value(plain: Any) -> Any:
@@ -111,10 +111,10 @@ def read_request(folder: Path, request: Mapping[str, Any]) -> tuple[list[Any], d
         given = value(request["scenarios"])
         named = dict(value(request["arguments"]))
     except (KeyError, TypeError, ValueError) as error:
-        raise RunError(f"{folder}: the stored request is damaged: {error}") from None
+        raise RunError(f"{folder}: the stored request is corrupt: {error}") from None
     scenarios = [*given, *(named[name] for name in _SCENARIO_ARGUMENTS if named.get(name))]
     if not all(isinstance(each, Scenario) for each in scenarios):
-        raise RunError(f"{folder}: the stored request names a scenario outside its folder")
+        raise RunError(f"{folder}: the stored request refers to a scenario outside its folder")
     return given, named
 
 

@@ -39,8 +39,8 @@ def read_search(folder: Path) -> dict[str, Any] | None:
                 raise ValueError("it has no kind, state or request")
             return stored
     except (AttributeError, ValueError, KeyError, TypeError) as error:
-        raise RunError(f"{folder / NAME}: this file is damaged: {error}") from None
-    raise RunError(f"{folder / NAME}: this version of creto-sim reads only the format {FORMAT}")
+        raise RunError(f"{folder / NAME}: this file is corrupt: {error}") from None
+    raise RunError(f"{folder / NAME}: this version of creto-sim can read only format {FORMAT}")
 
 
 def frame_digests(files: Iterable[Path]) -> dict[str, str]:
@@ -54,7 +54,7 @@ def check_frames(folder: Path, stored: Mapping[str, Any]) -> None:
     files = (folder / Path(name).name for name in stated)
     for name, digest in frame_digests(filter(Path.is_file, files)).items():
         if digest != stated.get(name):
-            raise RunError(f"{folder / name}: this file is damaged, or is not the search's own")
+            raise RunError(f"{folder / name}: this file is corrupt or belongs to another search")
 
 
 def newest_request(folder: Path) -> Path:
@@ -98,7 +98,7 @@ class StoredAnswer(Answer):
                 try:
                     frames[file.stem] = read(file, glob=False)
                 except (OSError, pl.exceptions.PolarsError) as error:
-                    raise RunError(f"{file}: this file is missing or damaged: {error}") from None
+                    raise RunError(f"{file}: this file is missing or corrupt: {error}") from None
         return frames
 
     def plot(self) -> Figure:
@@ -106,7 +106,7 @@ class StoredAnswer(Answer):
         from sim.plots.simple import note, picture
 
         file = self._picture(".png")
-        return note("No figure is stored with this answer.") if file is None else picture(file)
+        return note("No figure is stored with this result.") if file is None else picture(file)
 
     def _figure_html(self) -> str:
         if (file := self._picture(".png")) is None:
@@ -121,7 +121,7 @@ class StoredAnswer(Answer):
         if name in (values := vars(self).get("_values", {})):
             return values[name]
         why = "" if vars(self).get("is_complete") else "; its search has not finished"
-        raise AttributeError(f"this stored answer has no `{name}`{why}")
+        raise AttributeError(f"this stored result has no `{name}`{why}")
 
 
 def has_work_left(found: Answer, budget: str | None) -> bool:
@@ -140,8 +140,8 @@ def open_stored(folder: Path) -> StoredAnswer | None:
     kind = stored["kind"]
     is_complete = stored["state"] == "complete"
     if "card" not in stored:
-        text = f"It is still running, or was stopped. `creto-sim resume {folder}` continues it."
-        card = Card(title=f"{kind}: no answer yet", warnings=[("unfinished", text)])
+        text = f"The search is running or was stopped. Resume it with `creto-sim resume {folder}`."
+        card = Card(title=f"{kind}: no result yet", warnings=[("unfinished", text)])
         return StoredAnswer(folder, kind, False, card, INCONCLUSIVE, {}, ())
     try:
         fields = dict(stored["card"])
@@ -154,7 +154,7 @@ def open_stored(folder: Path) -> StoredAnswer | None:
         values |= {key: Share(values[key]) for key in stored.get("shares", ())}
         return StoredAnswer(folder, kind, is_complete, card, stored["exit_code"], values, files)
     except (AttributeError, KeyError, TypeError, ValueError) as error:
-        raise RunError(f"{folder / NAME}: this file is damaged: {error}") from None
+        raise RunError(f"{folder / NAME}: this file is corrupt: {error}") from None
 
 
 _RELEASED = {
@@ -182,7 +182,7 @@ def _of_a_release(folder: Path) -> StoredAnswer | None:
     frame = StoredAnswer(folder, kind, True, Card(title=""), MET, {}, files).frame()
     shown = frame[:_SHOWN_ROWS, :_SHOWN_COLUMNS]
     rows = [["" if cell is None else str(cell) for cell in row] for row in shown.rows()]
-    note = f"The frame has {frame.height} rows and {frame.width} columns; --csv prints all."
+    note = f"The frame has {frame.height} rows and {frame.width} columns; --csv prints them all."
     card = Card(title=f"{kind}: {folder.name}", table=TextTable(shown.columns, rows, 1, [note]))
     if kind != "worst":
         return StoredAnswer(folder, kind, True, card, MET, {}, files)

@@ -122,7 +122,7 @@ class Work(ExitStack):
             examples = "'15 min' or '15 min CPU'" if counts_cpu else "'15 min'"
             found.append(("budget", f"{budget}: expected a time with its unit, such as {examples}"))
         if self.budget.is_cpu and not counts_cpu:
-            found.append(("budget", f"{budget}: only `explore` and `fuzz` take a CPU time"))
+            found.append(("budget", f"{budget}: only `explore` and `fuzz` accept CPU time"))
         if isinstance(workers, int) and workers < 0:
             found.append(("workers", "must not be negative"))
         if found:
@@ -196,8 +196,8 @@ class Work(ExitStack):
             return
         self._has_estimated = True
         if (cpu_s := total_cpu_s(*scenarios) * times) >= _LONG_S:
-            limit = f"; its budget is {self._budget}" if self._budget else ""
-            self.callbacks.advised(f"the whole search takes roughly {cpu_text(cpu_s)}{limit}")
+            limit = f" (budget: {self._budget})" if self._budget else ""
+            self.callbacks.advised(f"the search will take roughly {cpu_text(cpu_s)}{limit}")
         self.advise(*scenarios, times=times)
 
     def foresee(self, scenarios: Sequence[Scenario], *, cores_per_run: int = 1) -> None:
@@ -426,8 +426,8 @@ class Work(ExitStack):
     def shortfall(self) -> str:
         """Return the sentences that open the answer of a search that ran out of time."""
         return (
-            f"The time ran out after {number_text(self.cpu_s, 3)} s of CPU time, so this covers "
-            f"only what was tried. Repeat the search, or use `creto-sim resume`, to continue it."
+            f"Budget exhausted after {number_text(self.cpu_s, 3)} s of CPU time, so these results "
+            "are partial. To continue, repeat the search or use `creto-sim resume`."
         )
 
     def finish(

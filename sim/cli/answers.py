@@ -55,7 +55,7 @@ def answer(
         screen.out(folder)
 
     def remedy() -> str:
-        resume = f", or use: {command_line('resume', folders[0])}" if folders else ""
+        resume = f", or run: {command_line('resume', folders[0])}" if folders else ""
         return f"repeat the command to continue{resume}"
 
     try:
@@ -89,7 +89,7 @@ def _written_files(folder: Path | None) -> list[Path]:
 def screen_for(csv: bool, json: bool) -> Console:
     """Return the console for people: standard error if standard output is to get data."""
     if csv and json:
-        raise UsageError("give either --csv or --json, not both")
+        raise UsageError("--csv and --json cannot be used together")
     return console(stderr=csv or json)
 
 

@@ -96,7 +96,7 @@ def curve(
     """
     pool = options.workers_of(workers, scheduler)
     if table and beside is None:
-        raise UsageError("--table says how to read the file of --beside, and there is none")
+        raise UsageError("--table requires --beside")
     return _answer(
         sim.curve, *(load(each, set_, seed) for each in scenarios), vary=_axes(vary),
         beside=beside and table_keys(beside, table), where=_conditions(where), points=points,

@@ -116,7 +116,7 @@ def explore(
     if mutants:
         if others := sorted(given.intersection([*_OF_ONE_STRATEGY, "nodes", "paced", "minutes"])):
             option = others[0].replace("_", "-")
-            raise UsageError(f"--mutants measures the default search: leave out --{option}")
+            raise UsageError(f"--mutants evaluates the default search: remove --{option}")
         return answer(sim.mutants, protocol, csv=csv, json=json, **common)
     sampled: dict[str, Any] = {"paced": paced, **common}
     sampled |= {"nodes": nodes} if "nodes" in given else {}

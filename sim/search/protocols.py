@@ -30,7 +30,7 @@ def parts_of(protocol: ProtocolLike) -> dict[str, Any]:
     if isinstance(protocol := _load_protocol(protocol), Scenario):
         if keys := [*protocol.own_rules(), *(["quorum.levels"] if protocol.quorum.levels else [])]:
             raise Unworkable(
-                f"this search builds its own networks, which would lack `{'`, `'.join(keys)}`: "
+                f"this search builds its own networks, which would ignore `{'`, `'.join(keys)}`: "
                 "test custom rules with `run` or `worst`"
             )
         plain = to_plain(protocol)
@@ -83,14 +83,14 @@ def _kind(given: object) -> str:
     """Return the `kind` of a protocol, with the content of its files."""
     kind = kind_of(given) if isinstance(given, type) else given
     if not isinstance(kind, str):
-        raise Unworkable('give the protocol as a class, or as a text such as "FILE.py:Class"')
+        raise Unworkable('the protocol must be a class or a string such as "FILE.py:Class"')
     if is_own(kind):
         is_unread = ".py:" in kind and not isinstance(kind, OwnKind)
         return OwnKind.read(kind, Path()) if is_unread else kind
     if kind.endswith(".py"):
-        raise Unworkable(f"{kind}: name the protocol's class too, as in {kind}:Class")
+        raise Unworkable(f"{kind}: add the protocol's class, as in {kind}:Class")
     known = [each for each in kinds_of(Protocol) if not is_own(each)]
     if kind.lower() not in (*known, "core"):
         listed = ", ".join(known)
-        raise Unworkable(f"{kind}: no such protocol; use FILE.py:Class or one of {listed}")
+        raise Unworkable(f"{kind}: unknown protocol; use FILE.py:Class or one of {listed}")
     return "creto" if kind.lower() == "core" else kind.lower()

@@ -25,7 +25,7 @@ log = logging.getLogger("creto-sim")
 _REFRESH_EVERY_S = 0.5
 _SAVE_S = 60.0
 """How long a worker that shuts down waits for its task to save a checkpoint."""
-_REMEDY = "install the same creto-sim and libraries there as here, and restart the worker"
+_REMEDY = "install the same versions of creto-sim and its libraries on the worker, and restart it"
 
 _one_task = threading.Lock()
 """Held by the task that runs in this process: simulations share process-wide state."""
@@ -97,7 +97,7 @@ class DaskSlots(Sequence[WorkerSlot]):
             return
         self._refreshed_s = time.monotonic()
         if self._client.status not in ("running", "connecting"):
-            raise ExecutorLost(f"the Dask cluster is gone: its client is {self._client.status}")
+            raise ExecutorLost(f"lost the Dask cluster: the client is {self._client.status}")
         if (present := self._workers()) is None:
             return
         for address, slot in list(self._slots.items()):
@@ -147,7 +147,7 @@ class DaskSlots(Sequence[WorkerSlot]):
                 continue
             name = present[address].get("name", address)
             who = address if name == address else f"{name!r} at {address}"
-            self.refused[address] = f"refused the Dask worker {who}: {difference}"
+            self.refused[address] = f"rejected Dask worker {who}: {difference}"
             refusals.append(self.refused[address])
         if self.refused and not self._has_accepted and not self._checks:
             first, *others = self.refused.values()
@@ -174,7 +174,7 @@ def _check(client: Any, address: str, answer: Future[str | None]) -> None:
 def _difference(theirs: Mapping[str, str]) -> str | None:
     """Return how a worker's versions differ from those of this process, or None if they do not."""
     phrases = [
-        "other source or data files of creto-sim"
+        "different creto-sim source or data files"
         if name == "source"
         else f"{name} {theirs.get(name, 'none')} instead of {ours}"
         for name, ours in versions().items()
@@ -229,7 +229,7 @@ def dask_slots(address: str, timeout_s: float = 30) -> Iterator[Sequence[WorkerS
     try:
         client = Client(address, timeout=timeout_s, set_as_default=False)
     except (OSError, ValueError) as error:
-        raise ExecutorLost(f"no Dask scheduler answers at {address}: {error}") from None
+        raise ExecutorLost(f"cannot reach a Dask scheduler at {address}: {error}") from None
     with client:
         slots = DaskSlots(client)
         try:

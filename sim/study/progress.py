@@ -301,7 +301,7 @@ class StudyStatus:
                 f"point {each.point}, replicate {each.replicate}",
                 share if each.phase == "simulating" else each.phase,
                 f"{each.elapsed_s:.0f} s",
-                Text(f"the point has {has} of {wanted} runs", style="dim"),
+                Text(f"{has} of {wanted} runs done at this point", style="dim"),
             )
         bar = ProgressBar(total=max(1, progress.units), completed=runs_done(progress), width=60)
         return Group(Padding(bar), units)  # Padding ends the line of the bar.
@@ -353,11 +353,11 @@ def study_line(progress: StudyProgress, pace: Pace) -> str:
         f"{points}/{progress.points} points" if progress.points > 1 else "",
         time_left(pace.left_s(progress.units)),
         f"{len(progress.in_hand)}/{progress.workers} workers busy" if progress.workers else "",
-        f"{progress.kept} kept" if progress.kept else "",
+        f"{progress.kept} reused" if progress.kept else "",
         f"{progress.failed} failed" if progress.failed else "",
         f"{progress.paused} paused" if progress.paused else "",
         f"{plural(progress.broken, 'worker')} lost" if progress.broken else "",
-        f"{plural(progress.refused, 'worker')} refused" if progress.refused else "",
+        f"{plural(progress.refused, 'worker')} rejected" if progress.refused else "",
     )
 
 

@@ -158,7 +158,7 @@ def pool_of(workers: WorkerPool | int | None) -> WorkerPool:
     # Worker processes do not import the `__main__.py` of a package.
     if source and "__name__" not in source and Path(file).stem != "__main__":
         log.warning(
-            'using one core; to use all, put the code of %s below `if __name__ == "__main__":`',
+            'using one core; to use all, put the code in %s under `if __name__ == "__main__":`',
             Path(file).name,
         )
         return WorkerPool(count=0)

@@ -139,8 +139,8 @@ class ProcessSlot(WorkerSlot):
         self.close()
         if self._failed_starts >= _FAILED_STARTS:
             raise ExecutorLost(
-                f"{_FAILED_STARTS} workers died before they had begun. Workers import the main "
-                'script, so a script must start its study below `if __name__ == "__main__":`'
+                f"{_FAILED_STARTS} workers died during start-up. Workers import the main script, "
+                'so it must start its study under `if __name__ == "__main__":`'
             )
         self._start()
 

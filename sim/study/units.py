@@ -174,7 +174,7 @@ def simulate_unit(unit: StudyTask) -> StoredResult:
     if not (unit.session.study / "manifest.json").is_file():
         raise OSError(
             errno.ENOENT,
-            "a worker cannot see the study's folder: choose an --out that all workers share",
+            "a worker cannot access the study directory: choose an --out that all workers share",
             str(unit.session.study),
         )
     attempt = _Attempt(unit)
@@ -224,7 +224,7 @@ class _Attempt:
         found = read_result(unit.folder)
         if found is None or found.result.state != "complete":
             if unit.session.is_stopping():
-                raise _Stopped("interrupted", "stopped before it began")
+                raise _Stopped("interrupted", "stopped before it started")
             self._check_modules()
             restart_peak_memory()  # An earlier unit of this worker may have been larger.
             replicate(
@@ -245,9 +245,9 @@ class _Attempt:
         for kind, digest in self.unit.installed.items():
             if installed_digest(kind) != digest:
                 raise TaskError(
-                    f"process {os.getpid()} on {platform.node()!r} has another version of the "
-                    f"module {kind.partition(':')[0]} than the study; install the same one there, "
-                    "and restart that process"
+                    f"process {os.getpid()} on {platform.node()!r} has a different version of "
+                    f"module {kind.partition(':')[0]}; install the study's version there and "
+                    "restart the process"
                 )
             try:
                 check_modules(kind)
@@ -292,7 +292,7 @@ class _Attempt:
                 f"it exceeded its time limit of {limit_s:g} s after {reached_s:g} s of simulated "
                 "time, and no checkpoint could be saved"
             )
-        reason = f"paused at {reached_s:g} s of simulated time, by its time limit of {limit_s:g} s"
+        reason = f"paused at {reached_s:g} s of simulated time by the {limit_s:g} s time limit"
         raise _Stopped("paused", reason)
 
     def progress(self, progress: Progress) -> None:

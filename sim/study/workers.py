@@ -229,7 +229,7 @@ class Supervisor(Generic[T, R]):
         self.broken += 1
         self._in_a_row += 1
         if self._in_a_row > _HOPELESS * self.attempts * self.most_slots:
-            raise ExecutorLost(f"{self._in_a_row} workers died in a row, without one result")
+            raise ExecutorLost(f"{self._in_a_row} workers died in a row without returning a result")
         slot.rebuild()
 
     def _end_overdue(self) -> None:

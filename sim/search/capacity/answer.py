@@ -52,12 +52,21 @@ if TYPE_CHECKING:
     from matplotlib.figure import Figure
 
 _SOUGHT = {
-    "load": "the most load",
-    "agents": "the most agents",
-    "validators": "the fewest validators",
-    "bandwidth": "the least bandwidth",
+    "load": "maximum sustainable load",
+    "agents": "maximum number of agents",
+    "validators": "minimum number of validators",
+    "bandwidth": "minimum bandwidth",
 }
-_LABELS = {"knee": "capacity", "fails by": "why it fails", "odd": "unexpected"}
+_LABELS = {
+    "knee": "capacity",
+    "fails by": "why it fails",
+    "odd": "unexpected",
+    "cannot be bought": "provider limit",
+    "busiest time": "peak load",
+    "set aside": "skipped",
+    "undecided": "inconclusive",
+    "unlimited": "uncapped link",
+}
 """The labels of `facts`, which programs read, that a card shows in plainer words."""
 
 
@@ -106,48 +115,48 @@ class Capacity(SearchResult, Answer):
         if edge.held is None:
             limit = f"No trial met the scenario's expectations: {edge.why}"
             if self.exit_code == INCONCLUSIVE:
-                limit = "The capacity is unknown, because no trial clearly held"
+                limit = "The capacity is unknown, because no trial passed conclusively"
         else:
-            limit = self._holds(edge.held) + self._in_requests(edge.held)
+            limit = self._capacity_text(edge.held) + self._in_requests(edge.held)
         failure = cause = ""
         if (failed := self.trial(edge.failed)) is not None and failed.missed:
             why = f": {in_words(failed.missed[0])}"
             if failed.reason in NOUNS and self.has_failed:
                 why = f" because of {NOUNS[failed.reason]}"
-            outcome = "the network fails" if self.has_failed else "the runs cannot tell"
+            outcome = "the network fails" if self.has_failed else "the result is inconclusive"
             failure = f"At {amount_text(of, failed.amount)}, {outcome}{why}"
         if self.provider_limit:
-            cause = f"At that amount, {self.provider_limit}"
+            cause = f"The capacity is bounded by a provider or disk limit: {self.provider_limit}"
         elif self.bottleneck is not None and self.confirmed:
             effect = self._describe_upgrade(self.reliefs[-1])
             cause = f"The bottleneck is the {self.bottleneck.located}. "
             if self.bottlenecks[1:]:
                 names = " and the ".join(load.located for load in self.bottlenecks)
-                cause = f"The {names} fill together, and are the joint bottleneck. "
+                cause = f"The {names} saturate together and form the bottleneck. "
             cause += effect[0].upper() + effect[1:] + self._lane_remark()
         elif self.bottleneck is not None:
             busiest = self._describe_load(self.bottleneck)
             cause = f"No bottleneck was confirmed. The busiest resource is the {busiest}"
             if limited_graph(self.scenario) is not None:
-                cause += f"; {OF_EDGES}, and are not doubled"
+                cause += f"; {OF_EDGES} and are never doubled"
         beyond = self._beyond_limits()
-        beyond = beyond and f"That cannot be bought: {beyond}"
+        beyond = beyond and f"This capacity exceeds a provider or disk limit: {beyond}"
         return [f"{text}." for text in (limit, beyond, self._recovers(), failure, cause) if text]
 
-    def _holds(self, held: int) -> str:
+    def _capacity_text(self, held: int) -> str:
         """Return a sentence on the capacity, compared with the scenario's own setting."""
         of = self.plan.of
-        least = "" if self.has_failed else "at least "
-        text = f"The network holds {least}{'up' if grows(of) else 'down'} to "
-        text += amount_text(of, held)
+        bound = "up to" if self.has_failed else "at least"
+        if not grows(of):
+            bound = f"its load with as {'few' if of == 'validators' else 'little'} as"
+        text = f"The network sustains {bound} {amount_text(of, held)}"
         text += {"load": " the scenario's load", "bandwidth": " of bandwidth"}.get(of, "")
         if (headroom := self.headroom or 0) < 0:
             if self.exit_code == INCONCLUSIVE:
-                return f"{text}; whether it holds at {self._own_text} is undecided"
-            link = "so" if self.has_failed else "and"
-            return f"{text}, {link} it does not hold at {self._own_text}"
-        text += f", which is a headroom of {headroom * 100:.0f} %"
-        return text if of == "load" else f"{text} over {self._own_text}"
+                return f"{text}; the result at {self._own_text} is inconclusive"
+            return f"{text}, {'so' if self.has_failed else 'and'} it fails at {self._own_text}"
+        over = "" if of == "load" else f" relative to {self._own_text}"
+        return f"{text} ({headroom * 100:.0f} % headroom{over})"
 
     @property
     def _own_text(self) -> str:
@@ -162,12 +171,12 @@ class Capacity(SearchResult, Answer):
         edge = self.recovery.bracket
         promise = Disturbance.parse(self.plan.recover_from).promise
         if edge.held is None:
-            return f"In no trial does it recover {promise}: {edge.why}"
+            return f"No trial recovered {promise}: {edge.why}"
         if edge.failed is None:
-            return f"Even at its capacity, it recovers {promise}"
+            return f"Even at capacity, the network recovers {promise}"
         missed = next(each.missed for each in self.recovery.trials if each.amount == edge.failed)
         return (
-            f"It must also recover {promise}. It does so only up to {amount_text(of, edge.held)}. "
+            f"The network recovers {promise} only up to {amount_text(of, edge.held)}. "
             f"At {amount_text(of, edge.failed)}, {missed}"
         )
 
@@ -195,17 +204,13 @@ class Capacity(SearchResult, Answer):
             served = trial.runs[0].closed_loop_per_s if trial and trial.runs else None
             if served is None:
                 return ""
-            return (
-                f". Then the closed loop commits {number_text(served, 3)} transactions per second"
-            )
+            return f". The closed loop then commits {number_text(served, 3)} transactions/s"
         least = "" if self.has_failed else "at least "
-        text = (
-            f". The capacity is {least}a mean demand of {number_text(rate, 3)} requests per second"
-        )
+        text = f". That is a mean of {least}{number_text(rate, 3)} requests per second"
         if of == "load" and agents is not None:
             # More agents would also need more connections and memory, which more load does not.
             text += f" from the same {agents.count:,} agents"
-            text += " (`--of agents` finds how many agents fit)"
+            text += " (use `--of agents` to vary their number)"
         return text
 
     def _lane_remark(self) -> str:
@@ -234,7 +239,7 @@ class Capacity(SearchResult, Answer):
         if self.headroom is not None:
             more = "" if self.has_failed else "at least "
             share = f"{self.headroom * 100:+.0f} %"
-            facts.append(("headroom", f"{more}{share}, compared with {self._own_text}"))
+            facts.append(("headroom", f"{more}{share} relative to {self._own_text}"))
         if demand.varying(self.scenario):
             facts.append(("busiest time", peaks_text(self.peaks)))
         if (failed := self.trial(edge.failed)) is not None:
@@ -253,9 +258,9 @@ class Capacity(SearchResult, Answer):
             # An event keeps the kind that the scenario gives it.
             _, events = without_late_events(self.scenario, self.plan.duration_ns)
             aside = "; ".join(e if e in events else in_words(e) for e in self.set_aside)
-            facts.append(("set aside", f"{aside} (the trials are too short for these)"))
+            facts.append(("set aside", f"{aside} (the trials are too short)"))
         odd = (amount_text(of, trial.amount) for trial in self.odd)
-        return facts + [("odd", f"{each} failed although a harder trial held") for each in odd]
+        return facts + [("odd", f"{each} failed although a harder trial passed") for each in odd]
 
     def frames(self) -> dict[str, pl.DataFrame]:
         """Return the frames `capacity` (one row per trial, in run order) and `extrapolated`.
@@ -342,16 +347,18 @@ class Capacity(SearchResult, Answer):
         edge = self.bracket
         if edge.held is None:
             is_unknown = self.exit_code == INCONCLUSIVE
-            return "unknown: no trial clearly held" if is_unknown else f"nothing held: {edge.why}"
+            if is_unknown:
+                return "unknown: no trial passed conclusively"
+            return f"no trial passed: {edge.why}"
         held = amount_text(of, edge.held)
         if edge.failed is None:
-            return f"{'at least' if grows(of) else 'at most'} {held} holds: {edge.why}"
-        beyond = "does not" if self.has_failed else "is undecided"
-        return f"{held} holds, {amount_text(of, edge.failed)} {beyond}"
+            return f"{'at least' if grows(of) else 'at most'} {held} ({edge.why})"
+        beyond = self.beyond_mark
+        return f"{held} passes, {amount_text(of, edge.failed)} {beyond}"
 
     def _recovery_limit(self, edge: Bracket) -> str:
         if edge.held is None:
-            return f"nothing recovered: {edge.why}"
+            return f"no trial recovered: {edge.why}"
         text = f"{amount_text(self.plan.of, edge.held)} recovers"
         if edge.failed is None:
             return text
@@ -380,11 +387,11 @@ class Capacity(SearchResult, Answer):
             yield "bottleneck", "; together with ".join(map(self._describe_load, self.bottlenecks))
             yield "confirmed", self._describe_upgrade(self.reliefs[-1])
         elif not self.has_failed:
-            why = "no trial failed" if self.bracket.failed is None else "the limit is undecided"
+            why = "no trial failed" if self.bracket.failed is None else "the limit is inconclusive"
             yield "bottleneck", f"unknown, because {why}"
             yield "busiest", self._describe_load(self.bottleneck)
         else:
-            yield "bottleneck", "none confirmed: no resource that was doubled moved the capacity"
+            yield "bottleneck", "none confirmed: doubling a resource never improved the capacity"
         for each in self.reliefs:
             # One of several resources that bind together does not help alone, but is not ruled out.
             if not each.moved and not each.others and each.load not in self.bottlenecks:
@@ -407,20 +414,16 @@ class Capacity(SearchResult, Answer):
             return new.why
         step = upgrade.step
         if self._is_undecided(relieved):
-            return f"the runs cannot tell whether {step} moves the capacity"
+            return f"the effect of {step} is inconclusive"
         if not relieved.moved or new.held is None:
-            return f"{step} does not move the capacity"
+            return f"{step} does not improve the capacity"
         trial = self.trial(new.held, upgrade.setting)
         if new.failed is None and not new.why and trial is not None:
             limit = predicted_limit(trial, self.scenario) or 0
-            ahead = (
-                f"; its utilisations predict {amount_text(of, int(limit))}"
-                if limit > new.held
-                else ""
-            )
-            return f"{step} moves the capacity beyond {amount_text(of, new.held)}{ahead}"
+            ahead = f" (estimated: {amount_text(of, int(limit))})" if limit > new.held else ""
+            return f"{step} improves the capacity beyond {amount_text(of, new.held)}{ahead}"
         bound = ""
         if new.failed is None:
             bound = "at least " if grows(of) else "at most "
         gain = "" if old.held is None else f" ({(new.held / old.held - 1) * 100:+.0f} %)"
-        return f"{step} moves the capacity to {bound}{amount_text(of, new.held)}{gain}"
+        return f"{step} improves the capacity to {bound}{amount_text(of, new.held)}{gain}"

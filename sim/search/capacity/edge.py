@@ -72,11 +72,11 @@ def find_edge(
         else:
             at = at * 2 if fine == harder_is_more else at // 2
         if at < 1:
-            why = "there is no amount between 1 and 0"
+            why = "the search reached its smallest possible value"
             break
     else:
-        side = "held" if failed is None else "failed"
-        why = f"every trial {side}, up to a factor of {reach} from the start"
+        side = "passed" if failed is None else "failed"
+        why = f"every trial within a factor of {reach} of the starting value {side}"
     if held is None or failed is None:
         return Bracket(held, failed, why)
     # Latency usually exceeds its bound a little before a resource is full.

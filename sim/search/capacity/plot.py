@@ -23,7 +23,7 @@ _LABELS_ACROSS = 16
 _LINEAR_UP_TO = 12
 """Trials that span a larger factor than this get a logarithmic axis."""
 _AXES = {
-    "load": "load (multiple of the scenario's)",
+    "load": "load (relative to the scenario)",
     "agents": "agents",
     "validators": "validators",
     "bandwidth": "bandwidth (Gbit/s)",
@@ -38,7 +38,7 @@ def draw(capacity: SearchResult, *, ax: Axes | None = None) -> Figure:
     trials = sorted((t for t in capacity.trials if not t.setting), key=lambda t: t.amount)
     caption = (
         f"seed {capacity.scenario.seed}; {plural(len(trials), 'trial')} of up to "
-        f"{time_text(plan.duration_ns)}, {plural(plan.replicates, 'run')} each; a tick per trial"
+        f"{time_text(plan.duration_ns)}, {plural(plan.replicates, 'run')} each; ticks mark trials"
     )
     rows = 2 if ax is None and capacity.latencies else 1
     figure, axes = new_figure(caption, rows, size=(7.6, 1.8 + 1.8 * rows), ax=ax, sharex=True)
@@ -62,7 +62,7 @@ def draw(capacity: SearchResult, *, ax: Axes | None = None) -> Figure:
     if rows == 2:
         _draw_latencies(axes[1], capacity, trials, unit)
     edge = capacity.bracket
-    ends = (edge.held, "holds", "--"), (edge.failed, capacity.beyond_mark, ":")
+    ends = (edge.held, "passes", "--"), (edge.failed, capacity.beyond_mark, ":")
     for amount, text, line in ends:
         for each in axes if amount is not None else ():
             label = f"{text} at {amount_text(plan.of, amount or 0)}" if each is axis else ""
@@ -71,7 +71,7 @@ def draw(capacity: SearchResult, *, ax: Axes | None = None) -> Figure:
     axis.set(xscale="log" if is_wide else "linear", ylim=(0, None))
     axis.set_title(f"Capacity: {literal(capacity.scenario.title)}")
     axis.set_ylabel("sustained utilisation\nat the busiest validator (%)")
-    axes[-1].set_xlabel(_AXES[plan.of] + (", on a logarithmic scale" if is_wide else ""))
+    axes[-1].set_xlabel(_AXES[plan.of] + (", log scale" if is_wide else ""))
     _tick_trials(axes[-1], [t.amount / unit for t in trials], (edge.held or capacity.own) / unit)
     for each in axes:
         each.legend(loc="upper left", bbox_to_anchor=(1.01, 1))
@@ -86,29 +86,29 @@ def draw_recovery(capacity: SearchResult, *, ax: Axes | None = None) -> Figure:
     plan = capacity.plan
     disturbance = Disturbance.parse(plan.recover_from)
     caption = (
-        f"seed {capacity.scenario.seed}; the way down is measured "
+        f"seed {capacity.scenario.seed}; recovery is measured "
         f"{time_text(disturbance.within_ns)} after {disturbance.description}"
     )
     figure, (axis,) = new_figure(caption, size=(7.6, 3.8), ax=ax)
     trials = sorted(recovery.trials, key=lambda trial: trial.amount)
     beyond = [] if recovery.overload is None else [recovery.overload]
     ways = {
-        "on the way up": [*(trial.before for trial in trials), *beyond],
-        "on the way down": [*(trial.end for trial in trials), *beyond],
+        "before the disturbance": [*(trial.before for trial in trials), *beyond],
+        "after the disturbance": [*(trial.end for trial in trials), *beyond],
     }
     for colour, marker, (label, services) in zip(COLOURS, "><", ways.items(), strict=False):
         offered = [0, *(each.offered for each in services)]
         served = [0, *(each.served for each in services)]
         axis.plot(offered, served, marker=marker, ms=6, mfc="none", color=colour, label=label)
     rates = {trial.amount: trial.before.offered for trial in trials}
-    limits = ((capacity.bracket.held, "holds", "--"), (recovery.bracket.held, "recovers", ":"))
+    limits = ((capacity.bracket.held, "sustains", "--"), (recovery.bracket.held, "recovers", ":"))
     for amount, text, line in limits:
         if amount is not None:
             label = f"{text} up to {amount_text(plan.of, amount)}"
             axis.axvline(rates[amount], color=INK, linestyle=line, lw=1, label=label)
     axis.set_title(f"Recovery: {literal(capacity.scenario.title)}")
-    axis.set(xlabel="offered (requests per second)", xlim=(0, None))
-    axis.set_ylabel(f"served within {deadline_text(capacity.scenario.deadline_ns)}\n(per second)")
+    axis.set(xlabel="offered load (requests/s)", xlim=(0, None))
+    axis.set_ylabel(f"served within {deadline_text(capacity.scenario.deadline_ns)}\n(requests/s)")
     axis.legend(loc="upper left", bbox_to_anchor=(1.01, 1))
     return figure
 
@@ -125,7 +125,7 @@ def _draw_latencies(axis: Axes, capacity: SearchResult, trials: list[Trial], uni
             axis.plot(x, y, line, marker="o", ms=3, lw=1.1, color=colour, label=label)
             failed += [point[:2] for point in points if not point[2]]
     if failed:
-        label = "failed trial: under overload,\nlatency grows with time"
+        label = "failed trial (latency keeps\ngrowing under overload)"
         axis.plot(*zip(*failed, strict=True), "x", ms=6, color=INK, label=label)
     axis.set(ylabel="latency (s)", ylim=(0, None))
 

@@ -66,8 +66,8 @@ class Disturbance:
                 within_ns = DURATION.parse(found["within"] or _WITHIN)
         if found is None or length_ns <= 0 or within_ns < 2 * _WINDOW_S * SECOND_NS:
             raise Unworkable(
-                f"cannot recover from {text!r}: write '3x for 5 s', 'outage for 10 s' or 'outage "
-                "of REGION for 10 s', and optionally add a time of 10 s or more: 'within 2 min'"
+                f"invalid disturbance {text!r}: use '3x for 5 s', 'outage for 10 s' or 'outage of "
+                "REGION for 10 s', optionally with a deadline of at least 10 s: 'within 2 min'"
             )
         factor = float(found["factor"]) if found["factor"] else None
         return cls(factor, found["region"], length_ns, within_ns)
@@ -77,13 +77,13 @@ class Disturbance:
         """The disturbance as a noun phrase."""
         length = DURATION.format(self.length_ns)
         if self.factor is not None:
-            return f"a spike of {self.factor:g} times the load for {length}"
-        return f"an outage of {self.region or 'all validators'} for {length}"
+            return f"a {self.factor:g}x load spike lasting {length}"
+        return f"an outage of {self.region or 'all validators'} lasting {length}"
 
     @property
     def promise(self) -> str:
         """What is asked of the network, after the word "recovers"."""
-        return f"within {DURATION.format(self.within_ns)} from {self.description}"
+        return f"within {DURATION.format(self.within_ns)} of {self.description}"
 
     def apply_to(self, scenario: Scenario, *, is_baseline: bool = False) -> Scenario:
         """Return a trial of a scenario, with this in place of its faults, attacks and operations.
@@ -91,7 +91,7 @@ class Disturbance:
         A trial that `is_baseline` is as long, but has no disturbance. Raises Unworkable.
         """
         if scenario.agents is None:
-            raise Unworkable("only agents retry, and the scenario has none to recover")
+            raise Unworkable("a recovery test requires `agents`, because only agents retry")
         end_ns = _BEGIN_S * SECOND_NS + self.length_ns
         baseline = replace(
             scenario,
@@ -178,9 +178,9 @@ def _shortfall(before: ServiceRates, end: ServiceRates) -> str:
     if end.retried > 2 * before.retried + 0.05 * end.offered + few:
         return f"agents still send {end.retried / max(end.offered, few):.2f} retries per request"
     if end.lost > 2 * before.lost + 0.01 * end.offered + few:
-        return f"{end.lost / max(end.offered, few) * 100:.1f} % of the requests still fail"
+        return f"{end.lost / max(end.offered, few) * 100:.1f} % of requests still fail"
     if end.waiting > 2 * before.waiting + 0.25 * end.offered + few:
-        return f"{end.waiting:,.0f} requests still wait, and {before.waiting:,.0f} did before"
+        return f"{end.waiting:,.0f} requests are still queued, up from {before.waiting:,.0f}"
     return ""
 
 
@@ -207,7 +207,7 @@ def find_recovery(
 
     def search(holds: Callable[[int], bool], *, predict: Predict) -> Bracket:
         if holds(held):
-            return Bracket(held, None, "more does not hold even without a disturbance")
+            return Bracket(held, None, "a higher load fails even without a disturbance")
         return find_edge(
             held, holds, harder_is_more=True, precision_ppm=precision_ppm, reach=_REACH
         )

@@ -29,7 +29,7 @@ def why_fixed(scenario: Scenario) -> str:
         return "`validators.file` lists each validator"
     if isinstance(scenario.validators.stake, ListedStake):
         return "`validators.stake` lists each validator's stake"
-    return "`start_from` continues the ledger of a run" if scenario.start_from else ""
+    return "`start_from` continues an earlier run's ledger" if scenario.start_from else ""
 
 
 def with_validator_count(scenario: Scenario, count: int) -> Scenario:

@@ -77,7 +77,7 @@ def own_amount(scenario: Scenario, of: Resource) -> int:
     if of == "load" and scenario.clients is not None:
         return WHOLE
     if of in ("load", "agents") and scenario.agents is None:
-        raise Unworkable(f"capacity of {of} needs agents, and the scenario has none")
+        raise Unworkable(f"cannot vary the {of}: the scenario has no agents")
     if of == "load":
         return WHOLE
     if of == "agents":
@@ -89,8 +89,8 @@ def own_amount(scenario: Scenario, of: Resource) -> int:
         return scenario.validators.count
     if scenario.validators.machine is not None or has_own_hardware(scenario):
         raise Unworkable(
-            "cannot vary the bandwidth, because machine types or `validators.file` set it; "
-            "`creto-sim plan` varies the machine type"
+            "cannot vary the bandwidth, because instance types or `validators.file` set it; "
+            "use `creto-sim plan` to vary the instance type"
         )
     return scenario.network.bandwidth_bits_per_s
 
@@ -186,7 +186,7 @@ def valid(plain: dict[str, Any], what: str) -> Scenario:
     scenario, findings = validate(plain)
     if scenario is None:
         text = "; ".join(f"{'.'.join(str(s) for s in path)}: {why}" for path, why in findings)
-        raise Unworkable(f"at {what} the scenario is not valid: {text}")
+        raise Unworkable(f"the scenario is invalid at {what}: {text}")
     return scenario
 
 
@@ -223,13 +223,11 @@ def expectations(scenario: Scenario, ratio: float, duration_ns: int) -> Expectat
                 aside.append(f"{check.metric} at least {check.at_least:,}")
                 continue
         elif isinstance(check, Level) and shorter:
-            aside.append("the changes of the quorum level")
+            aside.append("quorum level changes")
             continue
         kept.append(check)
     if not kept:
-        raise Unworkable(
-            f"no expectation can be judged in a trial of {DURATION.format(duration_ns)}"
-        )
+        raise Unworkable(f"a trial of {DURATION.format(duration_ns)} cannot test any expectation")
     return Expectations(tuple(kept), tuple(aside))
 
 
@@ -252,7 +250,7 @@ class Upgrade:
         if self.parts:
             return " together with ".join(part.step for part in self.parts)
         if self.needs_cores:
-            workers = f"the CPU workers for {self.setting.rpartition('.')[2]}"
+            workers = f"the number of CPU workers for {self.setting.rpartition('.')[2]}"
             change = f"from {self.before} to {self.after}"
             return f"raising {workers} {change} (on a machine with more cores)"
         return f"raising {self.setting} from {self.before} to {self.after}"

@@ -135,7 +135,7 @@ class SearchResult:
     @property
     def beyond_mark(self) -> str:
         """The label that tables and figures give to the trial beyond the limit."""
-        return "fails" if self.has_failed else "is undecided"
+        return "fails" if self.has_failed else "is inconclusive"
 
     @property
     def suspects(self) -> list[ClassLoad]:

@@ -139,11 +139,11 @@ def capacity(
     if resource is None:
         raise Unworkable(f"cannot vary {of!r}: choose one of {', '.join(resources.RESOURCES)}")
     if replicates < 1 or not 0.1 <= precision <= 100:
-        raise Unworkable("replicates must be at least 1, and precision from 0.1 to 100 per cent")
+        raise Unworkable("replicates must be at least 1, and precision between 0.1 and 100 %")
     trial_ns = loaded.duration_ns if duration is None else DURATION.parse(duration)
     if duration is not None and not SECOND_NS // 10 <= trial_ns <= loaded.duration_ns:
         raise Unworkable(
-            f"a trial cannot last {duration}: choose from 100 ms to the scenario's own "
+            f"invalid trial duration {duration}: choose between 100 ms and the scenario's "
             f"{DURATION.format(loaded.duration_ns)}, or raise the scenario's `duration`"
         )
     plan = CapacityRequest(
@@ -178,7 +178,7 @@ def _run_search(scenario: Scenario, plan: CapacityRequest, out: str | Path, work
     numbers.
     """
     if scenario.sweep is not None or scenario.until is not None:
-        raise Unworkable("a capacity search varies one resource itself: remove `sweep` and `until`")
+        raise Unworkable("a capacity search chooses the runs itself: remove `sweep` and `until`")
     own = resources.own_amount(scenario, plan.of)
     # Refuse a scenario that cannot be tried at all before anything is written.
     peaks = resources.at_peaks(scenario)
@@ -186,10 +186,10 @@ def _run_search(scenario: Scenario, plan: CapacityRequest, out: str | Path, work
         peaks[0], plan.of, own, duration_ns=plan.duration_ns, replicates=plan.replicates
     )
     if untested := untested_warnings(first):
-        raise Unworkable(f"no trial would test what is expected: {'; '.join(untested)}")
+        raise Unworkable(f"the trials would not test the expectations: {'; '.join(untested)}")
     if plan.recover_from:
         if not grows(plan.of):
-            raise Unworkable(f"a recovery is searched by load or by agents, and not by {plan.of}")
+            raise Unworkable(f"a recovery test can vary only load or agents, not {plan.of}")
         Disturbance.parse(plan.recover_from).apply_to(first)
     duration = (
         None if plan.duration_ns == scenario.duration_ns else DURATION.format(plan.duration_ns)
@@ -332,8 +332,8 @@ class _CapacitySearch:
         easiest = min if grows(self.plan.of) else max
         failures = (trial for trial in plain if not trial.held and not trial.is_undecided)
         failed = easiest((trial.amount for trial in failures), default=None)
-        beyond = "" if failed is None else f", {text(failed)} does not"
-        self.work.so_far(f"{text(nearest.amount)} holds{beyond}")
+        beyond = "" if failed is None else f", {text(failed)} fails"
+        self.work.so_far(f"{text(nearest.amount)} passes{beyond}")
 
     def _recovery_scenario(self, amount: int, is_baseline: bool) -> Scenario:
         usual = self._scenario_at(self.peaks[0], amount, (), self.plan.duration_ns)[0]
@@ -399,7 +399,7 @@ class _CapacitySearch:
                 return trial, judgement, asked
             if asked.duration_ns >= self._longest_ns:
                 length = DURATION.format(asked.duration_ns)
-                reason = f"the closed loop has not settled after {length}"
+                reason = f"the closed loop has not reached a steady state after {length}"
                 return with_verdict(trial, "inconclusive", reason), judgement, asked
             longer_ns = 2 * asked.duration_ns
             checks = resources.expectations(asked, 1.0, longer_ns).checks
@@ -480,7 +480,7 @@ class _CapacitySearch:
         if full and is_busy_directory(full) and judgement.is_suspect:
             return None  # It may have less to do once the gateways' caches have filled.
         if full and demand > 1 + QUEUE_GROWTH:
-            text = f"{GROWING}: the {full.resource} of {full.where} is never idle, as predicted"
+            text = f"{GROWING}: the {full.resource} of {full.where} is saturated, as predicted"
             return with_verdict(replace(trial, missed=(), reason="backlog"), "missed", text)
         return trial if is_aside and trial.held and not full and not judgement.is_suspect else None
 
@@ -497,7 +497,7 @@ class _CapacitySearch:
             asked = replace(asked, duration_ns=2 * asked.duration_ns)
             if validate(to_plain(asked))[1]:
                 break
-            self.work.status(f"{label}, again for {DURATION.format(asked.duration_ns)}")
+            self.work.status(f"{label}, rerun for {DURATION.format(asked.duration_ns)}")
             if (run := self.work.study(asked, _TRIALS)).state != "complete":
                 break
             judgement = judge_study(run, asked, cached_levels(asked.expect))

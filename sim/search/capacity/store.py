@@ -22,7 +22,7 @@ from typing import Any
 
 import polars as pl
 
-from sim.analysis.load.judgement import NOUNS, LoadReason
+from sim.analysis.load.judgement import LoadReason
 from sim.analysis.utilisation import ClassLoad
 from sim.paths import user_path
 from sim.record.folder.runs import RunError
@@ -37,6 +37,14 @@ from sim.search.capacity.result import CapacityRequest, Forecast, Relieved
 from sim.search.capacity.trials import LATENCIES, Trial, TrialRun
 
 SCHEMA = "creto-sim-capacity/1"
+_RELEASED_REASONS: dict[str, LoadReason] = {
+    "an overloaded machine": "machine",
+    "a limit on what can be bought": "provider",
+    "a growing backlog": "backlog",
+    "refusals at a limit": "refusals",
+    "failed requests": "failures",
+    "a full resource": "full",
+}
 
 
 def write_request(path: Path, plan: CapacityRequest) -> None:
@@ -55,13 +63,13 @@ def open_capacity(path: str | Path) -> Capacity:
     """
     where = user_path(path)
     if not is_capacity(where):
-        raise RunError(f"{where}: this is not the folder of a capacity search")
+        raise RunError(f"{where}: not a capacity search directory")
     if not (where / "DONE").exists():
-        raise RunError(f"{where}: this search has not finished; repeat its command to continue it")
+        raise RunError(f"{where}: this search has not finished; repeat its command to resume it")
     try:
         return _read(where)
     except (OSError, KeyError, json.JSONDecodeError, pl.exceptions.PolarsError) as error:
-        raise RunError(f"{where}: a file of this search is missing or damaged: {error}") from error
+        raise RunError(f"{where}: a search file is missing or corrupt: {error}") from error
 
 
 def is_capacity(path: str | Path) -> bool:
@@ -120,8 +128,7 @@ def _reason_of(row: dict[str, Any]) -> LoadReason | None:
     """Return why a trial's load was not carried. Earlier releases stored that only in words."""
     if "reason" in row:
         return row["reason"] or None
-    noun = row["missed"].partition(":")[0]
-    return next((reason for reason in NOUNS if NOUNS[reason] == noun), None)
+    return _RELEASED_REASONS.get(row["missed"].partition(":")[0])
 
 
 def _trials_of(path: Path) -> Iterator[Trial]:

@@ -11,7 +11,7 @@ from sim.search.capacity.result import Forecast, SearchResult
 
 SIMULATOR = {
     "memory_bytes": "simulator memory",
-    "cpu_s_per_simulated_s": "simulator CPU-s per simulated s",
+    "cpu_s_per_simulated_s": "simulator CPU seconds per simulated second",
 }
 """The forecasts that are about the simulator's own cost, and not about the network."""
 _RESOURCES = 9
@@ -30,7 +30,7 @@ def utilisation_table(found: SearchResult) -> TextTable:
     shown = [t for t in plain if t.amount in (found.own, edge.held, edge.failed)]
     below = [t for t in plain if t not in shown and t.held]
     shown = sorted([*below[:1], *shown], key=lambda t: t.amount)
-    marks = {edge.held: " holds", edge.failed: f" {found.beyond_mark}"}
+    marks = {edge.held: " passes", edge.failed: f" {found.beyond_mark}"}
     heads = [
         amount_text(of, t.amount).removesuffix(f" {of}") + marks.get(t.amount, "") for t in shown
     ]
@@ -39,7 +39,7 @@ def utilisation_table(found: SearchResult) -> TextTable:
         (load.resource, _busiest_validator(load), *(each.get(load.name, "-") for each in used))
         for load in (found.at_limit.loads[:_RESOURCES] if found.at_limit else ())
     ]
-    return TextTable(("utilisation of", "busiest validator", *heads), rows, 2)
+    return TextTable(("utilisation", "busiest validator", *heads), rows, 2)
 
 
 def _busiest_validator(load: ClassLoad) -> str:
@@ -63,15 +63,15 @@ def forecast_table(found: SearchResult) -> TextTable | None:
     largest = amount_text(found.plan.of, max(trial.amount for trial in found.unsaturated))
     largest += " the load" if found.plan.of == "load" else ""
     note = (
-        f"These values extend a straight line through {first.line.n} runs of up to {largest}, "
-        f"with its {percent(first.value.confidence)} prediction interval. A resource above 100 % "
-        "has to grow by that factor. Effects that are not linear are not included."
+        f"Linear extrapolation from {first.line.n} runs of up to {largest}, with "
+        f"{percent(first.value.confidence)} prediction intervals; it ignores nonlinear effects. "
+        "A resource above 100 % must be scaled up by that factor."
     )
     if found.plan.of == "load":
-        note += " More load is counted as more agents who send at the scenario's rates."
+        note += " Load is converted to agents at the scenario's per-agent rates."
     flat = [each.figure for each in forecasts if not each.line.rises()]
     if left_out := dict.fromkeys(names[name] for name in flat if name not in SIMULATOR):
-        note += f" Resources whose use did not clearly rise are left out: {'; '.join(left_out)}."
+        note += f" Omitted because utilisation did not clearly rise: {'; '.join(left_out)}."
     heads = dict.fromkeys(f"{each.agents // 10**6} M agents" for each in forecasts)
     return TextTable(("extrapolated", *heads), rows, 1, [note])
 
@@ -109,7 +109,7 @@ def trial_table(found: SearchResult) -> TextTable:
     ]
     heads = (found.plan.of, "doubled setting", "verdict", "busiest resource", "why it failed")
     note = (
-        "A trial holds if all its runs meet the scenario's expectations and carry their load. The "
-        "capacity lies between the hardest trial that held and the easiest one that failed."
+        "A trial passes if all its runs meet the scenario's expectations and sustain the load. The "
+        "capacity lies between the hardest trial that passed and the easiest that failed."
     )
     return TextTable(heads, rows, len(heads), [note], "trials")

@@ -51,15 +51,15 @@ _LONGEST_NS = 10 * SECOND_NS
 def check_names(names: Sequence[str]) -> None:
     """Raise Unworkable unless measurements can determine all of the named costs."""
     problems = [
-        f"`{each}` is not a cost; {hint(each, COSTS)}" for each in names if each not in COSTS
+        f"unknown cost `{each}`; {hint(each, COSTS)}" for each in names if each not in COSTS
     ]
     if not 0 < len(names) <= MOST_COSTS:
-        problems.append(f"a fit takes 1 to {MOST_COSTS} costs, and {len(names)} are named")
+        problems.append(f"a fit takes 1 to {MOST_COSTS} costs, got {len(names)}")
     if len(alike := [f"`{each}`" for each in names if each in CHECKS]) > 1:
         both = " and ".join(alike)
-        problems.append(f"{both} have the same effect at one transaction size: name only one")
+        problems.append(f"{both} are indistinguishable at one transaction size: choose one")
     if {"delay", MESSAGE} <= {*names}:
-        problems.append("`delay` and `message` both set the level of the latencies: name only one")
+        problems.append("`delay` and `message` both set the baseline latency: choose one")
     if problems:
         raise Unworkable("; ".join(problems))
 
@@ -84,7 +84,7 @@ class CostSolver:
         self._kneed = [each for each in open_ if each.knee and self._cpu]
         if "receive" in self.names and not self._kneed:
             raise Unworkable(
-                "`receive` shows only in the knee, and the measured points end before it: "
+                "`receive` affects only the knee, which the measurements do not reach: "
                 "fit `verify`, or measure a higher load"
             )
         self._is_executed = self._cpu == ["execute"]
@@ -104,7 +104,7 @@ class CostSolver:
         testbed = self.testbeds[0]
         goal = delayed.points[0].latency_ms()
         if goal is None:
-            raise Unworkable("`message` cannot be fitted: the lowest load commits nothing")
+            raise Unworkable("`message` cannot be fitted: nothing is committed at the lowest load")
         low_ns = 0
         high_ns = 0
         cost_ns = delay_ns // testbed.scenario.validators.count

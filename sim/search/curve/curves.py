@@ -95,19 +95,19 @@ def cautions(label: str, scenario: Scenario, points: Sequence[CurvePoint]) -> It
         yield f"{label}: a run violated {', '.join(broken)}, so do not rely on this curve."
     latencies = [found.estimate for each in points if (found := each.latency_ms("mean"))]
     if not latencies:
-        yield f"{label}: nothing was committed at any load; `creto-sim run` shows why."
+        yield f"{label}: nothing was committed at any load; use `creto-sim run` to see why."
     elif (needed_s := min(latencies) * WARM_UP_PARTS / 1000) * 1e9 > scenario.duration_ns:
         advice = f"set `duration` to at least {number_text(1.5 * needed_s + 1, 1)} s"
         yield f"{label}: the warm-up is shorter than the latency; {advice}."
     if overloaded := next((each for each in points if each.overload), None):
         yield (
             f"{label}: at {significant(overloaded.offered)}/s, {overloaded.overload}. Such points "
-            "count as saturated, and their throughput is at most what the machine can do."
+            "count as saturated, and their throughput is capped at the machine's capacity."
         )
     if scenario.clients is not None and scenario.clients.costs is None:
         advice = "Add `clients.costs`, or use `creto-sim fit`"
         if scenario.protocol.kind == "program":
-            advice = "The time that a program spends computing is not simulated"
+            advice = "An external program's compute time is not simulated"
         yield f"{label}: transactions cost no CPU time, so the knee is too high. {advice}."
 
 
@@ -207,7 +207,7 @@ class Curves(Answer):
             for label, points in self.points.items()
         ]
         for series in self.beside:
-            text = "The points end before the knee."
+            text = "The measurements do not reach the knee."
             if knee := series.knee:
                 text = _knee_sentence(knee.committed, knee.latency_ms)
             found.append((join(_name(series), "measured", by=", "), text))
@@ -256,7 +256,7 @@ def _knee_sentence(per_s: float, latency_ms: float) -> str:
 
 def _knee_text(points: Sequence[CurvePoint], tests: Sequence[UpgradeTest]) -> str:
     peak = max(points, key=lambda point: point.committed)
-    most = f"The highest throughput at any load tried is {significant(peak.committed)} per second."
+    most = f"The highest throughput observed is {significant(peak.committed)} per second."
     if points[0].overload:
         return "A machine is overloaded at every load."
     if (knee := knee_of(points)) is None or (latency := knee.latency_ms()) is None:
@@ -273,7 +273,7 @@ def _bottleneck_text(highest: CurvePoint, tests: Sequence[UpgradeTest]) -> str:
     """Name the confirmed bottleneck, or say that there is none, and what is busiest."""
     if (found := confirming_test(tests)) is not None:
         names = " together with the ".join((found.resource, *found.others))
-        return f"The limit is the {names}: {tests_text(tests)}."
+        return f"The bottleneck is the {names}: {tests_text(tests)}."
     if not (suspects := highest.samples[0].suspects):
         return ""
     why = tests_text(tests)
@@ -296,8 +296,8 @@ def colour_indices(
     if len(measured) > len(COLOURS):
         names = ", ".join(dict.fromkeys(f"`{each.system}`" for each in measured))
         raise Unworkable(
-            f"the table has {len(measured)} curves, of {names}; a figure holds {len(COLOURS)}: "
-            "choose rows with `where`, such as `--where validators=10`"
+            f"the table has {len(measured)} curves ({names}), but at most {len(COLOURS)} fit: "
+            "select rows with `where`, such as `--where validators=10`"
         )
     sizes = [(each.validators.count, bool(each.faults)) for each in curves.values()]
     called = [_names(label, each) for label, each in curves.items()]
@@ -344,15 +344,15 @@ def make_curves(
     reliefs = {each.label: runs.test_bottleneck(each) for each in traces}
     notes = [note for each in traces for note in cautions(each.label, each.scenario, each.points)]
     notes += [
-        f"{each.label}: the points are too far apart to place the knee well; raise `--points`."
+        f"{each.label}: the points are too far apart to locate the knee; raise `--points`."
         for each in traces
         if is_knee_coarse(each.points)
     ]
     notes += _uncapped_notes(traces)
     notes += dict.fromkeys(note for each in beside for note in (*each.account, *each.notes))
     notes += [
-        f"{_name(each) or 'The table'} has the {STATISTICS[each.statistic]} latency, but the "
-        f"curves have the {STATISTICS[statistic]}."
+        f"{_name(each) or 'The table'} reports {STATISTICS[each.statistic]} latency, but the "
+        f"curves show {STATISTICS[statistic]} latency."
         for each in beside
         if each.statistic != statistic
     ]

@@ -128,11 +128,11 @@ class Fit(Answer):
         costs += [f"window: {self.window_bytes / 1000:,g} kB"] if self.window_bytes else []
         return [
             ("costs", ", ".join(costs)),
-            ("seen", _errors_text([each for each in self.checks if each.seen])),
-            ("unseen", _errors_text(self.unseen)),
-            *([("copying", _errors_text(_copies(self.unseen)))] if self.unseen else []),
+            ("in-sample", _errors_text([each for each in self.checks if each.seen])),
+            ("held out", _errors_text(self.unseen)),
+            *([("naive", _errors_text(_copies(self.unseen)))] if self.unseen else []),
             *([("ranges", _ranges_text(self.checks))] if self.knee_ranges else []),
-            ("runs", f"{self.runs[0]} for the fit, and {self.runs[1]} for the predictions"),
+            ("runs", f"{self.runs[0]} for the fit and {self.runs[1]} for the predictions"),
         ]
 
     def table(self) -> TextTable:
@@ -169,13 +169,12 @@ def _rows(check: Check) -> Iterator[tuple[str, ...]]:
         for value in (check.measured, check.simulated)
     )
     if check.range:
-        low, high = check.range
-        errors = [f"{round(100 * (end / check.measured - 1)):+}" for end in check.range]
-        span = f"{significant(low)} to {_rate(high)}"
-        yield what, measured, span, f"{' to '.join(errors)} %", "", ""
+        errors = dict.fromkeys(f"{round(100 * (e / check.measured - 1)):+}" for e in check.range)
+        span = " to ".join(dict.fromkeys(map(significant, check.range)))
+        yield what, measured, f"{span}/s", f"{' to '.join(errors)} %", "", ""
         what = "knee with these costs"
     error = "" if check.error is None else f"{round(100 * check.error):+} %"
-    marks = ("seen" if check.seen else ""), ("miss" if not check.within else "")
+    marks = ("fitted" if check.seen else ""), ("miss" if not check.within else "")
     yield what, measured, simulated, error, *marks
 
 
@@ -195,7 +194,7 @@ def _copies(checks: Sequence[Check]) -> list[Check]:
 
 def _errors_text(checks: Sequence[Check]) -> str:
     if not checks:
-        return "none: the table has no further point, so nothing tests the fit"
+        return "none: the table has no other points to validate the fit"
     within = sum(each.within for each in checks)
     text = f"{within} of {plural(len(checks), 'value')} within {100 * TOLERANCE:.0f} %"
     if errors := [100 * abs(each.error) for each in checks if each.error is not None]:
@@ -216,16 +215,14 @@ def split_testbeds(
             "system with `where`, such as `--where system=NAME`"
         )
     if len({each.statistic for each in measured}) > 1:
-        raise Unworkable("the table has several statistics; choose one: `--where statistic=mean`")
+        raise Unworkable("the table mixes statistics; choose one, as in `--where statistic=mean`")
     testbeds = [Testbed.of(scenario, each, crashed) for each in measured]
     by_size = {each.scenario.validators.count: each for each in testbeds if not each.series.crashed}
     sizes = sizes or (list(by_size) if len(by_size) == 1 else [scenario.validators.count])
     if lacking := [str(size) for size in sizes if size not in by_size]:
-        known = (
-            f"use `--size` with {' or '.join(map(str, by_size))}" if by_size else "a fit needs some"
-        )
+        known = f"use `--size` with {' or '.join(map(str, by_size))}" if by_size else "add some"
         raise Unworkable(
-            f"the table has no points of {' or '.join(lacking)} validators without crashes; {known}"
+            f"the table has no crash-free points for {' or '.join(lacking)} validators; {known}"
         )
     seen = [by_size[size] for size in dict.fromkeys(sizes)]
     if unseen := [each for each in testbeds if all(each is not one for one in seen)]:
@@ -240,7 +237,7 @@ def _cautions(costs: dict[str, int], checks: Sequence[Check]) -> Iterator[str]:
         yield f"The fitted `{name}` is 0, because any higher value makes the fit worse."
     if any(each.seen and not each.within for each in checks):
         yield (
-            "The fit misses values that it has seen, so these costs cannot explain them. Check the "
+            "The fit misses in-sample values, so these costs cannot explain them. Check the "
             "scenario's latencies, bandwidth and batches against the testbed."
         )
 
@@ -253,15 +250,15 @@ def _weak_evidence(costs: dict[str, int], checks: Sequence[Check]) -> Iterator[s
     if (share := costs.get("delay", 0) / 1e6 / lowest_ms) > _MOST_DELAY:
         yield (
             f"The fitted `delay` is {100 * share:.0f} % of the lowest measured latency, so the "
-            "scenario explains little of it. Check that its protocol and network are the testbed's."
+            "scenario explains little of it. Check that its protocol and network match the testbed."
         )
     if unseen and {each.network for each in unseen} <= {each.network for each in seen}:
         yield (
-            "The unseen points lie among the seen ones, on the same curve, so they hardly test the "
-            "fit. Measure another number of validators, or crashes."
+            "The held-out points lie on the same curve as the fitted ones, so they are a weak "
+            "test. Measure another validator count, or runs with crashes."
         )
     elif sum(each.within for each in _copies(unseen)) > sum(each.within for each in unseen):
-        yield "Copying the seen measurements predicts more unseen values than the simulation does."
+        yield "The naive baseline predicts more held-out values than the simulation does."
 
 
 def _one_limit(names: Sequence[str], seen: Sequence[Testbed]) -> Iterator[str]:
@@ -271,20 +268,19 @@ def _one_limit(names: Sequence[str], seen: Sequence[Testbed]) -> Iterator[str]:
     has_one_knee = sum(each.knee is not None for each in seen) == 1
     if rivals := RivalCosts.among(names, seen):
         yield (
-            f"The seen points cannot tell `{rivals.growing}` from `{rivals.level}`. The knee of "
-            "another network may lie anywhere between those that each of them gives alone, and "
-            "the fitted costs are only one choice. Fit to a further size with `--size`."
+            f"The fitted points cannot distinguish `{rivals.growing}` from `{rivals.level}`, so "
+            "the fitted costs are not unique. Another network's knee may lie anywhere between the "
+            "predictions of either cost alone. Fit a second size with `--size`."
         )
     elif level and has_one_knee:
         yield (
             f"With `{level[0]}`, the knee is the same for any number of validators, but one size "
-            "cannot show that. Fit `receive` too for a range, or two sizes with `--size`."
+            "cannot confirm this. Add `receive` to get a range, or fit two sizes with `--size`."
         )
     elif growing and has_one_knee:
         yield (
             f"With `{growing[0]}`, the knee grows with the number of validators, but one size "
-            "cannot show how far. The knee of a larger network may be no higher than the measured "
-            "one. Fit to two sizes with `--size`."
+            "cannot show by how much, and it may not grow at all. Fit two sizes with `--size`."
         )
 
 
@@ -299,7 +295,7 @@ def _capacity_cautions(curves: dict[MeasuredCurve, tuple[CurvePoint, ...]]) -> I
                 yield (
                     f"{series.network}: past the knee the simulation commits {_rate(simulated)}, "
                     f"but the testbed at most {_rate(measured)}. If the testbed sends transactions "
-                    "ahead of its blocks, state `clients.batches`."
+                    "ahead of its blocks, set `clients.batches`."
                 )
 
 

@@ -39,9 +39,9 @@ ROLES: Roles = {
     "paper": ("paper", "testbed", "experiment"),
 }
 _DEFAULTS = {
-    "offered": "the committed rates are taken as the offered ones",
-    "committed": "the offered rates are taken as committed",
-    "validators": "all its rows are taken to be of one network size",
+    "offered": "the offered rate is assumed to equal the committed rate",
+    "committed": "the committed rate is assumed to equal the offered rate",
+    "validators": "all rows are assumed to have the same network size",
 }
 _SAME_SHARE = 0.005
 """The relative difference up to which the committed share of a load is that of the running
@@ -117,7 +117,7 @@ def read_points(source: Any, where: Mapping[str, object] | None = None) -> list[
     offered, committed = (_rates(table, column) for column in rates.values())
     if (committed > 3 * offered).all() and not table.stated_unit(rates["committed"] or ""):
         table.fail(
-            "far more is committed than offered; give the units of both, as in "
+            "the committed rate far exceeds the offered rate; specify both units, as in "
             "`units: {offered: per s, committed: per 60 s}`"
         )
     column = table.need("latency")
@@ -129,7 +129,7 @@ def read_points(source: Any, where: Mapping[str, object] | None = None) -> list[
         else latency
         for role in ("lowest", "highest")
     ]
-    table.complain_all(column, latency <= 0, "is not above zero")
+    table.complain_all(column, latency <= 0, "must be positive")
     keys = _series_keys(table, column)
     loads = [_first(*rates) for rates in zip(offered, committed, strict=True)]
     check_one_setting(table, list(zip(keys, loads, strict=True)), "curve", keys)
@@ -152,8 +152,8 @@ def _unread(table: CellTable) -> tuple[str, ...]:
     unread = [each for each in table.others() if each not in table.filtered]
     names = ", ".join(f"`{each}`" for each in unread if not table.words(each))
     return tuple(
-        f"The table has no column `{role}`, so {default}. Not read: {names}. "
-        f"`--table columns.{role}=HEADER` names the column."
+        f"The table has no `{role}` column, so {default}. Unused columns: {names}. "
+        f"Select one with `--table columns.{role}=HEADER`."
         for role, default in _DEFAULTS.items()
         if names and not table.find(role)
     )
@@ -168,8 +168,8 @@ def _of_running(series: MeasuredCurve) -> MeasuredCurve:
     if any(abs(each / running - 1) > _SAME_SHARE for each in served):
         return series
     note = (
-        f"{series.network}: {percent(running)} of each load was committed, so the rest is taken to "
-        "have gone to the crashed validators."
+        f"{series.network}: {percent(running)} of each load was committed, so the rest is assumed "
+        "to have been sent to the crashed validators."
     )
     points = tuple(replace(each, offered=each.offered * running) for each in series.points)
     return replace(series, points=points, notes=(*series.notes, note))
@@ -202,7 +202,7 @@ def table_file(source: Any) -> TableFile:
     valid, findings = read_fields(TableFile, keys | {"file": "table"} if "file" in keys else keys)
     if findings:
         problems = (f"{'.'.join(map(str, path))}: {why}" for path, why in findings)
-        raise Unworkable(f"the keys of the table are not valid: {'; '.join(problems)}")
+        raise Unworkable(f"invalid table options: {'; '.join(problems)}")
     if (file := frame_input(keys["file"])) is not None:
         return replace(TableFile(**valid), file=file)
     path = Path(keys["file"])
@@ -216,7 +216,7 @@ def _rates(table: CellTable, column: str | None) -> F64:
     if column is None:
         return np.full(len(table), np.nan)
     if _DATA_RATE.search(column) and not table.stated_unit(column):
-        table.fail(f"`{column}` is a rate of bytes, bits or blocks; give transactions per second")
+        table.fail(f"`{column}` counts bytes, bits or blocks; expected transactions per second")
     above = title_notation(table.title)
     default = table.title if above.periods or above.multiple != 1 else "/s"
     values = table.amounts(column, RATE, default=default) / 1e9
@@ -242,8 +242,8 @@ def _series_keys(table: CellTable, latency: str) -> list[tuple[str, int | None, 
     statistics = table.texts(column) if column else [None] * len(table)
     if usual not in ("", *_STATISTICS) and not all(statistics):
         table.fail(
-            f"`{latency}` is the {usual}, but curves have the mean, p50 or p99; name a column with "
-            "one of those, as in `columns: {latency: HEADER}`"
+            f"`{latency}` is the {usual}, but curves use the mean, p50 or p99; select such a "
+            "column, as in `columns: {latency: HEADER}`"
         )
     sizes = _counts(table, "validators", 1)
     crashed = _counts(table, "crashed", 0)
@@ -257,7 +257,7 @@ def _series_keys(table: CellTable, latency: str) -> list[tuple[str, int | None, 
         size = sizes[row]
         down = crashed[row] or 0
         if size is not None and down >= size > 0:
-            table.complain(row, table.need("crashed"), f"{down} of {size} validators leaves none")
+            table.complain(row, table.need("crashed"), f"{down} crashes leave none of {size}")
         system = join(*dict.fromkeys(each[row] or "" for each in names), by=": ")
         keys.append((system, size, down, statistic or "mean"))
     return keys

@@ -102,7 +102,7 @@ class CurveRuns(JobJournal[_Job, Sample]):
             try:
                 scenario = require_valid(upgrade.scenario, upgrade.after)
             except Unworkable as error:
-                return UpgradeTest(first, upgrade.step, f"was not tried, as {error}", False)
+                return UpgradeTest(first, upgrade.step, f"was skipped because {error}", False)
             key = f"{digest_of(scenario)}/0"
             self.ask({key: _Job(scenario, 0, f"{trace.label} with {upgrade.setting} doubled")})
             self.finish()
@@ -110,7 +110,7 @@ class CurveRuns(JobJournal[_Job, Sample]):
             is_still_full = any(map(is_full, self.results[key].suspects))
             factor = _HELPS_IF_FULL if is_still_full else _HELPS
             moved = after > factor * max(each.committed for each in point.samples)
-            effect = f"lifts the throughput to {significant(after)}/s" if moved else "does not help"
+            effect = f"increases throughput to {significant(after)}/s" if moved else "does not help"
             self.work.say(f"{trace.label}: {upgrade.step} {effect}")
             return UpgradeTest(first, upgrade.step, effect, moved, tuple(others))
 
@@ -138,12 +138,12 @@ class CurveRuns(JobJournal[_Job, Sample]):
                 point = CurvePoint(load, tuple(self.results[key] for key in keys), trace.statistic)
                 trace.points[:] = sorted([*trace.points, point], key=lambda each: each.load)
                 latency = point.latency_ms()
-                took = f" in {amount(latency.estimate * 1e6, 'ns', 3)}" if latency else ""
+                took = f", latency {amount(latency.estimate * 1e6, 'ns', 3)}" if latency else ""
                 committed = significant(point.committed)
-                self.work.say(f"{trace.label} at {significant(load)}/s: {committed}/s{took}")
+                self.work.say(f"{trace.label} at {significant(load)}/s: {committed} tx/s{took}")
             for trace in {id(each[0]): each[0] for each in ended}.values():
                 is_open = len(trace.points) < MOST_POINTS and trace.wanted is not None
                 if is_open and all(each[0] is not trace for each in self._open):
                     self._ask(trace, next_loads(trace.points, trace.wanted or 0))
         done = sum(key in self.results for key in self.asked)
-        self.work.status(f"{plural(done, 'run')} done, {len(self.asked) - done} under way")
+        self.work.status(f"{plural(done, 'run')} done, {len(self.asked) - done} pending")

@@ -85,7 +85,7 @@ class Testbed:
         """Return the scenario with a curve's validators and crashes, and a long enough duration."""
         count = series.validators or scenario.validators.count
         if count != scenario.validators.count and (why := why_fixed(scenario)):
-            raise Unworkable(f"the table has points of {count} validators, but {why}")
+            raise Unworkable(f"the table has points for {count} validators, but {why}")
         made = with_validator_count(scenario, count)
         plain = to_plain(made)
         factor = _LATENCIES_WITH_CRASHES if series.crashed else _LATENCIES

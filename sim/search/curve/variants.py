@@ -28,7 +28,7 @@ def scenarios_by_label(
     """
     points = [(scenario.name, point) for scenario in scenarios for point in scenario.points()]
     if not 0 < (count := len(points) * prod(map(len, axes.values()))) <= MOST_CURVES:
-        raise Unworkable(f"a figure holds 1 to {MOST_CURVES} curves, and these are {count}")
+        raise Unworkable(f"a figure can show 1 to {MOST_CURVES} curves, got {count}")
     curves = [
         (name, [*point.settings, *settings], scenario)
         for name, point in points
@@ -43,7 +43,7 @@ def scenarios_by_label(
         found[f"{label} ({len(found) + 1})" if label in found else label] = scenario
     if labels and not len(labels) == len({each.strip() for each in labels} - {""}) == count:
         usual = ", ".join(f"`{each}`" for each in found)
-        raise Unworkable(f"give one label for each curve, all different and none empty: {usual}")
+        raise Unworkable(f"expected one unique, non-empty label for each curve: {usual}")
     return dict(zip(labels or found, found.values(), strict=True))
 
 

@@ -44,9 +44,9 @@ def fitted_window(testbed: Testbed, runs: CurveRuns, replicates: int) -> int:
     scenario = testbed.scenario
     clients = testbed.scenario.clients
     if clients is None or clients.batches is None or clients.batches.tcp is None:
-        raise Unworkable("`window` limits batches that travel by TCP: state `clients.batches.tcp`")
+        raise Unworkable("`window` applies only to TCP batches: set `clients.batches.tcp`")
     if testbed.knee is None:
-        raise Unworkable("`window` shows only past the knee, and the measured points end before it")
+        raise Unworkable("`window` matters only past the knee, which the measurements do not reach")
     peak = max(testbed.series.points, key=lambda point: point.committed)
     bytes_per_s = peak.committed * clients.size_bytes / scenario.validators.count
     homes = scenario.validators.placement.each(scenario.validators.count)

@@ -31,11 +31,11 @@ LINE = "never ran"
 NEVER_TRUE = "was never true"
 NEVER_FALSE = "was never false"
 # The reasons why a search cannot tell what ran.
-_NO_RULES = "it is not written as rules"
-_NO_SOURCE = "its source is missing, or is not that of the code that runs"
-_IN_USE = "another search in this process was watching the same code"
+_NO_RULES = "the protocol is not a `Rules` subclass"
+_NO_SOURCE = "its source is missing or does not match the running code"
+_IN_USE = "another search in this process was instrumenting the same code"
 _LOADED_AGAIN = (
-    "it changes a variable of a module or a class, so its file is loaded again for each network. "
+    "the protocol changes a module or class variable, so its file is reloaded for each network. "
     "Keep such state in `self`"
 )
 _LITERALS = (ast.Constant, ast.List, ast.Tuple, ast.Set, ast.Dict, ast.JoinedStr, ast.Lambda)
@@ -164,7 +164,7 @@ class BranchCoverage:
             if function.__code__ not in compiled:
                 self._give_up(_NO_SOURCE)
             elif namesakes[key_of(function.__code__)] > 1:
-                self._unwatched.append(f"{place_of(function)}, which shares its line with another")
+                self._unwatched.append(f"{place_of(function)}, defined on a shared line")
             else:
                 self._originals[function] = function.__code__
 

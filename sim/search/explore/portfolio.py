@@ -197,18 +197,18 @@ def _problems(
     if asked["nodes"] == FEWEST_VALIDATORS and scenario_of(protocol).protocol.kind == "program":
         asked = asked | {"nodes": None}
     if minutes is not None and not minutes > 0:
-        yield "minutes", "must be above 0"
+        yield "minutes", "must be positive"
     if asked["seed"] < 0:
         yield "seed", "must not be negative"
     for name, allowed in _RANGES.items():
         if asked[name] not in (None, *allowed):
-            yield name, f"must be from {allowed[0]} to {allowed[-1]}"
+            yield name, f"must be between {allowed[0]} and {allowed[-1]}"
     if not strategies or not {*strategies} <= {*STRATEGIES}:
-        yield "strategies", f"must be a list of some of {', '.join(STRATEGIES)}"
+        yield "strategies", f"must be a list of one or more of {', '.join(STRATEGIES)}"
     elif asked["faults"] is not None and strategies not in ((EXHAUSTIVE,), (RANDOM,)):
-        yield "strategies", "must be exhaustive or random alone, given the other arguments"
+        yield "strategies", "must be only exhaustive or only random with these other arguments"
     if (blocks := asked["epoch_blocks"]) is not None and asked["views"] <= blocks:
-        yield "views", f"must be {blocks + 1} or more, so that an epoch ends while faults strike"
+        yield "views", f"must be at least {blocks + 1}, so that faults span an epoch change"
 
 
 def _request(
@@ -216,7 +216,7 @@ def _request(
 ) -> ExploreRequest:
     """Return the request of a search, given any scenario of its protocol. Raises Unworkable."""
     if asked["epoch_blocks"] is not None and protocol["kind"] != "creto":
-        raise Unworkable(f"{protocol['kind']} has no epochs: their length is for creto only")
+        raise Unworkable(f"{protocol['kind']} has no epochs: only creto takes an epoch length")
     try:
         network = SmallNetwork(protocol, nodes or SIZES[0], 1, asked["seed"], paced=asked["paced"])
     except ValueError as error:
@@ -294,7 +294,7 @@ class _PortfolioSearch:
             return
         worker.covered.complete = deepest.complete
         worker.covered.last_level_s = deepest.last_level_s
-        again = f", after {self._earlier_s:,.1f} s of earlier searches" if earlier else ""
+        again = f" (resuming after {self._earlier_s:,.1f} s)" if earlier else ""
         self._work.say(f"searching networks of {id_list(request.sizes)} validators{again}")
         self._covered.append(worker.covered)
         is_shared = request.strategies != (EXHAUSTIVE,)
@@ -371,7 +371,7 @@ class _PortfolioSearch:
         line = join(
             plural(sum(each.schedules.total() for each in self._covered), "schedule"),
             f"{exhaustive.states:,} states, round {exhaustive.round}" if exhaustive else "",
-            f"done up to {plural(own.complete, 'fault')}" if own.complete > 0 else "",
+            f"exhaustive up to {plural(own.complete, 'fault')}" if own.complete > 0 else "",
             plural(self._cores, "core"),
             time_left(left_s if left_s < inf else None),
         )
@@ -408,7 +408,7 @@ class _PortfolioSearch:
             return self._is_stopped() or time.process_time() + spare_s > end_s
 
         if is_due:
-            self._work.status("found a violation; shortening its schedule")
+            self._work.status("found a violation; shrinking its schedule")
             finding = in_simplest_network(self._request, finding, lambda: stop(2 * seconds / 3))
             finder.finding = finding
         network = self._request.network(finding.shape, finding.views)

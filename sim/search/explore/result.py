@@ -46,7 +46,7 @@ from sim.settings.user_code.own import is_own
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
 
-NO_PROOF = "This is no proof: known forks of real protocols take 3 to 8 faults"
+NO_PROOF = "This is not a proof: known forks in real protocols require 3 to 8 faults"
 _SCHEDULES = {"strategy": pl.String, "validators": pl.Int64, "schedules": pl.Int64}
 _EVENTS = {"round": pl.Int64, "is_fault": pl.Boolean, "event": pl.String}
 _NAMES = {
@@ -61,8 +61,8 @@ _NAMES = {
 
 def model_text(model: FaultModel) -> str:
     """Return a fault model as a sentence."""
-    faults = "may be Byzantine" if model.byzantine else "may crash but do not lie"
-    timing = "messages may be lost or late until the network heals"
+    faults = "may be Byzantine" if model.byzantine else "may crash but are never Byzantine"
+    timing = "messages may be lost or delayed until the network heals"
     if model.delay_bound_ns is not None:
         timing = f"honest messages arrive within {DURATION.format(model.delay_bound_ns)}"
     if model.crash_percent:
@@ -190,16 +190,16 @@ class Explored(Answer):
         if self.counterexample is not None:
             return self.counterexample.headline()
         if not (self.schedules or self.request.is_finite):
-            return "nothing was tested: the search ended before its first schedule did"
+            return "nothing was tested: the search stopped before completing a schedule"
         if not self.request.is_finite:
-            warning = ", but two certificates for one view" * bool(self.rival_certificates)
+            warning = ", but one view had conflicting certificates" * bool(self.rival_certificates)
             return f"no counterexample in {plural(self.schedules, 'schedule')}{warning}"
         tried = ""
         if self.complete >= 0:
-            tried = f"no counterexample with up to {plural(self.complete, 'fault')} of basic kinds"
+            tried = f"no counterexample with up to {plural(self.complete, 'basic fault')}"
         if self.is_complete:
             return tried
-        why = ": memory ran short" if self.lanes[-1].lacked_memory else ""
+        why = ": out of memory" if self.lanes[-1].lacked_memory else ""
         unfinished = f"the search with {plural(self.complete + 1, 'fault')} did not finish{why}"
         return join(tried, unfinished, by="; ")
 
@@ -210,17 +210,17 @@ class Explored(Answer):
         if self.counterexample is None:
             return f"Searched for {took}{', until interrupted' if self.interrupted else ''}."
         played = plural(self.schedules, "schedule")
-        strategy = f'the strategy "{_NAMES[self.strategy]}"'
+        strategy = f'the "{_NAMES[self.strategy]}" strategy'
         finding = next(each.finding for each in self.lanes if each.finding)
         among = finding.first_network or finding.shape
-        text = f"Found among {among} by {strategy}, after {played} and {took}."
+        text = f"Found with {among} by {strategy}, after {played} and {took}."
         if str(among) != str(finding.shape):
-            text += f" It is shown among {finding.shape}."
+            text += f" The counterexample shown uses {finding.shape}."
         if finding.is_shortened and finding.simpler_shapes(self.request.sizes, self.model):
-            text += " A short search of simpler networks did not find it."
+            text += " A short search of simpler networks did not reproduce it."
         if self.shortening_cpu_s:
             spent = f"{self.shortening_cpu_s:,.1f} s of CPU time"
-            text += f" Shortening it took another {spent}, which the budget does not count."
+            text += f" Shrinking took another {spent}, outside the budget."
         return text
 
     def coverage(self) -> list[str]:
@@ -229,22 +229,21 @@ class Explored(Answer):
         lines += self._rivals()
         if attacked := sum(each.ongoing_attacks for each in self.lanes):
             lines.append(
-                f"In {plural(attacked, 'schedule')}, a Byzantine validator went on attacking after "
-                "the network had healed."
+                f"In {plural(attacked, 'schedule')}, a Byzantine validator kept attacking after "
+                "the network healed."
             )
         if self.model.crash_percent:
             crashed = plural(sum(each.with_crashes for each in self.lanes), "schedule")
             lines.append(f"In {crashed}, more than f validators were Byzantine or had crashed.")
             if not self.model.crashes_with_equivocation:
-                lines.append("Those with a Byzantine validator were checked only for safety.")
+                lines.append("Schedules with a Byzantine validator were checked only for safety.")
         if alarms := sum(each.false_alarms for each in self.lanes):
-            ended = "ended when the delays of messages varied"
-            lines.append(f"{plural(alarms, 'stall')} {ended}, and did not count as a finding.")
-        no_proof = f"{NO_PROOF}, and the search tried only a sample of such schedules."
+            lines.append(f"Ignored {plural(alarms, 'stall')} that ended when delays were varied.")
+        no_proof = f"{NO_PROOF}, and the search only sampled such schedules."
         if self.request.faults is not None:
             no_proof = (
-                f"{NO_PROOF}. Those faults are timed by the protocol's events, and often include "
-                "false view changes. To look for them, give a budget and no other option."
+                f"{NO_PROOF}. Those faults are timed to protocol events and often include forged "
+                "view changes. To search for them, set a budget and no other option."
             )
         lines += [self._exhaustive_text(), self._delays(), *self._leaders()]
         lines += self._branches() if self.schedules else ()
@@ -257,17 +256,16 @@ class Explored(Answer):
     def _rivals(self) -> Iterator[str]:
         for phase, count in self.rival_certificates.items():
             yield (
-                f"Warning: in {plural(count, 'schedule')}, two blocks of one view and height had "
-                f"enough votes for a certificate of {phase}. No fork followed from them."
+                f"Warning: in {plural(count, 'schedule')}, two blocks at the same view and height "
+                f"had enough votes for a {phase} certificate, although no fork followed."
             )
-            yield f"  If the protocol allows it, declare `exclusive = False` in the class {phase}."
+            yield f"  If the protocol allows it, declare `exclusive = False` in class {phase}."
 
     def _transactions(self) -> str:
         if not (loaded := sum(each.with_batches for each in self.lanes)):
-            return "There were no transactions"
+            return "No schedule had transactions"
         withheld = sum(each.withholding for each in self.lanes)
-        schedules = f"{plural(loaded, 'schedule')}, of which {withheld:,} withheld a batch"
-        return f"There were transactions in {schedules}"
+        return f"{plural(loaded, 'schedule')} had transactions ({withheld:,} with a withheld batch)"
 
     @cached_property
     def _network(self) -> SmallNetwork:
@@ -276,24 +274,24 @@ class Explored(Answer):
 
     def _delays(self) -> str:
         if not (slowed := sum(each.slowed for each in self.lanes)):
-            return "After the network had healed, every honest message took one round."
-        limit = "a third of the first timer"
+            return "After the network healed, every honest message took one round."
+        limit = "a third of the initial timeout"
         advice = ""
         if self.model.delay_bound_ns is not None:
             limit = "the declared bound"
         elif getattr(self._network.rules, "timers_grow", False):
-            limit = "5/3 of the first timer"
+            limit = "5/3 of the initial timeout"
         elif is_own(self.request.protocol["kind"]):
             advice = " To test longer delays, declare `timers_grow`."
-        late = f"honest messages were late in {plural(slowed, 'schedule')}"
-        return f"After the network had healed, {late}. They took no longer than {limit}.{advice}"
+        late = f"honest messages were delayed in {plural(slowed, 'schedule')}"
+        return f"After the network healed, {late}, by at most {limit}.{advice}"
 
     def _stakes(self) -> str:
         tried = sum((each.weighted for each in self.lanes), Counter[Weights]())
-        others = (f"{ratio_text(each)} in {plural(n, 'schedule')}" for each, n in tried.items())
-        text = f"{join('The stakes were equal', *others, by=', or ')}."
+        others = [f"{ratio_text(each)} in {plural(n, 'schedule')}" for each, n in tried.items()]
+        text = f"Stakes were equal{', except for ' * bool(others)}{', '.join(others)}."
         if tried and not self._network.needs_one_leader:
-            text += " Where that let more than f validators be faulty, only safety was checked."
+            text += " Where this allowed more than f faulty validators, only safety was checked."
         return text
 
     def _leaders(self) -> Iterator[str]:
@@ -301,15 +299,15 @@ class Explored(Answer):
         needed = self._network.honest_leaders
         if needed > 1 and self.model.byzantine and self.request.faults is None:
             yield (
-                f"A livelock counted only if it outlasted {needed} honest leaders in a row, which "
-                "leaders drawn at random give now and then."
+                f"A livelock counted only if it outlasted {needed} consecutive honest leaders, "
+                "which random leader election eventually provides."
             )
-            yield "  For leaders in strict rotation, search a subclass with `honest_leaders = 1`."
+            yield "  For round-robin leaders, search a subclass with `honest_leaders = 1`."
         if livelocks := sum((each.rotation_livelocks for each in self.lanes), Counter[int]()):
             yield (
-                "Warning: with leaders in strict rotation, a Byzantine validator among "
-                f"{id_list(sorted(livelocks))} kept the healed network from committing in "
-                f"{plural(livelocks.total(), 'schedule')}."
+                "Warning: with round-robin leaders, a Byzantine validator prevented commits after "
+                f"the network healed in {plural(livelocks.total(), 'schedule')} "
+                f"({id_list(sorted(livelocks))} validators)."
             )
 
     def _scope_of(self, strategy: str) -> str:
@@ -322,48 +320,48 @@ class Explored(Answer):
         complete = self.complete
         if not total or (strategy == EXHAUSTIVE and complete < 0):
             if strategy == EXHAUSTIVE and not can_copy(self._network):
-                return f"nothing: compiled validators cannot be copied; start with {SWITCH}=0"
+                return f"skipped: compiled validators cannot be copied; set {SWITCH}=0"
             if strategy in (NEAR_MISS, HELD) and not applies(strategy, self._network):
-                needs = "a chain" if strategy == HELD else "a protocol"
-                return f"nothing: it needs {needs} written as rules, without a synchrony bound"
-            return "nothing: it had no time"
+                needs = "a chain-based" if strategy == HELD else "a"
+                return f"skipped: requires {needs} `Rules` protocol without a synchrony bound"
+            return "skipped: budget exhausted"
         if strategy == EXHAUSTIVE and not complete:
-            some = f"{plural(total, 'schedule')}, but not all of those with one fault"
+            some = f"{plural(total, 'schedule')}, not covering every single-fault schedule"
             return f"{id_list(counts)} validators: {some}"
         if strategy == EXHAUSTIVE:
             views = plural(self.request.views or EXHAUSTIVE_VIEWS, "view")
             faults = f"up to {plural(complete, 'fault')} in {views}"
             work = f"{plural(self.values()['states'], 'state')}, {total:,} schedules completed"
-            return f"{id_list(counts)} validators: all schedules of {faults} ({work})"
+            return f"{id_list(counts)} validators: all schedules with {faults} ({work})"
         mean = sum(each.faults[strategy] for each in self.lanes) / total
-        text = f"{id_list(counts)} validators: {plural(total, 'schedule')} of {mean:.0f} faults"
+        text = f"{id_list(counts)} validators: {plural(total, 'schedule')} with {mean:.0f} faults"
         states = plural(sum(each.states for each in self.lanes), "state")
         return f"{text} on average" + (f", from {states}" if strategy == GUIDED else "")
 
     def _exhaustive_text(self) -> str:
         """Return a sentence on the number of faults up to which all schedules were tried."""
         if self.complete < 1 and not (self.request.is_finite and self.is_complete):
-            return "The search was not exhaustive, even for schedules of one fault."
+            return "The search was not exhaustive, even for single-fault schedules."
         views = plural(self.request.views or EXHAUSTIVE_VIEWS, "view")
         return (
             f"The search was exhaustive up to {plural(self.complete, 'fault')} in the first {views}"
-            f", among {self.request.sizes[0]} validators with equal stakes. "
-            f"That holds only for the basic kinds: {', '.join(fault_kinds(self._network))}. "
-            "A search with a budget samples others, such as extra messages and false fields."
+            f", for {self.request.sizes[0]} validators with equal stakes. "
+            f"This covers only the basic faults: {', '.join(fault_kinds(self._network))}. "
+            "A search with a budget also samples others, such as extra messages and forged fields."
         )
 
     def _branches(self) -> Iterator[str]:
         """Yield what never ran of the protocol's code, or why that is unknown."""
         if (gaps := self._gaps) is None:
             why = next(each.why_no_gaps for each in reversed(self.lanes) if each.gaps is None)
-            yield f"The search cannot tell which lines of this protocol ran, because {why}."
+            yield f"Code coverage is unavailable, because {why}."
             return
         total = Counter(each.what == LINE for each in self.sites)
         ran = total - Counter(each.what == LINE for each in gaps)
         statements = f"{ran[True]} of {plural(total[True], 'statement')}"
         branches = f"{ran[False]} of {total[False]} branches"
         heading = " Not tested:" if gaps else ""
-        yield f"Of the protocol's code, {statements} and {branches} ran.{heading}"
+        yield f"Code coverage: {statements} and {branches} ran.{heading}"
         # A condition in a statement that never ran needs no line of its own.
         dead = {(each.file, each.line) for each in gaps if each.what == LINE}
         missing = Counter(each._replace(what=LINE) for each in gaps if each.what != LINE)
@@ -379,14 +377,14 @@ class Explored(Answer):
 
     def _unwatched_lines(self) -> Iterator[str]:
         if self.unwatched:
-            yield "The search could not watch this code, or what only this code calls:"
+            yield "Coverage could not be measured for this code, or for code that only it calls:"
             yield from (f"  {each}" for each in self.unwatched)
 
     def _rules(self) -> Iterator[str]:
         if not self.rules or self.request.strategies == (EXHAUSTIVE,):
             return
         if not self.unfired:
-            yield f"All {self.rules} rules that send, commit or enter a view have fired."
+            yield f"All {self.rules} rules that send, commit or enter a view fired."
             return
         yield f"{len(self.unfired)} of {self.rules} rules never fired. Not tested:"
         yield from (f"  {site}" for site in self.unfired)
@@ -397,13 +395,11 @@ class Explored(Answer):
         files = []
         if self.saved is not None:
             (file, *pictures), outcome, no_picture = self.saved
-            files = [
-                f"creto-sim run {shlex.quote(str(file))} repeats it, with the verdict: {outcome}"
-            ]
-            files += [f"wrote {each}" for each in pictures] or [f"no picture: {no_picture}"]
+            files = [f"reproduce it: creto-sim run {shlex.quote(str(file))} (verdict: {outcome})"]
+            files += [f"wrote {each}" for each in pictures] or [f"no diagram: {no_picture}"]
         lines = [self.effort(), model_text(self.model)]
         if unused := ", ".join(self.request.unused):
-            lines.append(f"These settings of the scenario were not used: {unused}.")
+            lines.append(f"These scenario settings were ignored: {unused}.")
         lines += () if found else self.coverage()
         return Card(
             title=self.headline(),

@@ -239,7 +239,7 @@ class Explorer:
     def _is_real(self, schedule: Schedule, broke: str) -> bool:
         if self._symmetry and broke != BREACH and not self.network.play(schedule)[0]:
             raise AuthorError(
-                "these rules depend on who signed a quorum: remove `symmetric = True`"
+                "this protocol depends on which validators form a quorum: remove `symmetric = True`"
             )
         return is_real(self.network, schedule, broke)
 

@@ -66,7 +66,7 @@ def draw_around(parts: Mapping[str, Any] | None, seed: int, number: int) -> Sett
         if scenario is not None:
             break
         if attempt == _ATTEMPTS:
-            raise ValueError(f"no random scenario is valid: {findings[0][1]}")
+            raise ValueError(f"cannot generate a valid random scenario: {findings[0][1]}")
     return drawn
 
 

@@ -176,10 +176,10 @@ class Fuzzed(Answer):
         lines = [(f"scenario {each.number}", each.summary()) for each in self.failures]
         if tally.below:
             bounds = self.interval_ppm if tally.failed_below else (self.bound_ppm,)
-            shares = " to ".join(f"{ppm / 10_000:.3g} %" for ppm in bounds)
+            shares = " to ".join(dict.fromkeys(f"{ppm / 10_000:.3g} %" for ppm in bounds))
             text = (
-                f"{tally.failed_below:,} of {tally.below:,} violated an invariant. Of all such "
-                f"scenarios, {'' if tally.failed_below else 'less than '}{shares} do so "
+                f"{tally.failed_below:,} of {tally.below:,} violated an invariant. The violation "
+                f"rate for such scenarios is {'' if tally.failed_below else 'below '}{shares} "
                 "(95 % confidence, exact binomial)."
             )
             lines.append((_WITHIN, text))
@@ -199,7 +199,7 @@ class Fuzzed(Answer):
         if self.shortfall and self.asked:
             scenarios = f"only {tally.runs:,} of {plural(self.asked, 'scenario')}"
         return Card(
-            title=f"fuzz, {scenarios} of seed {self.seed}",
+            title=f"fuzz, {scenarios} with seed {self.seed}",
             verdict={MET: "met", FAILED: "violated"}.get(self.exit_code, "inconclusive"),
             warnings=warnings,
             lines=lines,
@@ -309,7 +309,7 @@ class _Campaign:
         what = (
             f"shrinking {task.monitor}"
             if isinstance(task, Failure)
-            else f"batch from scenario {task.first}"
+            else f"batch starting at scenario {task.first}"
         )
         self.errors.append(f"{what}: {reason}")
 
@@ -345,8 +345,8 @@ class _Campaign:
     def run(self, means: Work) -> bool:
         """Run the campaign until it has ended or its budget is spent; return True after Ctrl-C."""
         self.file.read(self.restore)
-        earlier = f", after {self.tally.runs:,} that have run before" if self.tally.runs else ""
-        self.say(f"running scenarios of seed {self.seed}{earlier}")
+        earlier = f" (resuming after {self.tally.runs:,})" if self.tally.runs else ""
+        self.say(f"running scenarios with seed {self.seed}{earlier}")
         batches = sys.maxsize if self.runs is None else ceil(self.runs / self.batch)
         slots = means.slots(batches, warm=get_ready if self.parts is None else warm_up)
         self.begun_s = time.monotonic()
@@ -396,7 +396,7 @@ def work(task: Task) -> Result:
 def _too_small(asked: dict[str, Any]) -> list[Problem]:
     """Return the problems of those arguments of `fuzz` that are below their least value."""
     return [
-        (name, f"must be {least} or more")
+        (name, f"must be at least {least}")
         for name, least in (("runs", 1), ("seed", 0), ("first", 0), ("most_failures", 1))
         if asked[name] is not None and asked[name] < least
     ]
@@ -443,12 +443,12 @@ def fuzz(
     asked["most_failures"] = most_failures
     wrong = _too_small(asked)
     if (budget := budget_of(budget, minutes)) is None and runs is None:
-        wrong.append(("runs", "or a budget is needed, such as 1000 runs or '5 min'"))
+        wrong.append(("runs", "or a budget is required, such as 1000 runs or '5 min'"))
     means = Work(workers, progress, budget, wrong, counts_cpu=True)
     began_s = time.monotonic()
     parts = None if protocol is None else parts_of(protocol)
     if parts and parts["protocol"]["kind"] == "program":
-        raise Unworkable("fuzz cannot read a program's messages: use `explore` with a budget")
+        raise Unworkable("fuzz does not support external programs: use `explore` with a budget")
     scenarios = [] if protocol is None else [scenario_of(protocol)]
     protocol_name = short_name(parts["protocol"]) if parts else "creto"
     name = f"{protocol_name}-{digest_of(*scenarios, asked)[:8]}"

@@ -146,10 +146,10 @@ class Shrunk(Answer):
     def card(self) -> Card:
         """Return the size of the smallest scenario, and its file or else its text."""
         small = self.smallest
-        late = f"The time ran out after {self.cpu_s:,.1f} s of CPU time. Shrink the result again."
+        late = f"Budget exhausted after {self.cpu_s:,.1f} s of CPU time. Shrink the result again."
         return Card(
-            title=f"{small.monitor} still fails in a scenario of {plural(small.lines, 'line')}, "
-            f"after {plural(small.probes, 'run')} of shrinking",
+            title=f"shrunk to {plural(small.lines, 'line')} in {plural(small.probes, 'run')}; "
+            f"{small.monitor} still fails",
             warnings=[] if self.is_complete else [("unfinished", late)],
             footer=str(small.path or scenario_text(small.plain)),
         )
@@ -204,9 +204,9 @@ def failure_of(scenario: Scenario, monitor: str | None = None) -> Failure:
     plain: dict[str, Any] = to_plain(scenario)
     found = probe(plain)
     if not found.breaches:
-        raise Unworkable(f"{scenario.name}: no invariant breaks, so there is nothing to shrink")
+        raise Unworkable(f"{scenario.name}: nothing to shrink, since no invariant is violated")
     if monitor is not None and monitor not in found.monitors:
-        raise Unworkable(f"{monitor} holds; the monitors that fail are {', '.join(found.monitors)}")
+        raise Unworkable(f"{monitor} holds; the failing monitors are {', '.join(found.monitors)}")
     return Failure(0, monitor or found.monitors[0], found.breaches, without_defaults(plain))
 
 

@@ -77,11 +77,11 @@ class BindingTrial:
             short = self.bench.test_briefly(fuller, "rehearsal", title, steady)
             failed = short.evidence if short else self._rehearse(fuller, title)
             if not failed.missed:
-                why = f"a rehearsal with {more:,} agents still held"
+                why = f"a rehearsal with {more:,} agents still passed"
                 return BindingTest(agents=more, why=why, has_held=True)
             upgrades = self._test_upgrades(fuller, failed)
         except Unworkable as error:
-            return BindingTest(why=f"{more:,} agents could not be tried: {error}")
+            return BindingTest(why=f"could not test {more:,} agents: {error}")
         why = f"a rehearsal with {more:,} agents failed for another reason: {failed.reason}"
         return BindingTest(
             agents=more, reliefs=upgrades, why="" if upgrades else why, has_held=False
@@ -100,8 +100,8 @@ class BindingTrial:
     def _why_not(self) -> str:
         limit, _ = binding(self.option)
         if limit.used < WORTH_EXTRAPOLATING:
-            return "no resource is busy enough to tell which one fills first"
-        return "" if limit.station else "this limit is calculated, and runs do not apply it"
+            return "utilisation is too low to identify the bottleneck"
+        return "" if limit.station else "this limit is calculated rather than simulated"
 
     def _more_agents(self) -> int:
         limit, _ = binding(self.option)
@@ -134,7 +134,7 @@ class BindingTrial:
             title = f"{self._more_agents():,} agents, {doubled.setting} doubled"
             tests.append(self._rehearse(doubled.scenario, title))
             missed = tests[-1].missed
-            effect = f"does not suffice ({missed[0]})" if missed else "makes it hold"
+            effect = f"is not enough ({missed[0]})" if missed else "makes it pass"
             first, *others = (limit.resource for limit in full)
             return UpgradeTest(first, doubled.step, effect, not missed, tuple(others))
 

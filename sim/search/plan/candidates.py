@@ -113,12 +113,12 @@ class Catalogue:
         for name, own in volumes(scenario).items():
             most = provider_limit(name, "volumes")
             if why := volume_shortage(own, most, f"a machine of {name}"):
-                why += "; shorten `validators.disk.retention`, or set its `payload: false`"
+                why += "; shorten `validators.disk.retention`, or set `payload: false` on that disk"
                 return rejection("arithmetic", why, obstacles.RETENTION)
         if why := _lacking_memory(offers(scenario, self.prices)):
             return rejection("arithmetic", why, obstacles.STORE)
         if halt := tolerance.worst_halt(scenario, self.bench.survive, only_if_expected=True):
-            why = f"with {halt.place} lost, {halt.reason}"
+            why = f"with {halt.place} down, {halt.reason}"
             return rejection("pilot" if halt.is_confirmed else "arithmetic", why, halt.setting)
         return None
 
@@ -243,7 +243,7 @@ class Catalogue:
         if slow and design.consensus.dissemination.kind == "star":
             self._floors[shape._replace(coded=True)] = min(slow) - self._machines_usd[shape[0]]
         if all(each.shortage for each in made):
-            why = f"no machine type is large enough: {made[-1].shortage}"
+            why = f"no instance type is large enough: {made[-1].shortage}"
             self.rejected.append(shape.rejection("arithmetic", why, made[-1].obstacle))
 
     def _measure(self, scenario: Scenario, shape: Shape) -> list[TestedPoint]:
@@ -299,4 +299,4 @@ class Catalogue:
 def _lacking_memory(types: Mapping[str, Sized]) -> str:
     """Name the providers that have no machine type on offer, or return ""."""
     lacking = [name for name, offered in types.items() if not offered]
-    return f"no machine type of {' or '.join(lacking)} has enough memory" if lacking else ""
+    return f"no {' or '.join(lacking)} instance type has enough memory" if lacking else ""

@@ -25,18 +25,18 @@ from sim.search.plan.variants import (
 from sim.world.cloud.machines import GIB
 
 _FEATURES = {
-    "agents.transaction_relays": "transactions are sent once per region and relayed inside it",
-    "agents.transaction_relays.per": "transactions enter each zone only once",
-    "agents.edge_gateways": "machines that are not validators hold the agents' connections",
-    "agents.failover": "agents move to another gateway when theirs is down",
-    "agents.failover.regions": "all agents fail over only to government regions",
-    "agents.directory.replicas": "the directory has replicas in other regions",
-    "agents.admission.rate": "gateways admit more requests per second",
-    **{f"agents.{name}.servers": "gateways use more cores" for name in STAGES.values()},
-    "consensus.dissemination.kind": "blocks travel as erasure-coded chunks",
-    "consensus.timer_base": "views time out sooner, so that a lost leader costs less",
-    "consensus.max_block_transactions": "blocks hold more transactions",
-    "consensus.max_block_refs": "blocks hold more transactions",
+    "agents.transaction_relays": "per-region transaction relays",
+    "agents.transaction_relays.per": "per-zone transaction relays",
+    "agents.edge_gateways": "edge gateways for agent connections",
+    "agents.failover": "gateway failover for agents",
+    "agents.failover.regions": "failover restricted to government regions",
+    "agents.directory.replicas": "cross-region directory replicas",
+    "agents.admission.rate": "a higher gateway rate limit",
+    **{f"agents.{name}.servers": "more gateway cores" for name in STAGES.values()},
+    "consensus.dissemination.kind": "erasure-coded block dissemination",
+    "consensus.timer_base": "a shorter view timeout, to skip failed leaders sooner",
+    "consensus.max_block_transactions": "larger blocks",
+    "consensus.max_block_refs": "larger blocks",
 }
 """The changed settings that need more than renting machines, in words."""
 _NOTABLE_PPM = 5_000
@@ -58,22 +58,22 @@ def cautions(scenario: Scenario, request: PlanRequest, plan: DemandPlan) -> Iter
         yield _of_pauses(made, losses, share)
         yield from _of_agents(made, losses)
     else:
-        yield "The plan does not provide for the loss of a zone, region or provider."
+        yield "The plan does not cover a zone, region or provider outage."
     if spiked_kinds(scenario) and not plan.holds_spikes:
         yield (
-            "An earlier release made this plan. It billed the spikes as if every run's length had "
-            "them, and may have left them out of the utilisations. Make it again."
+            "This plan is from an earlier release, which priced spikes as if they recurred in "
+            "every run-length interval and may have omitted them from utilisations. Regenerate it."
         )
     yield from too_late(made)
     yield from _unchecked_needs(made, best)
     if (larger := volume_gib(made)) > (billed := disk_bytes(usual, fleet(usual)) // GIB):
         yield (
-            f"The price has {billed:,} GiB for each validator's history. If the headroom is used "
-            f"for good, that must grow to {larger:,} GiB."
+            f"The cost includes {billed:,} GiB of history per validator. Using the headroom "
+            f"permanently would require {larger:,} GiB."
         )
     changed = {key for key, _, after in plan.changes if after != "none"}
     if needed := dict.fromkeys(text for key, text in _FEATURES.items() if key in changed):
-        yield f"The plan relies on what the scenario does not have: {'; '.join(needed)}."
+        yield f"The plan requires these additions to the scenario: {'; '.join(needed)}."
 
 
 def too_late(made: Scenario) -> Iterator[str]:
@@ -81,9 +81,8 @@ def too_late(made: Scenario) -> Iterator[str]:
     last = max(last_measurable_second(made), settled_second(made))
     if late := [name for name, second in lasting_starts(made).items() if second > last]:
         yield (
-            f"The plan cannot tell whether the deployment carries its load under "
-            f"{' and '.join(late)}, because less than {LEAST_MEASURED_S} s of the run are left by "
-            "then. Raise `duration`."
+            f"The load under {' and '.join(late)} could not be measured, because less than "
+            f"{LEAST_MEASURED_S} s of the run remain by then. Raise `duration`."
         )
 
 
@@ -92,23 +91,22 @@ def _of_pauses(made: Scenario, losses: list[TestedLoad], share: float) -> str:
     longest = time_text(max(test.metrics.get("longest_commit_gap_ns", 0) for test in losses), 2)
     if not made.consensus.leader_reputation:
         return (
-            f"Lost leaders keep their turns, which paused the chain for up to {longest}. Over a "
-            "long outage, chance will bring longer pauses; `consensus.leader_reputation` makes "
-            "them rare."
+            f"Failed leaders keep their turns, which stalled the chain for up to {longest}. A long "
+            "outage will cause longer stalls; `consensus.leader_reputation` makes them rare."
         )
-    text = f"A loss paused the chain for up to {longest}."
+    text = f"An outage stalled the chain for up to {longest}."
     if turns := pauses.suspended_turns(made):
         text += (
-            f" Each lost validator pauses it when its turn comes, and again after about {turns:,} "
-            "of its turns. The measured latencies may lack those later pauses."
+            f" Each failed validator causes a stall on its first turn as leader, and again about "
+            f"{turns:,} of its turns later. The measured latencies may omit these later stalls."
         )
-    text += " The length of a pause is a matter of chance"
+    text += " Stall length is random"
     if (bound_ns := pauses.bound_ns(made)) is None:
-        return f"{text}, and now and then it is longer."
+        return f"{text}, so longer stalls will occasionally occur."
     odds = _odds(pauses.per_loss(made, share, usual_view_s(made)))
-    text += f": by calculation, {odds} losses exceed the allowed {time_text(bound_ns)}."
+    text += f": we estimate that {odds} outages exceed the {time_text(bound_ns)} limit."
     if (per_hour := pauses.per_hour(made, share, usual_view_s(made))) > pauses.TOLERATED_PER_HOUR:
-        text += f" A long outage exceeds it about {_one_digit(per_hour):g} times per hour."
+        text += f" A long outage exceeds the limit about {_one_digit(per_hour):g} times per hour."
     return text
 
 
@@ -118,7 +116,7 @@ def _odds(probability: float) -> str:
     return (
         f"about 1 in {_one_digit(1 / probability):,.0f}"
         if probability > 1e-3
-        else "under 1 in 1,000"
+        else "fewer than 1 in 1,000"
     )
 
 
@@ -128,17 +126,17 @@ def _one_digit(value: float) -> float:
 
 def _of_agents(made: Scenario, losses: list[TestedLoad]) -> Iterator[str]:
     """Say how the agents fared in the runs with a loss, once the disturbance was over."""
-    yield "The load was tested with a place down. `creto-sim recovery` also cuts places off."
+    yield "Outages were tested as crashes. Use `creto-sim recovery` to test partitions too."
     failed_ppm = max(test.metrics.get("failed_afterwards_ppm", 0) for test in losses)
     if failed_ppm >= _NOTABLE_PPM:
         yield (
-            f"After a loss, up to {failed_ppm / 1e4:.1f} % of the requests kept failing. The plan "
-            "allows for that where their receivers were offline in the lost place."
+            f"After an outage, up to {failed_ppm / 1e4:.1f} % of requests kept failing. The plan "
+            "accepts failures whose recipients are offline because of the outage."
         )
     if _may_leave_government(made):
         yield (
-            "After a loss, agents of government regions may be served by commercial ones. "
-            "`--keep-government` rules that out."
+            "After an outage, agents in government regions may fail over to commercial regions. "
+            "Use `--keep-government` to prevent this."
         )
 
 
@@ -162,12 +160,12 @@ def _unchecked_needs(made: Scenario, best: Option) -> Iterator[str]:
     """Name the needs that grow with the agents, and that the plan has not checked."""
     if not best.cost.history:
         yield (
-            "An earlier release made this plan, without the providers' limits on connections, "
-            "disks and tunnels, and billed less than `export` builds. Make it again."
+            "This plan is from an earlier release, which ignored provider limits on connections, "
+            "disks and tunnels, and priced less than `export` deploys. Regenerate it."
         )
     connected = max(test.metrics.get("connections", 0) for test in best.evidence)
     if connected >= _MANY_CONNECTIONS and not made.validators.max_connections:
         yield (
-            f"With the headroom, the busiest machine serves {float(f'{connected:.2g}'):,.0f} "
-            "agents at once. Only Azure documents a limit for that, so test it on a real machine."
+            f"With headroom, the busiest machine serves {float(f'{connected:.2g}'):,.0f} agents "
+            "at once. Only Azure documents a connection limit, so test this on a real machine."
         )

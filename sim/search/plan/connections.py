@@ -65,7 +65,7 @@ class ConnectionNeeds:
                 count += 1
                 edges[region] = count
             if not candidate.shortage and self._lacks(own, region, count):
-                shortage = f"the machines in {region} hold too few connections"
+                shortage = f"the machines in {region} support too few connections"
                 candidate = replace(candidate, shortage=shortage, obstacle=EDGES)
             held[region] = self._connection_count(own, region, count)
         deployment = replace(own, edges=tuple(edges.items()))

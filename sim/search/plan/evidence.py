@@ -190,4 +190,4 @@ def _bounds_pause(check: Check) -> bool:
 
 def overload_text(limit: Limit) -> str:
     """Describe a resource that has no room left."""
-    return f"{limit.resource} in {place_text(limit.region)}: {limit.used * 100:.0f} % in use"
+    return f"{limit.resource} in {place_text(limit.region)}: {limit.used * 100:.0f} % utilisation"

@@ -46,7 +46,8 @@ def plan_page(title: str, demands: Mapping[str, Wording], by_demand: TextTable) 
         top = max([best.cost.usd, *(high for _, _, high in rows)])
         values["expected"] = best.cost.usd / top, rough(best.cost.usd)
         values["ranges"] = [
-            (range_label(k), a / top, b / top, f"{rough(a)} to {rough(b)}") for k, a, b in rows
+            (range_label(k), a / top, b / top, " to ".join(dict.fromkeys(map(rough, (a, b)))))
+            for k, a, b in rows
         ]
     return render_template("plan.html.j2", values)
 
@@ -55,22 +56,21 @@ def _tiles(wording: Wording, best: Option) -> list[tuple[str, str, str]]:
     request = wording.request
     each = best.cost.per_million_transactions_usd
     down, _ = tolerance.fault_tolerance(wording.scenario, best.deployment.validators)
-    survives = "no outage" if request.survive == "none" else f"a lost {request.survive}"
+    survives = "no outage" if request.survive == "none" else f"a {request.survive} outage"
     live = f"stays live with {down} of {best.deployment.validators} validators down"
     carried = f"tested with {wording.design_agents:,} agents"
     per_million = f"{dollars(each)} per million transactions" if each else ""
     spread = wording.price_range()
     (limit, _) = binding(best)
-    first = (
-        f"{limit.resource}, with the headroom; {'' if confirmed_upgrade(best) else 'not '}confirmed"
-    )
+    is_confirmed = confirmed_upgrade(best) is not None
+    first = f"{limit.resource}, at demand plus headroom; {'' if is_confirmed else 'not '}confirmed"
     usd = best.cost.usd_per_further_day
-    further = f"each further day adds {rough(usd)} per month, plus backups" if usd else ""
+    further = f"each extra day adds {rough(usd)} per month, plus backups" if usd else ""
     kept = retention_span(best.cost.history)
     return [
         ("per month", money(best.cost), join(spread and f"range {spread}", per_million, by="; ")),
-        ("history kept", kept or "not stated", further),
-        ("first limit", f"{limit.used * 100:.0f} % in use", first),
+        ("retention", kept or "not specified", further),
+        ("bottleneck", f"{limit.used * 100:.0f} % utilisation", first),
         ("machines", f"{sum(best.fleet.values()):,}", fleet_text(best)),
         ("headroom", f"≥ {request.headroom_ppm / 1e4:g} %", carried),
         ("planned for", survives, live if down else "may halt if any validator is down"),

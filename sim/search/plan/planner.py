@@ -35,12 +35,12 @@ def check_plannable(scenario: Scenario, request: PlanRequest, prices: Prices, wo
         if shortage is not None and not work.is_on_cluster:
             raise Unworkable(shortage)
         if untested := untested_warnings(design):
-            raise Unworkable(f"no run would test what is expected: {'; '.join(untested)}")
+            raise Unworkable(f"the runs would not test the expectations: {'; '.join(untested)}")
     if lacking := [name for name, types in offers(scenario, prices).items() if not types]:
         raise Unworkable(
-            f"no machine type with at least two cores, enough memory and a known bandwidth has a "
-            f"price in every region of `{'` and `'.join(lacking)}`: add types with "
-            "`validators.machine_types`, and their prices with a price table"
+            f"no instance type with at least two cores, enough memory and a known bandwidth is "
+            f"priced in every region of `{'` and `'.join(lacking)}`: add types under "
+            "`validators.machine_types`, and supply their prices in a price table"
         )
 
 

@@ -26,12 +26,12 @@ TOGETHER = "all together"
 USUAL_RANGES = {PRICES: "75%..125%"}
 """How far the prices without a source may be off (assumption)."""
 _LABELS = {
-    PRICES: "prices without a source",
-    "agents.workload.messages.arrivals.rate": "messages per agent",
-    "agents.workload.messages.size": "size of a message",
-    "agents.workload.transactions.arrivals.rate": "transactions per agent",
-    "agents.workload.transactions.size": "size of a transaction",
-    "validators.disk.retention": "history kept",
+    PRICES: "unsourced prices",
+    "agents.workload.messages.arrivals.rate": "message rate per agent",
+    "agents.workload.messages.size": "message size",
+    "agents.workload.transactions.arrivals.rate": "transaction rate per agent",
+    "agents.workload.transactions.size": "transaction size",
+    "validators.disk.retention": "retention period",
 }
 """The keys that can have a range, with their names for people."""
 
@@ -48,7 +48,7 @@ def range_errors(scenario: Scenario, ranges: Mapping[str, str]) -> Iterator[str]
             yield f"range of {key}: expected KEY=LOW..HIGH, such as {PRICES}=75%..125%"
         elif key == PRICES:
             if not all(re.fullmatch(r"\d{1,4}(\.\d+)? ?%", end.strip()) for end in ends):
-                yield f"range of {key}: expected two shares of the prices, such as 75%..125%"
+                yield f"range of {key}: expected two percentages, such as 75%..125%"
         elif key not in _LABELS:
             yield f"range of {key}: expected one of {', '.join(_LABELS)}"
         else:

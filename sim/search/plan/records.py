@@ -139,7 +139,7 @@ class TestedLoad:
     @property
     def outcome(self) -> str:
         """The words for a test that has not held."""
-        return "is undecided" if self.is_undecided else "fails"
+        return "is inconclusive" if self.is_undecided else "fails"
 
     @property
     def blames_leaders(self) -> bool:
@@ -154,11 +154,8 @@ class TestedLoad:
     @property
     def reason(self) -> str:
         """The first reason for which the deployment failed, or "" if it held."""
-        return (
-            f"{f'with {self.lost} lost, ' if self.lost else ''}{self.missed[0]}"
-            if self.missed
-            else ""
-        )
+        outage = f"with {self.lost} down, " if self.lost else ""
+        return f"{outage}{self.missed[0]}" if self.missed else ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -56,30 +56,28 @@ def request_of(
                 f"{name} demand {value}: expected 2 to 100M agents, such as 3000000 or 3M"
             )
     if list(counts.values()) != sorted(set(counts.values())):
-        errors.append("low, expected and high demand must rise in this order")
+        errors.append("low, expected and high demand must be strictly increasing")
     headroom_ppm = _headroom_ppm(headroom)
     if headroom_ppm is None:
-        errors.append(
-            f"headroom {headroom}: expected 0 % to 1000 %, with the per cent sign, such as 50%"
-        )
+        errors.append(f"headroom {headroom}: expected a percentage from 0% to 1000%, such as 50%")
     outage = next((name for name in get_args(Survive) if name == survive.lower()), None)
     if outage is None:
-        errors.append(f"cannot survive {survive!r}: choose one of {', '.join(get_args(Survive))}")
+        errors.append(f"unknown outage {survive!r}: choose one of {', '.join(get_args(Survive))}")
     if not 1 <= replicates <= 100:
-        errors.append("replicates must be from 1 to 100")
+        errors.append("replicates must be between 1 and 100")
     if keep_validators and min_validators is not None:
-        errors.append("either keep the number of validators or give a minimum, not both")
+        errors.append("either keep the validator count or set a minimum, not both")
     sizes = _sizes(scenario, keep_validators, min_validators or 0)
     if not sizes:
         limit = why_fixed(scenario) or f"the limit is {MAX_VALIDATORS:,}"
-        errors.append(f"cannot have {min_validators} validators: {limit}")
+        errors.append(f"cannot plan for {min_validators} validators: {limit}")
     if sizes and (min_per_region > 1 or keep_government):
         sizes = _fit_sizes(scenario, sizes, min_per_region, errors, keep_government=keep_government)
     ranges = USUAL_RANGES | dict(ranges or {})
     errors += range_errors(scenario, ranges)
     errors += _recovery_errors(scenario, recover_from)
     if runners_up and recover_from:
-        errors.append("a plan that must recover has no runners-up: ask for one or the other")
+        errors.append("runners-up cannot be combined with a recovery test: choose one")
     if errors or headroom_ppm is None or outage is None:
         raise Unworkable("; ".join(errors))
     return PlanRequest(
@@ -112,8 +110,8 @@ def _recovery_errors(scenario: Scenario, recover_from: str | None) -> list[str]:
 
 def _unsuitable(scenario: Scenario) -> list[str]:
     found = {
-        "a plan is made for a number of agents, and the scenario has none": scenario.agents is None,
-        "a plan varies the settings itself: remove `sweep` and `until`": bool(
+        "a plan requires `agents` in the scenario": scenario.agents is None,
+        "a plan chooses the runs itself: remove `sweep` and `until`": bool(
             scenario.sweep or scenario.until
         ),
         "a plan chooses the machines: remove the hardware from `validators.file`": has_own_hardware(
@@ -161,7 +159,7 @@ def _fit_sizes(
         homes = sorted(government_regions() & set(scenario.agents.placement.regions))
         wanted |= dict.fromkeys(homes, max(2, least))
         if len(homes) < 2:
-            errors.append("to keep agents in government regions, they must be in two of these")
+            errors.append("keeping agents in government regions requires agents in at least two")
 
     def lacking(count: int) -> list[str]:
         placed = placed_regions(with_validator_count(scenario, count).validators)
@@ -169,7 +167,7 @@ def _fit_sizes(
 
     fewest = next((n for n in range(sizes[0], sizes[-1] + 1) if not lacking(n)), None)
     if fewest is None:
-        errors.append(f"{sizes[-1]} validators do not give {' and '.join(lacking(sizes[-1]))}")
+        errors.append(f"{sizes[-1]} validators are too few for {' and '.join(lacking(sizes[-1]))}")
         return ()
     return fewest, *(size for size in sizes if size > fewest and not lacking(size))
 

@@ -123,7 +123,7 @@ class Plan(Answer):
                 count = str(best.deployment.validators)
                 cells = (fleet_text(best), first, f"{plan.agents:,}", count, money(best.cost))
             rows.append((name, *cells))
-        heads = ("demand", "machines", "first limit", "agents", "validators", "per month")
+        heads = ("demand", "machines", "bottleneck", "agents", "validators", "per month")
         return TextTable(heads, rows, 3)
 
     def frames(self) -> dict[str, pl.DataFrame]:
@@ -231,9 +231,9 @@ def open_plan(path: str | Path) -> Plan:
 
     where = user_path(path)
     if not is_plan(where):
-        raise RunError(f"{where}: this is not the folder of a plan")
+        raise RunError(f"{where}: not a plan directory")
     if not (where / ANSWER).exists():
-        raise RunError(f"{where}: this plan has not finished; repeat its command to continue it")
+        raise RunError(f"{where}: this plan has not finished; repeat its command to resume it")
     try:
         stored = json.loads((where / ANSWER).read_bytes())
         request = TypeAdapter(PlanRequest).validate_json((where / REQUEST).read_bytes())
@@ -241,5 +241,5 @@ def open_plan(path: str | Path) -> Plan:
         scenario = load_scenario(where / "scenario.yaml", run_code=False)
     except (OSError, KeyError, TypeError, ValueError) as error:
         why = str(error).partition("\n")[0]
-        raise RunError(f"{where}: a file of this plan is missing or damaged: {why}") from error
+        raise RunError(f"{where}: a plan file is missing or corrupt: {why}") from error
     return Plan(where, scenario, request, {each.name: each for each in demands})

@@ -94,7 +94,7 @@ class PlanBench:
         found: list[TestedPoint] = []
         peaks = at_peaks(scenario)
         for number, peak in enumerate(peaks, 1):
-            title = f"{label}, busiest time {number} of {len(peaks)}" if peaks[1:] else label
+            title = f"{label}, peak {number} of {len(peaks)}" if peaks[1:] else label
             tests = self._test(peak, stage, title, places)
             found = list(map(_merge_evidence, found, tests)) if found else tests
             if any(each.evidence.missed for each in tests):
@@ -147,7 +147,7 @@ class PlanBench:
         sized = _for_stage(scenario, stage)
         asked = _study(sized, stage, self.survive, places, label)
         lost = ", ".join(places) if len(places) < 3 else f"each of {len(places)} {self.survive}s"
-        title = f"{stage}, {label}" + (f", {lost} lost" if places else "")
+        title = f"{stage}, {label}" + (f", {lost} down" if places else "")
         run = self.run(asked, title)
         found = list[TestedPoint]()
         for point, place in zip(asked.points(), places or [""], strict=True):
@@ -158,9 +158,9 @@ class PlanBench:
         failed = next((each.evidence for each in found if each.evidence.missed), None)
         why = failed and (failed.reason if len(places) > 1 else failed.missed[0])
         damage = next(
-            (f", but once misses {d}" for each in found for d in each.evidence.damage), ""
+            (f", but transiently misses {d}" for each in found for d in each.evidence.damage), ""
         )
-        self.work.say(f"{title}: {f'{failed.outcome}: {why}' if failed else f'holds{damage}'}")
+        self.work.say(f"{title}: {f'{failed.outcome}: {why}' if failed else f'passes{damage}'}")
         return found
 
     def _cleared_up(
@@ -183,7 +183,7 @@ class PlanBench:
         run = self.work.study(scenario, _RUNS)
         if run.state != "complete":
             why = run.manifest.get("error", f"the run is {run.state}")
-            raise RunError(f"{title}: {why}; repeat the command to continue the plan")
+            raise RunError(f"{title}: {why}; repeat the command to resume the plan")
         return run
 
     def _judge_point(

@@ -173,18 +173,18 @@ class _PlanSearch:
             self.bench.expect(self._rehearsal_studies(found))
             if not self._rehearse(found):
                 continue
-            self._report(found, "has held in a rehearsal")
+            self._report(found, "passed a rehearsal")
             # Arithmetic may be too careful, so try the next cheaper machine until one fails.
             while (smaller := self._smaller(found)) is not None:
                 if not self._rehearse(smaller, is_doubtful=True):
                     break
                 found = smaller
                 self.bench.expect(self._rehearsal_studies(found))
-                self._report(found, "has held in a rehearsal")
+                self._report(found, "passed a rehearsal")
             if self._lose_each_place(found) and self._confirm(found):
-                self._report(found, "has held in full runs")
+                self._report(found, "passed full runs")
                 return self.options[found.deployment]
-            self.bench.work.so_far(f"none, since {label(found.deployment)} has failed")
+            self.bench.work.so_far(f"none, because {label(found.deployment)} failed")
         return None
 
     def _report(self, found: Candidate, standing: str) -> None:
@@ -192,7 +192,7 @@ class _PlanSearch:
         agents = agents_of(self.usual).count
         usd = money(self.options[found.deployment].cost)
         what = f"{label(found.deployment)}, for {agents:,} agents at {usd} per month"
-        self.bench.work.so_far(f"{what}; it {standing}")
+        self.bench.work.so_far(f"{what} ({standing})")
 
     def as_stated(self) -> Option | None:
         """Return the scenario's own deployment if it passes all tests. This is the last resort."""
@@ -452,7 +452,7 @@ class _PlanSearch:
             if not self._record(found, [test.evidence]):
                 return False
         usual = self._for_the_bill(deployment)
-        billed = bill(self.bench.run(usual, "a run at the demand, for the bill"), self.prices)
+        billed = bill(self.bench.run(usual, "cost run, without headroom"), self.prices)
         # That run has neither the peak nor the headroom, which the tunnels must carry.
         usage = replace(billed.usage, peak_factor=peak_factor(self.design, self.usual))
         billed = replace(price_usage(usual, usage, self.prices), warnings=billed.warnings)

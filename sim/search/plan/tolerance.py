@@ -104,8 +104,8 @@ def _halt_with_another_deal(scenario: Scenario, survive: Survive) -> HaltingLoss
     if share * PPM <= liveness_limit_ppm(level, scenario.quorum.levels_ppm):
         return None
     reason = (
-        f"the chain may halt: another seed can deal that place {share * 100:.0f} % of the voting "
-        f"weight, too much for a quorum of {quorum_text(scenario, level)} ({UNCONFIRMED})"
+        f"the chain may halt: another seed can place {share * 100:.0f} % of the voting weight "
+        f"there, which is too much for a {quorum_text(scenario, level)} quorum ({UNCONFIRMED})"
     )
     return HaltingLoss(place, reason, obstacles.STAKE, is_confirmed=False)
 
@@ -134,12 +134,12 @@ def quorum_caveat(scenario: Scenario, share: float) -> str:
     start = f"The quorum is adaptive: {cause} raise it to {quorum_text(scenario, top)}."
     if room < 0:
         return (
-            f"{start} If the heaviest place, with up to {share * 100:.0f} % of the voting weight, "
-            "is lost while the quorum is that high, the chain halts until it returns."
+            f"{start} The largest failure domain has up to {share * 100:.0f} % of the voting "
+            "weight. If it fails while the quorum is that high, the chain stalls until it recovers."
         )
     return (
-        f"{start} With the heaviest place lost, the chain may halt if a further "
-        f"{room * 100:.0f} % of the voting weight stops."
+        f"{start} With the largest failure domain down, the chain may halt if another "
+        f"{room * 100:.0f} % of the voting weight fails."
     )
 
 

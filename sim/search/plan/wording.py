@@ -37,12 +37,19 @@ from sim.search.plan.sizing import provider_of
 from sim.search.plan.variants import agents_of, deployed
 
 RANKS = ("best", "second", "third")
-_LABELS = {"binds first": "first limit", "confirmed": "no outage"}
+_LABELS = {
+    "binds first": "bottleneck",
+    "confirmed": "no outage",
+    "busiest time": "peak load",
+    "one-off damage": "transient impact",
+    "range": "cost range",
+    **{f"{scope} lost": f"{scope} outage" for scope in ("zone", "region", "provider")},
+}
 """The labels of `facts`, which programs read, that cards and pages show in plainer words."""
 _TIMES_OF_DAMAGE = {
     "disturbance_ns": "service settled after",
-    "longest_commit_gap_ns": "longest pause",
-    "agent_recovery_time_ns": "agents back after",
+    "longest_commit_gap_ns": "longest stall",
+    "agent_recovery_time_ns": "agents reconnected after",
 }
 
 
@@ -58,7 +65,7 @@ def _why_not(option: Option) -> str:
     if last.missed:
         when = f"the first {last.stopped_after_s} s of " if last.stopped_after_s else ""
         return f"{text} {last.outcome} in {when}a {last.stage}: {option.reason}"
-    return f"{text} is a close call: it held in a full run, but failed before: {option.reason}"
+    return f"{text} is borderline: it passed a full run but failed an earlier test: {option.reason}"
 
 
 def _time(test: TestedLoad, text: str, name: str) -> str:
@@ -73,22 +80,22 @@ def _damage(losses: Sequence[TestedLoad]) -> str:
 
     costliest = most("requests_lost")
     lost = costliest.metrics.get("requests_lost")
-    where = f" (without {costliest.lost})" if lost else ""
+    where = f" (with {costliest.lost} down)" if lost else ""
     figures = join(
         *(_time(most(name), text, name) for name, text in _TIMES_OF_DAMAGE.items()),
         "" if lost is None else f"{plural(lost, 'request')} failed{where}",
         by=", ",
     )
-    return figures and f"{figures}; each is the largest among the tested losses"
+    return figures and f"{figures}; each is the worst across the tested outages"
 
 
 def _extrapolation(full_at: float, test: BindingTest | None) -> str:
     """Say at how many agents a resource would be full, unless a rehearsal has refuted that."""
     if test is not None and test.has_held and full_at <= test.agents:
-        return f"; the limit is above {test.agents:,} agents, with which a rehearsal held"
+        return f"; the limit is above {test.agents:,} agents, where a rehearsal passed"
     if test is not None and (test.has_held is False or test.reliefs) and full_at >= test.agents:
-        return f"; the limit is below {test.agents:,} agents, with which a rehearsal failed"
-    return f", so it would be full at about {full_at:,.0f} agents"
+        return f"; the limit is below {test.agents:,} agents, where a rehearsal failed"
+    return f", so it would saturate at about {full_at:,.0f} agents"
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,16 +118,16 @@ class Wording:
         """From what the deployment must recover, and at which load."""
         asked = replace(self.request, headroom_ppm=self.asked_headroom_ppm)
         promise = Disturbance.parse(asked.recover_from).promise
-        return f"with {with_headroom(asked, self.plan.agents):,} agents {promise}"
+        return f"{promise}, at {with_headroom(asked, self.plan.agents):,} agents"
 
     def answer(self) -> list[str]:
         """Return the answer: machines and cost, what they carry, and the tolerance given up."""
         plan = self.plan
         best = self.plan.best
         survive = self.request.survive
-        outage = f" through the loss of a {survive}" if survive != "none" else ""
+        outage = f" during a {survive} outage" if survive != "none" else ""
         if best is None:
-            carried = f"carries {self.design_agents:,} agents{outage}"
+            carried = f"sustains {self.design_agents:,} agents{outage}"
             if self.request.recover_from:
                 carried += f", and recovers {self._recovery}"
             return [
@@ -131,43 +138,40 @@ class Wording:
         machines = sum(best.fleet.values())
         count = best.deployment.validators
         own = self.scenario.validators.count
-        fewer = f" for {count} validators in place of the scenario's {own}" if count != own else ""
-        spare = (
-            f" ({self.request.headroom_ppm / 1e4:g} % more)"
-            if self.request.headroom_ppm > 0
-            else ""
-        )
+        fewer = f" ({count} validators instead of the scenario's {own})" if count != own else ""
+        headroom = self.request.headroom_ppm / 1e4
+        spare = f" ({headroom:g} % headroom)" if headroom > 0 else ""
         anyone = f"any one of its {plan.places_tested} {survive}s"
         anyone = "a zone in any one of its regions" if survive == "zone" else anyone
         sentences = [
-            f"{plan.agents:,} agents need {machines} machines{fewer}, "
-            f"and cost {money(best.cost)} per month.",
-            f"In simulation, this deployment carried {self.design_agents:,} agents{spare}"
-            + (" at their busiest time" if plan.peaks or plan.holds_spikes else "")
-            + (f", also after losing {anyone}" if survive != "none" else "")
+            f"The cheapest deployment found for {plan.agents:,} agents costs {money(best.cost)} "
+            f"per month and uses {machines} machines{fewer}.",
+            f"In simulation, it sustained {self.design_agents:,} agents{spare}"
+            + (" at peak load" if plan.peaks or plan.holds_spikes else "")
+            + (f", even with {anyone} down" if survive != "none" else "")
             + ".",
         ]
         if self.request.recover_from:
             is_larger = self.request.headroom_ppm > self.asked_headroom_ppm
-            why = "That much room is needed so that it" if is_larger else "It also"
+            why = "This extra headroom ensures that it" if is_larger else "It also"
             sentences.append(f"{why} recovers {self._recovery}.")
         sentences.append(f"The plan assumes that {self.workload()}.")
         if self._needs_reputation(best):
             sentences.append(
-                "It adds leader reputation, which changes the protocol, and a view timer that "
-                "grows more slowly. Otherwise, lost leaders pause the chain for too long."
+                "It enables leader reputation (a protocol change) and a slower view-timeout "
+                "backoff, because failed leaders would otherwise stall the chain for too long."
             )
         if damaged := next((test for test in reversed(best.evidence) if test.damage), None):
             sentences.append(
-                f"While the loss of {damaged.lost} disturbs the service, it misses an expectation "
-                f"once ({damaged.damage[0]}). That damage does not decide the machines."
+                f"An outage of {damaged.lost} transiently misses an expectation "
+                f"({damaged.damage[0]}). Machine sizing ignores this transient."
             )
         if count < own:
             down, bad = tolerance.fault_tolerance(self.scenario, count)
             were_down, were_bad = tolerance.fault_tolerance(self.scenario, own)
             sentences.append(
-                f"Fewer validators tolerate fewer faults: {down} may be down instead of "
-                f"{were_down}, and {bad} may be dishonest instead of {were_bad}."
+                f"Fewer validators tolerate fewer faults: {down} crashed instead of {were_down}, "
+                f"and {bad} Byzantine instead of {were_bad}."
             )
         return sentences
 
@@ -179,12 +183,10 @@ class Wording:
             f"{number_text(rate / count * 3600, 3)} {kind}s of {number_text(size / 1000, 3)} kB"
             for kind, (rate, size) in demand.mean_flows(self.scenario).items()
         ]
-        peak = f", and {number_text(factor, 2)} times that at its peak"
-        peak = peak if factor > 1.001 else ", without a peak"
+        peak = f" on average, and {number_text(factor, 2)} times as many at peak"
+        peak = peak if factor > 1.001 else ", with no peaks"
         most = "at most " if demand.closed_loop_kinds(self.scenario) else ""
-        return (
-            f"an agent sends {most}{' and '.join(sent) or 'no messages'} per hour on average{peak}"
-        )
+        return f"each agent sends {most}{' and '.join(sent) or 'no messages'} per hour{peak}"
 
     def price_range(self) -> str:
         """Give the lowest and the highest bill, or "" if they are the same or not known."""
@@ -198,7 +200,7 @@ class Wording:
     def _why_none(self) -> Iterator[str]:
         if (undecided := self.plan.undecided) is not None:
             which = label(undecided.deployment)
-            yield f"The runs cannot tell whether {which} does: {undecided.reason}."
+            yield f"The result for {which} is inconclusive: {undecided.reason}."
             return
         own = self.scenario.validators.count
         reasons = {each.validators: each.reason for each in self.plan.rejected}
@@ -206,20 +208,20 @@ class Wording:
         if (nearest := self.plan.nearest) is not None and nearest.reason:
             reasons[nearest.deployment.validators] = nearest.reason
         if (count := deciding(own, self.plan.failed, self.plan.rejected)) is not None:
-            yield f"{count} validators fail: {reasons[count]}."
+            yield f"Deployments of {count} validators fail: {reasons[count]}."
         if self.plan.obstacle in obstacles.CONNECTIONS and not self.request.edge_gateways:
-            yield "`--edge-gateways` adds machines that hold the agents' connections."
+            yield "Use `--edge-gateways` to add machines that terminate agent connections."
         if not self.plan.is_exhaustive:
-            yield "The search gave up after too many candidates had failed."
+            yield "The search stopped early because too many candidates failed."
 
     def _nearest(self) -> Iterator[str]:
         """Name the setting that stands in the way, and the deployment that comes nearest."""
         if self.plan.obstacle:
-            yield f"The setting that stands in the way is `{self.plan.obstacle}`."
+            yield f"The blocking setting is `{self.plan.obstacle}`."
         if (nearest := self.plan.nearest) is not None:
-            basis = ", by pilot runs and arithmetic" if nearest.is_untested else ""
+            basis = " (estimated from pilot runs)" if nearest.is_untested else ""
             what = f"{label(nearest.deployment)}, at {money(nearest.cost)} per month"
-            yield f"The nearest deployment is {what}{basis}."
+            yield f"The closest candidate is {what}{basis}."
 
     def _edge_gateways(self, option: Option) -> int:
         return sum(each.count for each in edge_fleet(deployed(self.scenario, option.deployment)))
@@ -242,7 +244,7 @@ class Wording:
         ]
         if self.price_range():
             most = range_label(best.cost.ranges[1][0])
-            facts.insert(0, ("range", f"{self.price_range()}, depending most on the {most}"))
+            facts.insert(0, ("range", f"{self.price_range()}, most sensitive to the {most}"))
         if demand.varying(self.scenario):
             facts.append(("busiest time", peaks_text(self.plan.peaks)))
         facts += [(self._case(test), self._outcome(test)) for test in self._full_runs(best)]
@@ -261,18 +263,18 @@ class Wording:
         assert self.plan.best is not None
         limit, lost = binding(self.plan.best)
         text = (
-            f"{limit.resource} in {place_text(limit.region)}: {limit.used * 100:.0f} % in use at "
-            f"{self.design_agents:,} agents{f' with {lost} lost' if lost else ''}"
+            f"{limit.resource} in {place_text(limit.region)}: {limit.used * 100:.0f} % utilisation "
+            f"at {self.design_agents:,} agents{f' with {lost} down' if lost else ''}"
         )
         if limit.used < WORTH_EXTRAPOLATING:
-            return f"nothing is near its limit; the busiest is the {text}"
+            return f"no resource is near saturation; the busiest is the {text}"
         full_at = float(f"{self.design_agents / limit.used:.2g}")
         return text + _extrapolation(full_at, self.plan.best.binding_test)
 
     def _binding_test(self, best: Option) -> tuple[str, str]:
         """Describe whether doubling the bottleneck resource raised the capacity."""
         if (test := best.binding_test) is None:
-            return "limit untested", "an earlier release named the limit from utilisations alone"
+            return "limit untested", "an earlier release inferred it from utilisations alone"
         if not test.reliefs:
             return "limit unconfirmed" if test.agents else "limit untested", test.why
         text = f"a rehearsal with {test.agents:,} agents fails, and {tests_text(test.reliefs)}"
@@ -286,13 +288,13 @@ class Wording:
         return f"{self.request.survive} lost" if test.lost else "confirmed"
 
     def _outcome(self, test: TestedLoad) -> str:
-        without = f" without {test.lost}, the loss that leaves the least room" if test.lost else ""
+        without = f" with {test.lost} down (the worst-case outage)" if test.lost else ""
         found = _time(test, "p99 commit latency", "commit_latency_p99_ns")
         if test.lost:
             found = found and f"{found} after the disturbance"
         else:
-            found = join(found, _time(test, "longest pause", "longest_commit_gap_ns"), by=", ")
-        held = f"held in {plural(test.runs, 'full run')}{without}"
+            found = join(found, _time(test, "longest stall", "longest_commit_gap_ns"), by=", ")
+        held = f"passed {plural(test.runs, 'full run')}{without}"
         return join(held, found and f"worst results: {found}", by="; ")
 
     def options(self) -> TextTable:
@@ -305,29 +307,26 @@ class Wording:
         own = self.scenario.validators.count
         down, bad = tolerance.fault_tolerance(self.scenario, own)
         note = (
-            f"With the scenario's {own} validators, the chain stays live with {down} down, and "
-            f"stays safe with {bad} dishonest. These counts are for validators of average weight."
+            f"With the scenario's {own} validators, the chain stays live with {down} down and safe "
+            f"with {bad} Byzantine, assuming validators of average weight."
         )
         if bad < 0:
             note = "Two quorums need not overlap, so even honest validators can fork the chain."
         elif tolerance.may_rise(self.scenario):
             top = tolerance.quorum_text(self.scenario, self.scenario.quorum.top_level)
-            note += f" So few may be down because the adaptive quorum can rise to {top}."
+            note += f" Crash tolerance is low because the adaptive quorum can rise to {top}."
         best = self.plan.best
         if any(each.is_untested for each in self.plan.others):
             note += (
-                " An untested deployment and its cost come from arithmetic, and it may fail. "
-                "`--runners-up` tests the next best deployments, and considers more candidates."
+                " Untested deployments are analytical estimates and may fail. Use `--runners-up` "
+                "to test them and to consider more candidates."
             )
         if best and any(each.cost.usd < best.cost.usd for each in self.plan.others):
             note += (
-                " Another deployment looks cheaper than the best, but its cost is only an estimate "
-                "from shorter runs, and no full run has confirmed it."
+                " A runner-up looks cheaper than the best deployment, but its cost is estimated "
+                "from shorter runs and has not been confirmed by a full run."
             )
-        note += (
-            " Machines with one physical core are not considered, because consensus and the checks "
-            "of transactions each need a core."
-        )
+        note += " Single-core machines are excluded: consensus and transactions need a core each."
         return TextTable(("", *RANKS[: len(columns)]), rows, 1, [note])
 
     def _column(self, option: Option) -> dict[str, str]:
@@ -345,15 +344,15 @@ class Wording:
         return {
             "per month": money(option.cost),
             "validators": str(deployment.validators),
-            "may be down": str(down),
-            "may be dishonest": str(bad),
+            "crashes tolerated": str(down),
+            "Byzantine tolerated": str(bad),
             **machines,
             "relays": "per zone" if deployment.zone_relays else relays,
             "block interval": f"at least {time_text(pace_ns)}" if pace_ns else "no minimum",
             "leader reputation": "added" if self._needs_reputation(option) else "unchanged",
-            "first limit": limit.resource if limit else "unknown",
+            "bottleneck": limit.resource if limit else "unknown",
             "limit confirmed": "yes" if confirmed_upgrade(option) else "no",
-            "its utilisation": f"{limit.used * 100:.0f} %" if limit else "unknown",
+            "bottleneck utilisation": f"{limit.used * 100:.0f} %" if limit else "unknown",
             "tested by": "untested" if option.is_untested else f"{option.evidence[-1].stage}s",
         }
 
@@ -381,7 +380,7 @@ class Wording:
         rows = [
             (
                 f"{each.validators} validators{' with relays' if each.relays else ''}",
-                each.stage,
+                "estimate" if each.stage == "arithmetic" else each.stage,
                 each.reason,
             )
             for each in self.plan.rejected
@@ -389,7 +388,7 @@ class Wording:
         for option in reversed(self.plan.failed):
             stage = (option.failure or option.evidence[-1]).stage
             rows.append((f"{label(option.deployment)}, {money(option.cost)}", stage, option.reason))
-        return TextTable(("deployment", "test", "why it is not chosen"), rows, 3)
+        return TextTable(("deployment", "test", "why it was rejected"), rows, 3)
 
     def cautions(self) -> list[str]:
         """Return what a reader must know before relying on the best deployment."""

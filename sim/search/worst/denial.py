@@ -82,7 +82,7 @@ def _on_dht(scenario: Scenario) -> Iterator[Denial]:
         return
     count = max(1, dht_nodes(scenario.agents, scenario.validators) // _OTHERS)
     for deed, attack in (
-        ("answer no query in the DHT", {"kind": "lookup_drop"}),
+        ("drop all DHT queries", {"kind": "lookup_drop"}),
         ("poison half of the DHT's contacts", {"kind": "table_poisoning", "contacts": "50 %"}),
     ):
         yield Denial(deed=deed, adversaries=({**attack, "nodes": {"random": count}},), agents=count)
@@ -105,25 +105,25 @@ def _by_validators(scenario: Scenario, seed: int, flood: dict[str, Any]) -> Iter
     some = sorted(others[::-2])
     partly = {**delay, "from": {"ids": [least]}, "to": {"ids": some}}
     yield Denial(
-        deed=f"send traffic {late} late to half of the others",
+        deed=f"delay traffic to half of the other validators by {late}",
         faults=(partly,),
         validators=1,
         stake_ppm=dealt[least] * PPM // sum(dealt),
     )
-    moves: dict[str, dict[str, Any]] = {"pass no traffic on": {"faults": (drop,)}}
+    moves: dict[str, dict[str, Any]] = {"drop all outgoing traffic": {"faults": (drop,)}}
     if scenario.protocol.kind in NEXT_LEADER_COLLECTS:
         mute = {"kind": "mute_leader", "nodes": own}
-        moves["count no votes and propose nothing as leaders"] = {"adversaries": (mute,)}
+        moves["ignore votes and propose nothing as leaders"] = {"adversaries": (mute,)}
     if agents.transaction_relays or agents.transaction_fanout:
-        moves["relay no batches"] = {"adversaries": ({"kind": "withhold_batches", "relays": own},)}
+        moves["withhold batches"] = {"adversaries": ({"kind": "withhold_batches", "relays": own},)}
     else:
-        moves[f"pass traffic on {late} late"] = {"faults": (delay,)}
+        moves[f"delay all outgoing traffic by {late}"] = {"faults": (delay,)}
     if isinstance(agents.directory.routing, OneHop):
         lie = {"kind": "lying_host", "hosts": own, "lie": "deny"}
-        moves["deny the records that they host"] = {"adversaries": (lie,)}
+        moves["deny that the records they host exist"] = {"adversaries": (lie,)}
     if agents.failover is not None:
         crash = {"kind": "crash", "nodes": own, "at": "0 s"}
-        moves["crash during a flood of the registry"] = {"faults": (crash,), **flood}
+        moves["crash during a registry flood"] = {"faults": (crash,), **flood}
     stake_ppm = sum(dealt[who] for who in ids) * PPM // sum(dealt)
     for deed, move in moves.items():
         yield Denial(deed=deed, validators=len(ids), stake_ppm=stake_ppm, **move)

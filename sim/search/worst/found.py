@@ -52,7 +52,7 @@ def under_load(halt: FoundAttack, scenario: Scenario, runs: AttackRuns) -> Found
 def _denial(plain: dict[str, Any], runs: AttackRuns) -> AttackOutcome:
     scenario, findings = validate(plain)
     if scenario is None:
-        return AttackOutcome(error=f"a halt cannot run with the load: {findings_text(findings)}")
+        return AttackOutcome(error=f"cannot rerun the halt under load: {findings_text(findings)}")
     # The control of a job that has `until_ns` keeps the scenario's faults.
     until_ns = scenario.duration_ns if scenario.faults else 0
     job = Job(scenario=scenario, goal="deny", blocks=0, epoch_blocks=0, until_ns=until_ns)

@@ -150,13 +150,13 @@ class GivenAttacks:
             return
         from sim.analysis.cuts import smallest_cut  # It loads SciPy.
 
-        strategy.status("cutting the graph of peers")
+        strategy.status("searching for a cut of the peer graph")
         weights = census_of(baseline, Chance(baseline.seed, 0)).weights
         quorum = sum(weights) - sum(weights) * tolerated_ppm(baseline) // PPM
         cut = smallest_cut(graph.to_undirected(), weights, quorum, of_nodes=True)
         attack = {"kind": "silent", "nodes": {"ids": [] if cut is None else list(cut.members)}}
         if cut is not None and cut.members and (attacked := full.under([attack], baseline.seed)):
-            how = "The attackers fall silent, which leaves no part of the graph of peers a quorum."
+            how = "The attackers go silent, so no component of the peer graph has a quorum."
             self._cut = self._judge_attack(how, strategy.job(full, attacked), attacked.plain)
 
     def _judge_attack(self, how: str, job: Job, plain: dict[str, Any]) -> GivenAttack:

@@ -90,7 +90,7 @@ class KnownAttacks:
         strategy = self._strategy
         if strategy.request.stake_ppm is not None or self.cheapest_on(strategy.small) is None:
             return
-        strategy.status(f"pricing the known attacks on {strategy.full.count} validators")
+        strategy.status(f"bisecting the known attacks on {strategy.full.count} validators")
         if strategy.small is not strategy.full:
             self._price(strategy.full)
         if (best := self.best) is not None:

@@ -56,7 +56,7 @@ class BaselineNetwork:
     def of(cls, plain: dict[str, Any]) -> BaselineNetwork:
         baseline, findings = validate({**plain, "duration": _LONGEST})
         if baseline is None:
-            raise Unworkable(f"the validators cannot run alone: {findings_text(findings)}")
+            raise Unworkable(f"cannot simulate the validators alone: {findings_text(findings)}")
         return cls(plain, baseline)
 
     @property

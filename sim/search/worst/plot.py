@@ -26,7 +26,7 @@ class CostAxis(NamedTuple):
     network: str
 
 
-BY_STAKE = CostAxis("stake_percent", "attacker's share of all stake (%)", " %", "validators")
+BY_STAKE = CostAxis("stake_percent", "attacker's share of total stake (%)", " %", "validators")
 BY_NODES = CostAxis("identities", "attacker's DHT identities", "", "agents")
 BY_SPAMMERS = CostAxis("spammers", "attacker's agents", "", "validators")
 _TICKS = (0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 30, 50, 100, 200, 500, 1_000, 10_000, 100_000)
@@ -51,7 +51,7 @@ def draw(
         f if f.is_empty() else f.filter(pl.col(cost.column) > 0) for f in (tried, curve)
     )
     if count > len(tried):
-        caption += f"; {count - len(tried):,} at 0 on this axis not shown"
+        caption += f"; {count - len(tried):,} with zero cost not shown"
     figure, (axis,) = new_figure(caption, 1, size=(7.6, 3.8), ax=ax)
     if not tried.is_empty():
         axis.plot(*(tried[name] for name in columns), ".", color=FAINT, label="other attacks")
@@ -60,7 +60,7 @@ def draw(
         label = f"best attack, {part[cost.network][0]:,} {cost.network}"
         axis.plot(*(part[name] for name in columns), line, ms=5, color=colour, label=label)
     if price:
-        label = f"reached with {number_text(price, 3)}{cost.unit}"
+        label = f"goal reached with {number_text(price, 3)}{cost.unit}"
         axis.axvline(price, color=INK, linestyle="--", lw=1, label=label)
     axis.set(xscale="log", ylim=(0, 105), title=title)
     axis.set(xlabel=cost.label, ylabel="damage (%)")
@@ -81,16 +81,14 @@ def draw_rules(found: Sequence[Slowdown], caption: str, *, ax: Axes | None = Non
     """Draw how much longer honest users wait under each attack, and if its validators crash."""
     figure, (axis,) = new_figure(caption, 1, size=(7.6, 1.6 + 0.42 * len(found)), ax=ax)
     places = range(len(found))
-    axis.set(xlabel="mean wait of honest users, as a multiple of a calm run's")
-    axis.set_title(
-        "Attacks made of rules" if found else "No harmful attack made of rules was found"
-    )
+    axis.set(xlabel="mean latency for honest users (relative to a fault-free run)")
+    axis.set_title("Message-rule attacks" if found else "No harmful message-rule attack was found")
     axis.set_yticks(places, [literal(fill(f"{e.deeds} ({e.stake_text})", 52)) for e in found])
     axis.axvline(1, color=INK, lw=0.8)
     if found:
         axis.barh(places, [each.slowdown for each in found], 0.6, color=COLOURS[0], label="attack")
         crashes = [each.crash_slowdown for each in found]
-        axis.plot(crashes, places, "D", ms=5, color=COLOURS[1], label="their crash")
+        axis.plot(crashes, places, "D", ms=5, color=COLOURS[1], label="attackers crash instead")
         axis.invert_yaxis()
         axis.legend(loc="upper left", bbox_to_anchor=(1.01, 1))
     return figure

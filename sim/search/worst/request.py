@@ -13,13 +13,13 @@ GOALS: Mapping[str, str] = {
     "censor": "censor an operation",
     "slow": "halve the block rate",
     "isolate": "isolate an honest validator",
-    "deny": "deny honest agents their service",
+    "deny": "deny service to honest agents",
 }
 """Each goal, in words that follow "to"."""
 POWERS: Mapping[str, str] = {
-    "partition": "cutting the network in two",
-    "seats": "seats held from the start",
-    "corruption": "corrupting honest validators",
+    "partition": "network partition",
+    "seats": "seats at genesis",
+    "corruption": "corruption of honest validators",
     "dht": "DHT identities",
 }
 """The powers that stake cannot buy. The attacker has them only if they are granted."""
@@ -59,23 +59,21 @@ class WorstRequest:
         ]
         for name, least in (("trials", 0), ("rules", 0), ("seeds", 1), ("small", 4), ("seed", 0)):
             if not least <= getattr(self, name) < 2**32:
-                found.append((name, f"must be at least {least}, and below 2^32"))
+                found.append((name, f"must be at least {least} and below 2^32"))
         if self.stake_ppm is not None and not 100 <= self.stake_ppm <= 900_000:
-            found.append(("stake", "must be from 0.01 % to 90 %"))
+            found.append(("stake", "must be between 0.01 % and 90 %"))
         has_rules = self.rules != 0 and self.goal in RULE_GOALS
         if protocol == "program" and not has_rules:
             goals = ", ".join(RULE_GOALS)
-            found.append(f"a program can only be attacked by rules, whose goals are {goals}")
+            found.append(f"an external program supports only message-rule attacks, for {goals}")
         elif self.trials == 0 and not has_rules:
-            found.append(("trials", "must be at least 1, unless attacks made of rules are tried"))
+            found.append(("trials", "must be at least 1 unless message-rule attacks are enabled"))
         if protocol != "creto" and self.goal in ("censor", "isolate"):
-            found.append(f"the goal `{self.goal}` needs the ledger of the main protocol")
+            found.append(f"the goal `{self.goal}` requires the main protocol's ledger")
         if protocol != "creto" and "corruption" in self.powers:
-            found.append(("grant", "corruption: this power needs the main protocol"))
+            found.append(("grant", "corruption: this capability requires the main protocol"))
         if "dht" in self.powers and self.goal != "isolate":
-            found.append(
-                ("grant", "dht: validators use no DHT, so it serves only the goal isolate")
-            )
+            found.append(("grant", "dht: requires the goal isolate, since validators use no DHT"))
         if "dht" in self.powers and not has_dht:
             found.append(("grant", "dht: the scenario has no DHT in `agents.directory.routing`"))
         return found

@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from matplotlib.axes import Axes
     from matplotlib.figure import Figure
 
-_NO_PROOF = "This does not show that there is none."
+_NO_PROOF = "This does not prove that none exists."
 
 
 def share_text(share: float) -> str:
@@ -212,7 +212,7 @@ class Attempt:
         result = f"damage {share_text(self.mean('damage'))}"
         if self.reached:
             result = "halted the chain" if self.aims_at_halt else "reached the goal"
-        split = f" on {identities_text(self.identities)}" if self.stake else ""
+        split = f" across {identities_text(self.identities)}" if self.stake else ""
         return f"{self.network}, {self.means}{split}, {row['kinds']}: {result}"
 
 
@@ -242,7 +242,7 @@ class Worst(Answer):
     errors: tuple[str, ...]
     is_complete: bool
     """False if the time ran out. The same call, or `sim.resume`, then continues the search."""
-    shortfall: str = "The time ran out."
+    shortfall: str = "Budget exhausted."
     """The sentences that open the card if the time ran out."""
     path: Path
     scenario_file: Path | None
@@ -301,17 +301,17 @@ class Worst(Answer):
         if best is None and self.rules_tried and not judged:
             return (
                 f"No attack was found to {goal}. The search tried "
-                f"{plural(self.rules_tried, 'attack')} made of rules. {_NO_PROOF}"
+                f"{plural(self.rules_tried, 'message-rule attack')}. {_NO_PROOF}"
             )
         if best is None and self.candidate is not None:
             return (
-                "No attack was confirmed at full size. The best attack in the small network was "
-                f"this one: {self.candidate.describe()}."
+                "No attack was confirmed at full size. Best attack on the scaled-down network: "
+                f"{self.candidate.describe()}."
             )
         if best is None and not judged and tried and self.exit_code == MET:
-            return f"No attack was found to halt the chain, and so to {goal}. {_NO_PROOF}"
+            return f"No attack was found to {goal} by halting the chain. {_NO_PROOF}"
         if best is None and not judged:
-            return "There is no answer, because no attack has been tried to its end."
+            return "The result is inconclusive, because no attack ran to completion."
         if best is None and self.request.goal == "deny":
             most = max(judged, key=lambda each: each.spammers).means
             staked = max(judged, key=lambda each: each.stake)
@@ -323,33 +323,33 @@ class Worst(Answer):
             return (
                 f"No attack was found to {goal} with up to {share_text(max(stakes))} of the stake. "
                 f"The search tried {plural(len(stakes), 'attack')}, "
-                f"{stakes.count(max(stakes)):,} of them with that much stake. {_NO_PROOF}"
+                f"{stakes.count(max(stakes)):,} of them at that stake. {_NO_PROOF}"
             )
         stake = f"{share_text(best.stake)} of the stake"
         runs = len(best.outcomes)
+        seeds = "1 seed" if runs == 1 else f"all {runs} seeds"
         helped = conditions_text(best.conditions)
         if best.aims_at_halt:
             return (
-                f"With {best.means}{helped}, an attack halts the chain, which denies every "
-                f"transaction. It succeeded under {runs} of {plural(runs, 'seed')} on "
-                f"{best.network}. A longer run with the scenario's load did not confirm the "
-                "denial, so the halt may depend on the draw of leaders."
+                f"With {best.means}{helped}, an attack halts the chain, so no transaction is "
+                f"served. It succeeded with {seeds} on {best.network}. A longer run under the "
+                "scenario's load did not confirm this, so the halt may depend on the leader order."
             )
         if not best.stake:
-            power = best.means if any(best.price[1:3]) else "the corruption of one leader at a time"
+            power = best.means if any(best.price[1:3]) else "one corrupted leader at a time"
             return (
-                f"No stake is needed to {best.aim(self.request.goal)}{helped}. With {power}, the "
-                f"attack succeeded under {runs} of {plural(runs, 'seed')} on {best.network}."
+                f"No stake is needed to {best.aim(self.request.goal)}{helped}. Using {power}, the "
+                f"attack succeeded with {seeds} on {best.network}."
             )
         if best.reached:
             cheaper = "" if self.request.stake_ppm else " A cheaper attack may exist."
             return (
-                f"{stake} is enough to {goal}{helped}. The attack succeeded under {runs} of "
-                f"{plural(runs, 'seed')} on {best.validators} validators.{cheaper}"
+                f"{stake} is enough to {goal}{helped}. The attack succeeded with {seeds} on "
+                f"{best.validators} validators.{cheaper}"
             )
         return (
-            f"With {stake}{helped}, the most damaging attack that was found does "
-            f"{share_text(best.mean('damage'))} damage. It managed to {goal} under "
+            f"With {stake}{helped}, the worst attack found has a damage score of "
+            f"{share_text(best.mean('damage'))}. It managed to {goal} with "
             f"{best.row()['reached']} of {plural(runs, 'seed')}. A worse attack may exist."
         )
 
@@ -425,10 +425,10 @@ class Worst(Answer):
         return Card(
             title=self.title,
             warnings=warnings,
-            lines=[*lines, ("powers", "\n".join(powers)), *self.scope],
+            lines=[*lines, ("capabilities", "\n".join(powers)), *self.scope],
             table=_table(self._points()),
             more_tables=[table_of(self.slowdowns)] if self.slowdowns else [],
-            footer=f"repeat the attack: {repeat}" if self.scenario_file else "",
+            footer=f"reproduce the attack: {repeat}" if self.scenario_file else "",
         )
 
 
@@ -454,14 +454,12 @@ def _table(points: list[Attempt]) -> TextTable:
         runs = f"{each.row()['reached']} of {len(each.outcomes)}"
         rows.append([*cost, share_text(each.mean("damage")), runs])
     heads = ("validators", "stake", "identities", "weight", "damage")
-    shown: tuple[str, ...] = (
-        ("agents", "DHT identities", "lookups that failed") if is_dht else heads
-    )
+    shown: tuple[str, ...] = ("agents", "DHT identities", "failed lookups") if is_dht else heads
     shown = ("attacker", "honest requests late or lost") if is_spam else shown
     notes = []
     if rows and shown == heads:
-        notes.append("The damage says how near the attack came to the goal with each stake.")
-    return TextTable((*shown, "runs that reached the goal"), rows, labels=0, notes=notes)
+        notes.append("Damage measures how close the attack came to the goal at each stake.")
+    return TextTable((*shown, "successful runs"), rows, labels=0, notes=notes)
 
 
 def attackers_text(attempt: Attempt) -> str:
@@ -499,15 +497,15 @@ def _attack_lines(attempt: Attempt, goal: str) -> list[tuple[str, str]]:
     if burned or jailed:
         loss = (
             f"By the end of the runs, {share_text(burned)} of the attacker's stake was burned. "
-            f"It had up to {identities_text(jailed)} in jail."
+            f"Up to {jailed:,} of its identities were jailed."
         )
     if any(each["kind"] == "twins" for each in attempt.adversaries):
-        loss += " Twins sign conflicting messages, which can convict them later."
+        loss += " Twins sign conflicting messages, for which they can be slashed later."
     times = sorted(each.ended_ns for each in attempt.outcomes)
     span = " to ".join(dict.fromkeys(map(time_text, (times[0], times[-1]))))
     weight = f"{identities_text(attempt.identities)} with {share_text(attempt.mean('weight'))}"
     return [
         *notes,
-        ("attacker", f"It has {weight} of the voting weight. The runs ended after {span}."),
+        ("attacker", f"{weight} of the voting weight; the runs ended after {span}"),
         ("loss", loss),
     ]

@@ -19,7 +19,7 @@ _MOST_WORKERS = 8
 """The search never has more runs to give out at once."""
 _RUNS = 100
 """About how many runs a search makes, for the advice to compile."""
-_NO_PRICE = "the goal `{}` is reached without any attack, so it has no price on this network"
+_NO_PRICE = "the goal `{}` is reached even without an attack, so it has no minimum stake here"
 
 
 def runs_file(folder: Path, stem: str, scenario: Scenario) -> Path:

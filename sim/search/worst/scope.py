@@ -23,8 +23,8 @@ from sim.search.worst.words import conditions_text, how_it_works, identities_tex
 
 Lines = list[tuple[str, str]]
 _SHORT_RUNS = (
-    "A leader that fails loses its next turns. An attack that makes views time out may therefore "
-    "slow the chain only at first. Repeat it with a longer `duration` to see its lasting rate."
+    "A failed leader loses its next turns, so an attack that causes timeouts may slow the chain "
+    "only at first. Rerun it with a longer `duration` to see the steady-state block rate."
 )
 
 
@@ -52,17 +52,17 @@ def _known_lines(steps: SearchSteps) -> Lines:
     if not steps.request.trials:
         return []
     if not goals_of(strategy):
-        return [("known attacks", "They were not tried, because they need `--grant partition`.")]
-    lines = [f"Some could not be tried, because {each}." for each in known.obstacles]
+        return [("known attacks", "Skipped, because they require `--grant partition`.")]
+    lines = [f"Some were skipped: {each}." for each in known.obstacles]
     aim = "halted the chain" if steps.request.goal == "deny" else "reached the goal"
     cheapest = known.cheapest_on(strategy.full) or known.cheapest_on(strategy.small)
     if cheapest is not None:
         attempt = Attempt.of_known(cheapest)
-        lines.insert(0, f"The best one {aim} with {attempt.means} on {attempt.network}.")
+        lines.insert(0, f"The best known attack {aim} with {attempt.means} on {attempt.network}.")
     elif known.trials:
         most = share_text(max(each.offer.stake for each in known.trials))
-        lines.insert(0, f"None of them {aim} with up to {most} of the stake.")
-    return [("known attacks", " ".join(lines) or "None of them was run.")]
+        lines.insert(0, f"No known attack {aim} with up to {most} of the stake.")
+    return [("known attacks", " ".join(lines) or "None were run.")]
 
 
 def _given_lines(steps: SearchSteps) -> Lines:
@@ -74,21 +74,20 @@ def _given_lines(steps: SearchSteps) -> Lines:
             result = "halted the chain" if attempt.reached else "did not halt the chain"
         means = attempt.means + conditions_text(attempt.conditions)
         if not attempt.has_failed:
-            lines.append(("first tried", f"{attempt.how} With {means}, it {result}."))
+            lines.append(("tried first", f"{attempt.how} With {means}, it {result}."))
     if steps.given.lacks_own:
-        lines.append(("own attack", "The scenario's own attacks were not run as it states them."))
+        lines.append(("own attack", "The scenario's own attacks were not run as written."))
     return lines
 
 
 def _loaded_lines(steps: SearchSteps) -> Lines:
     """Return what the halts did to the scenario's requests."""
     lines = [
-        f"A halt with {each.means} left {share_text(each.mean('damage'))} of the requests late or "
-        "lost."
+        f"A halt with {each.means} left {share_text(each.mean('damage'))} of requests late or lost."
         for each in (found.attempt for found in steps.loaded)
         if not each.has_failed
     ]
-    return [("with the load", " ".join(lines))] if lines else []
+    return [("under load", " ".join(lines))] if lines else []
 
 
 def _trials_lines(steps: SearchSteps) -> Lines:
@@ -99,19 +98,19 @@ def _trials_lines(steps: SearchSteps) -> Lines:
     if count >= request.trials:
         return []
     if steps.is_program:
-        why = "a program can only be silenced, or be attacked by rules"
+        why = "an external program supports only silence and message-rule attacks"
     elif steps.needs_no_stake:
-        why = "an attack without stake has reached the goal"
+        why = "an attack without stake reached the goal"
     elif not steps.has_searched_plans:
-        why = "the time ran out"
+        why = "the budget was exhausted"
     elif request.stake_ppm is None and (strategy.is_below_small or strategy.target() is None):
-        why = "less stake would pay for no identity of the small network"
+        why = "a smaller stake cannot fund one identity in the scaled-down network"
     elif steps.has_done_all_damage or strategy.target() is None:
         why = "no attack can do more damage"
     else:
-        why = "it drew no others that the stake pays for"
-    asked = plural(request.trials, "attack")
-    return [("trials", f"The search tried {count:,} of the {asked} asked for, because {why}.")]
+        why = "it found no others that the stake can fund"
+    asked = plural(request.trials, "requested attack")
+    return [("trials", f"The search tried {count:,} of the {asked}, because {why}.")]
 
 
 def _unstaked_text(tried: Sequence[Attempt]) -> str:
@@ -129,7 +128,7 @@ def _unstaked_text(tried: Sequence[Attempt]) -> str:
     if spam := [each for each in tried if each.spammers and not each.deed]:
         damage = share_text(max(each.mean("damage") for each in spam))
         parts.append(
-            f"With up to {spam[-1].means}, up to {damage} of the honest transactions or messages "
+            f"With up to {spam[-1].means}, up to {damage} of honest transactions or messages "
             "were late or lost."
         )
     others = ((each, share_text(each.mean("damage"))) for each in tried if each.deed)
@@ -138,10 +137,10 @@ def _unstaked_text(tried: Sequence[Attempt]) -> str:
     for each in peers:
         damage = share_text(each.mean("damage"))
         how = how_it_works(each.adversaries, each.validators)
-        parts.append(f"{how} The damage of that attack was {damage}.")
+        parts.append(f"{how} Its damage score was {damage}.")
     if corrupted := [each for each in tried if "corruption" in each.powers]:
         damage = share_text(corrupted[-1].mean("damage"))
-        parts.append(f"Corruption alone did {damage} damage on {corrupted[-1].network}.")
+        parts.append(f"Corruption alone scored {damage} damage on {corrupted[-1].network}.")
     return "\n".join(parts)
 
 
@@ -161,9 +160,9 @@ def _cap_lines(scenario: Scenario) -> Lines:
     stake = share_text(sum(stakes[who] for who in capped) / sum(stakes))
     weight = share_text(sum(capped.values()) / PPM)
     text = (
-        f"`weights.cap` leaves {plural(len(capped), 'validator')} with {stake} of the stake only "
-        f"{weight} of the weight{when}. The rest goes to the others, so an attacker's identities "
-        "weigh more than their stake, and an attack needs less stake."
+        f"`weights.cap` limits {plural(len(capped), 'validator')} with {stake} of the stake to "
+        f"{weight} of the weight{when}. The excess is redistributed, which inflates the voting "
+        "weight of Sybil identities and makes attacks cheaper."
     )
     return [("weight cap", text)]
 
@@ -181,10 +180,10 @@ def _plans_text(strategy: Strategy) -> str:
         f"{plural(len(strategy.tried), 'attack')} on {count} validators, each for up to "
         f"{blocks} blocks. That took {plural(len(used), 'run')} and "
         f"{clock(sum(o.cpu_s for o in used))} of CPU time."
-    ) + (f" Their kinds were {kinds}." if kinds else "")
+    ) + (f" Attack types: {kinds}." if kinds else "")
     if any(each.plan == LISTED for each in strategy.tried):
         stake = share_text((strategy.request.stake_ppm or space.listed.stake_ppm) / PPM)
-        tried += f" The first was the scenario's own, on new identities with {stake} of the stake."
+        tried += f" The scenario's own attack ran first, on new identities with {stake} stake."
     elif space.listed.attacks:
         tried += " The scenario's own attacks were not tried on new identities."
     floods = [
@@ -202,11 +201,11 @@ def _plan_lines(steps: SearchSteps) -> Lines:
     """Return what the search for plans assumes, has tried, and never tries."""
     strategy = steps.strategy
     tried = _plans_text(strategy)
-    on_agents = "attacks on agents, gateways, relays, failover and the DHT (see the goal `deny`)"
+    on_agents = "attacks on agents, gateways, relays, failover and the DHT (see `--goal deny`)"
     if "dht" in strategy.request.powers:
         on_agents = "table_poisoning and attacks on agents' traffic"
     if steps.request.goal == "deny":
-        tried += " They aimed at a halt."
+        tried += " All of them tried to halt the chain."
         on_agents = (
             "spam at other rates or at chosen gateways; gateways that drop their own agents' "
             "traffic"
@@ -215,18 +214,18 @@ def _plan_lines(steps: SearchSteps) -> Lines:
     untried = (
         f"{', '.join(strategy.space.not_tried())}; {on_agents}; attacks on a validator that is "
         f"catching up by state sync; {'other ' * has_floods}floods against several validators; "
-        f"more than two kinds together; more than {IDENTITIES_PER_VALIDATOR} identities per "
-        "validator."
+        f"combinations of more than two attack types; more than {IDENTITIES_PER_VALIDATOR} "
+        "identities per validator."
     )
     lines = [("tried", tried), *_trials_lines(steps), ("not tried", untried)]
     if parts := ", ".join(omitted_parts(steps.scenario)):
         text = f"The known attacks and those under `tried` ran without the scenario's {parts}."
-        lines.append(("left out", text))
+        lines.append(("omitted", text))
     if not strategy.small.is_main:
         return lines
     baseline = strategy.full.baseline
     rule = (
-        f"Anybody can join the {baseline.validators.count} validators with "
-        f"{baseline.ledger.min_stake:,} stake units for each identity (`ledger.min_stake`)."
+        f"Anyone can join the {baseline.validators.count} validators by staking "
+        f"{baseline.ledger.min_stake:,} units per identity (`ledger.min_stake`)."
     )
     return [*_cap_lines(baseline), ("assumes", rule), *lines]

@@ -40,7 +40,7 @@ _MOST_ERRORS = 3
 _DAY_NS = 86_400 * 10**9
 _EXPECTED = {
     "corruption": "a time of at most a day, such as 'corruption=2s'",
-    "dht": "a number of identities from 1 to 1000000, such as 'dht=20'",
+    "dht": "between 1 and 1000000 identities, such as 'dht=20'",
 }
 
 
@@ -135,11 +135,9 @@ def _misfits(loaded: Scenario, request: WorstRequest, *, has_means: bool) -> lis
     problems = list[Problem](request.problems(loaded.protocol.kind, has_dht=has_dht))
     has_users = loaded.agents is not None or loaded.clients is not None
     if request.goal == "deny" and (not has_users or has_means):
-        problems.append(
-            "the goal `deny` needs a scenario with agents or clients, and no stake or powers"
-        )
+        problems.append("the goal `deny` requires agents or clients, and takes no stake or grant")
     if loaded.sweep is not None:
-        problems.append("the search takes one design at a time: remove `sweep`")
+        problems.append("the search tests one design at a time: remove `sweep`")
     return problems
 
 
@@ -151,7 +149,7 @@ def _run_search(
 ) -> Worst:
     steps = SearchSteps(loaded, request, networks, work)
     if stored := len(steps.runs.results):
-        work.say(f"reusing {plural(stored, 'run')} of earlier searches, from {steps.runs.file}")
+        work.say(f"reusing {plural(stored, 'run')} from earlier searches in {steps.runs.file}")
     is_complete = steps.run()
     return _store_answer(steps, work, is_complete=is_complete)
 
@@ -172,7 +170,7 @@ def _parse_grants(grants: Sequence[str], problems: list[Problem]) -> dict[str, A
             if name == "corruption" and 0 <= (time_ns := DURATION.parse(amount)) <= _DAY_NS:
                 amounts["corruption_ns"] = time_ns
                 continue
-        problems.append(("grant", f"{text}: expected {_EXPECTED.get(name, 'no amount')}"))
+        problems.append(("grant", f"{text}: expected {_EXPECTED.get(name, 'no value')}"))
     return {"powers": tuple(sorted(names)), **amounts}
 
 
@@ -180,7 +178,7 @@ def _stake_ppm(stake: str | Share | None, problems: list[Problem]) -> int | None
     try:
         return None if stake is None else SHARE.parse(stake)
     except QuantityError:
-        problems.append(("stake", f"{stake}: expected a share with its unit, such as '10 %'"))
+        problems.append(("stake", f"{stake}: expected a percentage, such as '10 %'"))
         return None
 
 
@@ -254,7 +252,7 @@ def _repeating(found: FoundAttack, steps: SearchSteps, folder: Path) -> str:
     helped = conditions_text(best.conditions)
     question = f"Can an attacker with {best.means} {best.aim(goal)}{helped}?"
     if best.agents:
-        question += " The entry `agent_spam` is not part of the attack: it looks the victim up."
+        question += " The `agent_spam` entry is not an attack: it only looks up the victim."
     whole = {
         "title": f"An attack with {best.means}",
         "question": question,

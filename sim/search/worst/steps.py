@@ -165,7 +165,7 @@ class SearchSteps:
             answer = self.answer()
             is_cheaper = answer is None or halt.attempt.stake < answer.attempt.stake
             if is_cheaper and halt.attempt.reached and halt not in self._halts:
-                self._work.status("running a halt with the scenario's load")
+                self._work.status("rerunning a halt under the scenario's load")
                 self.loaded.append(under_load(halt, self.scenario, self.runs))
                 self._halts.append(halt)
                 if not (attempt := self.loaded[-1].attempt).has_failed:

@@ -353,7 +353,7 @@ def _run_denial(job: Job) -> AttackOutcome:
         if (ppm := metrics.get(f"{name}_ppm")) is not None
     ]
     if not shares:
-        return AttackOutcome(error="too few transactions or messages were sent to judge")
+        return AttackOutcome(error="too few transactions or messages were sent to measure a denial")
     served_ppm, name = min(shares)
     expect = [{"metric": name, "at_most": SHARE.format(SERVED_PPM)}]
     return AttackOutcome(

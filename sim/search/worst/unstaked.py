@@ -144,7 +144,7 @@ class PowerSearch:
         seeds = self._strategy.seeds(self._strategy.full)
         # An attack by validators is left out if some seed deals nobody a stake that is so small.
         for by_seed in zip(*(denials(self._scenario, seed) for seed in seeds), strict=False):
-            self._strategy.status(f"tried {len(self.tried)} attacks on the agents' service")
+            self._strategy.status(f"tried {len(self.tried)} attacks on the service")
             found = self._run(list(map(self._denial_run, by_seed, seeds)), 0, by_seed[0])
             if found.reached:
                 self.confirmed = found
@@ -157,7 +157,7 @@ class PowerSearch:
         plain |= {"adversaries": list(denial.adversaries), "faults": list(denial.faults)}
         scenario, findings = validate(plain)
         if scenario is None:
-            raise Unworkable(f"the agents cannot run alone: {findings_text(findings)}")
+            raise Unworkable(f"cannot simulate the agents alone: {findings_text(findings)}")
         job = Job(scenario=scenario, goal="deny", blocks=0, epoch_blocks=0)
         return AttackedNetwork(plain, scenario, 0), job
 
@@ -209,7 +209,7 @@ class PowerSearch:
             if scenario is None and identities > 1:
                 return None
             if scenario is None:
-                raise Unworkable(f"the DHT cannot run alone: {findings_text(findings)}")
+                raise Unworkable(f"cannot simulate the DHT alone: {findings_text(findings)}")
             job = Job(scenario=scenario, goal="hide", blocks=0, epoch_blocks=0)
             runs.append((AttackedNetwork({**plain, "seed": seed}, scenario, 0), job))
         found = self._run(runs, identities)

@@ -6,39 +6,39 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 _ACTION_TEXTS = {
-    "silent": "sends nothing",
+    "silent": "goes silent",
     "withhold": "withholds its {what}",
-    "mute_leader": "counts no votes and proposes nothing whenever it leads",
+    "mute_leader": "ignores votes and proposes nothing as leader",
     "selective_send": "sends its messages to only {reach} of the honest validators",
-    "equivocate": "proposes two different blocks whenever it leads",
+    "equivocate": "equivocates as leader, proposing two different blocks",
     "double_vote": "votes twice in a view",
     "twins": "runs two copies of each identity, one for each half of the honest validators",
-    "delay_proposals": "proposes late whenever it leads",
-    "lazy_vote": "votes {amount} late",
+    "delay_proposals": "delays its proposals",
+    "lazy_vote": "delays its votes by {amount}",
     "timeout_spam": "sends a timeout in every view",
-    "attendance_theft": "denies honest validators the credit for their votes",
-    "stake_grinding": "chooses an epoch's last block so that it leads more of the next epoch",
-    "hide_certificate": "extends an older certificate than the newest after a timeout",
-    "forking": "discards the blocks above the locked one whenever it leads",
-    "censor": "leaves the victim's operations out of its blocks",
-    "evidence_suppression": "passes on no evidence of offences",
+    "attendance_theft": "denies honest validators credit for their votes",
+    "stake_grinding": "grinds an epoch's last block to lead more views in the next epoch",
+    "hide_certificate": "hides the highest certificate after a timeout and extends an older one",
+    "forking": "forks off the blocks above the locked block when it leads",
+    "censor": "omits the victim's operations from its blocks",
+    "evidence_suppression": "suppresses evidence of offences",
     "invalid_signature_flood": "sends {signatures} forged votes per identity every {every}",
-    "flood_blocks": "proposes {blocks} different blocks whenever it leads",
+    "flood_blocks": "proposes {blocks} different blocks as leader",
     "peer_flood": "floods {whom} with {what} every {every}",
-    "agent_spam": "makes each send {what} of {size} at a rate of {rate}",
+    "agent_spam": "each sends {what} of {size} at a rate of {rate}",
     "forge_certificate": "sends certificates that no quorum has signed",
-    "invented_history": "answers requests for blocks with a chain that only it has certified",
+    "invented_history": "responds to block requests with a chain that it alone certified",
     "false_snapshot": "sends false {lie} to validators that fetch a snapshot",
-    "any_message": "alters, replays and makes up messages at random",
-    "long_range": "certifies another history from genesis",
-    "adaptive_corruption": "corrupts the coming leaders one at a time, and silences them",
-    "eclipse": "takes the ids next to the victim's key, and {then}s the queries for it",
-    "lookup_misroute": "refers every query to its other nodes",
-    "lookup_drop": "answers no query",
+    "any_message": "alters, replays and fabricates messages at random",
+    "long_range": "certifies a conflicting branch from genesis",
+    "adaptive_corruption": "corrupts and silences upcoming leaders one at a time",
+    "eclipse": "takes the IDs closest to the victim's key and {then}s queries for that key",
+    "lookup_misroute": "redirects every query to its other nodes",
+    "lookup_drop": "drops all queries",
 }
 _DETAILS = {
-    "cut": "and cuts the network between the halves",
-    "refuse_votes": "and votes for no block that holds them",
+    "cut": "and partitions the network between the halves",
+    "refuse_votes": "and refuses to vote for blocks that contain them",
 }
 """What a setting adds to an attack if it is true."""
 
@@ -57,22 +57,22 @@ def how_it_works(
     if adversaries[0]["kind"] == "agent_spam":
         spam = adversaries[0]
         count = spam["agents"]["random"]
-        return f"The attacker has {count:,} of the agents, and {_action_text(spam)}."
+        return f"The attacker controls {count:,} of the agents, and {_action_text(spam)}."
     own = [each["nodes"] for each in adversaries if is_seated or "identities" in each["nodes"]]
     groups = {repr(nodes): nodes.get("identities") or len(nodes["ids"]) for nodes in own}
     count = sum(groups.values())
     first = adversaries[0]["nodes"]
     entry = f"registers {identities_text(count)} in addition to the {validators} validators"
     if is_seated or first.get("seated"):
-        entry = f"holds {count} of the {validators} seats from the start"
+        entry = f"holds {count} of the {validators} seats at genesis"
     elif "random" in first:
-        entry = f"has {identities_text(first['random'], 'DHT ')}"
+        entry = f"runs {identities_text(first['random'], 'DHT ')}"
     elif "ids" in first:
         entry = f"connects {identities_text(len(first['ids']))} without stake to the validators"
         if adversaries[0]["kind"] == "withhold":
             return f"The attacker {entry}. They only listen."
     elif not own:
-        entry = "has no validator of its own"
+        entry = "controls no validators"
     sentences = [f"The attacker {entry}."]
     for attack in adversaries:
         is_part = len(groups) > 1 and attack["nodes"] in own
@@ -89,22 +89,22 @@ def conditions_text(conditions: Mapping[str, Sequence[Mapping[str, Any]]]) -> st
     for key, entries in conditions.items():
         kinds = dict.fromkeys(f"`{each['kind']}`" for each in entries)
         parts.append(f"{', '.join(kinds)} under `{key}`")
-    return f", together with the scenario's {' and its '.join(parts)}" if parts else ""
+    return f", given the scenario's {' and its '.join(parts)}" if parts else ""
 
 
 def _action_text(attack: Mapping[str, Any]) -> str:
     # An attack that states its start is the scenario's own, and may have any settings.
     if attack["kind"] not in _ACTION_TEXTS or "start" in attack:
-        return f"carries out `{attack['kind']}`"
+        return f"runs `{attack['kind']}`"
     what = attack.get("what", ())
     what = what.replace("_", " ") if isinstance(what, str) else " and ".join(what)
-    whom = "a validator" if "victims" in attack else "the coming leaders"
+    whom = "a validator" if "victims" in attack else "upcoming leaders"
     action = _ACTION_TEXTS[attack["kind"]].format(**{**attack, "what": what, "whom": whom})
     if "victims" in attack:
         who = "agent" if attack["kind"] == "eclipse" else "validator"
-        action += f" (only {who} {attack['victims']['ids'][0]} is the victim)"
+        action += f" (targeting only {who} {attack['victims']['ids'][0]})"
     if "delay" in attack:
-        action += f" (each takeover needs {attack['delay']})"
+        action += f" (each takeover takes {attack['delay']})"
     if "end" in attack:
         action += f" during the first {attack['end']}"
     return ", ".join([action, *(text for key, text in _DETAILS.items() if attack.get(key))])

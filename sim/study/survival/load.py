@@ -87,13 +87,13 @@ class LoadTrials:
             if worst_of(judgements).state != "carried":
                 break
             if not self._budget.affords(peak, 0):
-                why = "not every busiest time was tested"
+                why = "not every load peak was tested"
                 return replace(found, load=UNSETTLED, load_reason=why)
             judgements.append(self._run_until_decided(peak, loss, cut_off=False).judgement)
         worst = worst_of(judgements)
         why = "" if worst.state == "carried" else in_words(str(worst))
         if why and worst is if_cut_off:
-            why += ", if it is cut off and not down"
+            why += ", if partitioned rather than down"
         return replace(found, load=_STATE_TEXTS[worst.state], load_reason=why)
 
     def _run_until_decided(

@@ -136,12 +136,12 @@ class LossSurvival:
         left = f"{left_ppm / 10_000:.1f} % of the voting weight is left"
         quorum = self.quorum_rule or f"{self.quorum_ppm / 10_000:.3g} %"
         if self.chain == STALLS:
-            text = f"{left}, which is a quorum, but it commits no block"
+            text = f"{left}, which is a quorum, but no block is committed"
         elif not self.has_risen:
             text = f"{left}, and the quorum is {quorum}"
         else:
             rises = "can rise" if self.chain == MAY_HALT else "rises"
             text = f"{left}, and the adaptive quorum {rises} to {quorum}"
         if self.has_risen and self.stopped_ns is not None:
-            text += f"; a run stopped {time_text(self.stopped_ns)} after the loss"
+            text += f"; commits stopped {time_text(self.stopped_ns)} into the simulated outage"
         return text if self.is_confirmed else f"{text} ({UNCONFIRMED})"

@@ -105,10 +105,10 @@ def block_tree(
         asked = [me for me, node in nodes.items() if block.id in node.rivals[1:]]
         facts = str(block.view), str(block.proposer), id_list(final), id_list(asked)
         rows.append([indent + names(block.id), *facts])
-    heads = ["block", "view", "proposer", "final at", "asked to commit it"]
+    heads = ["block", "view", "proposer", "final at", "conflicting commit at"]
     if not any(row[-1] for row in rows):
         heads, rows = heads[:-1], [row[:-1] for row in rows]
-    return TextTable(heads, rows, len(heads), title="The tree of blocks, each below its parent:")
+    return TextTable(heads, rows, len(heads), title="Block tree (each block is below its parent):")
 
 
 def _branches(

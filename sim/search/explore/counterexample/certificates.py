@@ -75,8 +75,8 @@ class CertificateLog:
                 holders = "; ".join(f"{id_list(who)} in round {at}" for at, who in by_round.items())
                 what = statement_text(held.slot, held.value, names)
                 rows.append([what, id_list(members(held.signers)), holders])
-        heads = ["certificate of", "signers", "obtained by"]
-        which = "" if views is None else f" of views {views[0]} to {views[-1]}"
+        heads = ["certificate", "signers", "obtained by"]
+        which = "" if views is None else f" for views {views[0]} to {views[-1]}"
         title = f"All certificates{which}:"
         return TextTable(heads, rows, len(heads), title=title) if rows else None
 

@@ -68,13 +68,13 @@ if TYPE_CHECKING:
 
 HEADLINES = {
     CONFLICT: "two conflicting blocks become final",
-    CONTRADICTION: "an honest validator contradicts a message that it has signed",
+    CONTRADICTION: "an honest validator contradicts a message that it signed",
     STANDSTILL: "the network stalls after it has healed",
-    LIVELOCK: "a Byzantine validator keeps the healed network from committing",
-    ERROR: "the protocol's code raises an error in an honest validator",
+    LIVELOCK: "a Byzantine validator prevents commits after the network has healed",
+    ERROR: "the protocol's code raises an exception in an honest validator",
     UNAVAILABLE: "a block becomes final with a batch that no honest validator can obtain",
     STARVATION: "blocks become final, but some transactions are never ordered",
-    BREACH: "a monitor finds a broken invariant",
+    BREACH: "a monitor detects an invariant violation",
 }
 _FAULTS = {
     "unheard": "from now on, all messages from {0} are lost",
@@ -82,30 +82,30 @@ _FAULTS = {
     "apart": "a partition separates {all} from the rest",
     "alone_hears": "from now on, only {0} receives messages",
     "split": "a partition separates {rest} from the other honest validators",
-    "twin": "{0} runs twice: its second copy talks to {rest}, and its first to the others",
+    "twin": "{0} runs as twins: one copy talks to {rest}, the other to the rest",
     "oldest_first": "from now on, the messages with the oldest certificates arrive first",
     BYZANTINE: "{0} is Byzantine",
     HASTY: "from now on, all timers expire at once, so no validator waits for a late message",
-    SCRIPTED: "{0} runs none of the protocol's code, and sends only the messages listed here",
-    BUNDLES: "validators take in the votes and reports of each round at once",
+    SCRIPTED: "{0} bypasses the protocol and sends only the messages listed here",
+    BUNDLES: "validators process each round's votes and reports as one batch",
     "heal": "the partition heals",
     "down": "{0} crashes and stays down",
-    "restart": "{0} restarts, and loses the messages in flight to it",
+    "restart": "{0} restarts and loses its inbound messages in flight",
     "early": "the timer of {0} fires early",
-    "two_faced": "{0} turns Byzantine: validator {1} gets other blocks and votes than the rest",
+    "two_faced": "{0} turns Byzantine: it equivocates, sending {1} different blocks and votes",
     "withhold": "{0} turns Byzantine: it withholds all its messages from {1}",
     "stale": "{0} turns Byzantine: its blocks skip their parent",
     "rewrite": "{0} turns Byzantine: its blocks extend genesis",
     "forge": "{0} turns Byzantine: it sends certificates that it alone has signed",
     "invent": "{0} turns Byzantine: it sends a chain that it alone has certified",
-    "flood": "{0} turns Byzantine: it sends hundreds of versions of each of its blocks",
+    "flood": "{0} turns Byzantine: it sends hundreds of variants of each block",
 }
 _PROPOSALS_SHOWN = 4
 _AFTER_THE_HEAL = {STANDSTILL: 6, LIVELOCK: 45, STARVATION: 0}
 """The number of rounds without a commit that are shown."""
 _ONE_RUN = (
-    "The script records this one run, view by view, under the order in `lockstep.leaders`.",
-    "With other leaders or rules it may miss its aim, so test a remedy with `creto-sim explore`.",
+    "The script replays this one run, view by view, with the leader order in `lockstep.leaders`.",
+    "It may not apply to other leaders or changed code, so test a fix with `creto-sim explore`.",
 )
 _REPEATS = 3
 """How often some views must recur to count as a cycle."""
@@ -124,16 +124,16 @@ def fault_text(step: Step, schedule: Schedule, names: Mapping[str, str]) -> str:
     if step.kind == RULE:
         return rule_text(step.detail, names)
     if step.kind == LIFT:
-        return f"{subject_text(step.detail)} gets through again"
+        return f"{subject_text(step.detail)} is delivered again"
     if step.kind == SLOW:
         receivers, rounds = step.detail
         ends = f"from {id_list(step.nodes)} to {id_list(receivers)}"
         return f"from now on, messages {ends} take {1 + rounds} rounds"
     if step.kind == WITHHOLDS:
-        return f"{step.nodes[0]} gives nobody the batch with its transaction {step.detail}"
+        return f"{step.nodes[0]} withholds the batch containing its transaction {step.detail}"
     if step.kind == ONGOING:
         behaviours = "; ".join(map(str, step.detail)) or "follows the protocol"
-        return f"{step.nodes[0]} goes on attacking. In every view, it {behaviours}"
+        return f"{step.nodes[0]} keeps attacking. In every view, it {behaviours}"
     cuts = [each for each in schedule[: schedule.index(step) + 1] if each.kind in CUTS]
     replaces = step in cuts[1:] and "heal" not in (step.kind, cuts[-2].kind)
     text = _FAULTS[step.kind].format(
@@ -147,7 +147,7 @@ def _batches_text(refs: Sequence[PayloadRef]) -> str:
     for ref in refs:
         numbers.setdefault(ref.gateway, []).append(ref.first)
     each = (f"{id_list(own)} of gateway {gateway}" for gateway, own in numbers.items())
-    return f"the transactions {'; '.join(each)}"
+    return f"transactions {'; '.join(each)}"
 
 
 class Counterexample:
@@ -208,7 +208,7 @@ class Counterexample:
         if any(step.kind not in ("down", "restart", "early", STABLE) for step in schedule):
             has_liars = any(node.liar for node in execution.nodes.values())
             ends = ", and Byzantine behaviour ends" if has_liars and not execution.ongoing else ""
-            lines.append((healed, True, f"all links work again{ends}"))
+            lines.append((healed, True, f"the network heals{ends}"))
         names = {block_name(self._history, block): name for block, name in self._name.names.items()}
         names = {key: name for key, name in names.items() if key.startswith(("block", "twin"))}
         for number, block in execution.numbered_blocks().items():
@@ -254,7 +254,7 @@ class Counterexample:
         if self.broke == STARVATION:
             ordered = max(len(node.ordered) for node in execution.nodes.values())
             batches = f"{ordered} of {len(self.network.batches(()))} batches"
-            return [f"The final blocks had {batches} after {execution.number} rounds."]
+            return [f"After {execution.number} rounds, the final blocks contained {batches}."]
         if self.broke not in _AFTER_THE_HEAL:
             return [each.text for each in self.breaches] + (
                 [execution.error] if execution.error else []
@@ -276,12 +276,12 @@ class Counterexample:
         network = self.network
         rounds = network.timer_rounds
         text = (
-            f"A message took at least one round of {network.time(1)}, and the first timer lasted "
+            f"Messages took at least one round ({network.time(1)}), and the initial timeout was "
             f"{plural(rounds, 'round')}."
         )
         if not network.has_rules or network.rules.timers_grow:
             return text
-        return f"{text} If a view needs more by design, repeat the scenario with a longer timer."
+        return f"{text} If your views need longer by design, rerun with a longer timer."
 
     def _cycle(self) -> str:
         """Return a sentence on the views that recur at the end, or "" if none do."""
@@ -296,7 +296,7 @@ class Counterexample:
         for period in range(1, len(patterns) // _REPEATS + 1):
             if patterns[-period:] * _REPEATS == patterns[-period * _REPEATS :]:
                 every = "in every view" if period == 1 else f"every {period} views"
-                return f" It is a cycle: the validators send the same kinds of messages {every}."
+                return f" The validators loop, sending the same message types {every}."
         return ""
 
     def table(self) -> TextTable:
@@ -411,7 +411,7 @@ class Counterexample:
             labels = {f"has ordered {plural(height, 'block')}, up to {name}": f"{name} final"}
         if node.broke == CONFLICT:
             first, rival = map(self._name, node.rivals)
-            act = f"has committed {first}, and now has to commit the conflicting {rival}"
+            act = f"has committed {first} but must now commit the conflicting {rival}"
             labels[act] = f"{rival} conflicts"
         for act in [each for each in labels if (me, each) not in self._described]:
             self._described.add((me, act))
@@ -452,7 +452,7 @@ class Counterexample:
         name = next(each for each in names if not (folder / f"{each}.yaml").exists())
         self.save(file := folder / f"{name}.yaml")
         if self.broke == ERROR:
-            return SavedCounterexample((file,), "error", "the run ends with the error")
+            return SavedCounterexample((file,), "error", "the run raises an exception")
         outcome = run(file, folder, command=command)
         verdict = str(outcome.verdict.outcome)
         try:
@@ -466,7 +466,7 @@ class Counterexample:
         if self._drawn is None:
             with TemporaryDirectory(prefix="creto-sim-explore-") as folder:
                 self.store(Path(folder))
-        return self._drawn or note("There is no diagram, because the run ends with the error.")
+        return self._drawn or note("There is no diagram, because the run raises an exception.")
 
     def _faults(self) -> list[tuple[int, str]]:
         return [(at, text) for at, is_fault, text in self.lines if is_fault]

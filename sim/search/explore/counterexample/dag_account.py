@@ -24,10 +24,10 @@ from sim.search.explore.rounds.watched import WatchedNode
 Place: TypeAlias = tuple[int, int]
 """The view and the proposer of a block."""
 _LEGEND = (
-    "B4.1 is the block of view 4 by validator 1. A cell lists the proposers of a block's parents "
-    "in the view before; - is a block that has not arrived, and * an anchor. An anchor is open "
-    "until the order reaches it, even if it is decided. The calls are those that the commit rule "
-    "made at that moment."
+    "B4.1 is validator 1's block in view 4. Each cell lists the proposers of a block's parents in "
+    "the previous view; - marks a block that has not arrived, and * an anchor. An anchor is open "
+    "until the ordering reaches it, even if it is decided. The calls shown are those that the "
+    "commit rule made at that moment."
 )
 
 
@@ -171,7 +171,7 @@ def _table(
     if _place(committed) == disputed:
         verdict = f"commits {names(committed.id)}"
     title = f"Validator {recorder.node.core.me} {verdict} in round {decision.round}, on this DAG:"
-    heads = ["view", *(f"by {by}" for by in range(size)), "decisions on anchors"]
+    heads = ["view", *(f"by {by}" for by in range(size)), "anchor decisions"]
     return TextTable(heads, rows, len(heads), title=title), views
 
 

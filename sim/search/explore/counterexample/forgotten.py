@@ -61,13 +61,13 @@ def _losses(
             yield f"forgets `{name}`, which was {names.text(old)} and is now {names.text(new)}"
     messages = [each for each in signed if (type(each), each.view, each.height) not in replica.mine]
     if messages:
-        yield f"forgets that it has signed {_latest(messages, names)}"
+        yield f"forgets that it signed {_latest(messages, names)}"
     gone = {slot: tally for slot, tally in slots.items() if slot not in replica.heard.slots}
     if gone:
         phases = " and ".join(dict.fromkeys(slot[0].__name__ for slot in gone))
         held: list[Certificate] = [c for each in gone.values() for c in each.certificates.values()]
-        certificates = f", with {_latest(held, names)}" if held else ""
-        yield f"forgets all {phases} messages that it has received{certificates}"
+        certificates = f", including {_latest(held, names)}" if held else ""
+        yield f"forgets all {phases} messages that it received{certificates}"
 
 
 def _latest(values: list[Any], names: BlockNames) -> str:

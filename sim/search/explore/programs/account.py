@@ -63,9 +63,9 @@ def trace_finding(plain: Settings) -> tuple[ProgramFinding | None, list[Line]]:
     lines = [line for fault in plain.get("faults", ()) for line in _fault(fault, actions)]
     for attack in plain.get("adversaries", ()):
         sides = " | ".join(_ids(side) for side in attack.get("sides", ())) or "random halves"
-        again = f", drawn again every {attack['turn']}" if "turn" in attack else ""
+        again = f", reshuffled every {attack['turn']}" if "turn" in attack else ""
         lines.append(
-            (0, f"{_ids(attack['nodes'])} ran twice, with a copy for each of {sides}{again}")
+            (0, f"{_ids(attack['nodes'])} ran as twins, with one copy for each of {sides}{again}")
         )
     lines += _messages(actions, found.height)
     commits = [each for each in actions if each.effect["do"] == "commit" and " " not in each.who]
@@ -95,7 +95,7 @@ def _fault(fault: Settings, actions: list[_Action]) -> list[Line]:
         ended = f"messages {_links(fault)} were no longer {fate}"
     else:
         groups = " | ".join(map(_ids, fault["groups"]))
-        how = "could not send to" if fault.get("one_way") else "was cut off from"
+        how = "could not send to" if fault.get("one_way") else "was partitioned from"
         began = f"{groups} {how} the others"
         ended = f"{groups} could reach the others again"
     return [

@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 STORMS = "storms"
 """The key that counts the runs that were given up. They are in no other count."""
 _FILE = "counterexample.yaml"
-_FINDINGS = {"agreement": "a fork", "liveness": "a stall", ERROR: "a failure of the program"}
+_FINDINGS = {"agreement": "a fork", "liveness": "a stall", ERROR: "a program failure"}
 _FAULTS = {
     "partition": "partitions",
     "crash": "restarts",
@@ -130,8 +130,8 @@ class ProgramExplored(Answer):
         found = [("no result", error) for error in self.errors]
         if self.storms:
             text = (
-                f"{plural(self.storms, 'run')} given up in a storm of messages; the program may "
-                "answer late or repeated messages with ever more"
+                f"{plural(self.storms, 'run')} aborted by a message storm; the program may "
+                "amplify late or duplicate messages"
             )
             found.append(("no result", text))
         found += [("not tried", why) for why in self.tested.left_out]
@@ -139,8 +139,8 @@ class ProgramExplored(Answer):
         if self.scenario is not None and "settings" in self.tested.protocol:
             size = self.scenario["validators"]["count"]
             text = (
-                f"this was found among {size} validators; if `protocol.settings` fit only the "
-                f"scenario's {own}, as a fixed quorum does, search with --nodes {own}"
+                f"found with {size} validators; if `protocol.settings` only suit the scenario's "
+                f"{own} (a fixed quorum, for example), search with --nodes {own}"
             )
             found += [("other size", text)] if size != own else []
         return found
@@ -153,7 +153,7 @@ class ProgramExplored(Answer):
         faults = _listing({text: tried[text] for text in _FAULTS.values()})
         by_size = _listing({f"{size} validators": self._runs_among(size) for size in self.sizes})
         after = [key for key, count in tried.items() if key.startswith("after ") and count]
-        runs = f"{plural(self.runs, 'run')} of {sizes} validators of equal weight"
+        runs = f"{plural(self.runs, 'run')} with {sizes} equally weighted validators"
         lines = [
             ("tried", f"{runs} ({faults or 'no faults'})"),
             ("runs by size", by_size if smaller else ""),
@@ -173,12 +173,12 @@ class ProgramExplored(Answer):
         lines = [f"Unused {what}: {', '.join(names)}." for what, names in missing.items() if names]
         lines += [self._depth()] if self.runs else []
         lines.append("The search was not exhaustive for any number of faults.")
-        lines.append("It cannot see which lines and branches of a program have run.")
+        lines.append("Code coverage is not available for external programs.")
         return "\n".join(lines)
 
     def _depth(self) -> str:
         if self.depth is None:
-            return f"The length and the highest height of the earlier runs were {UNRECORDED}."
+            return f"The duration and maximum height of earlier runs were {UNRECORDED}."
         length = f"No run lasted longer than {time_text(self.depth.time_ns)} of simulated time"
         return f"{length}, and none committed beyond height {self.depth.height:,}."
 
@@ -186,7 +186,7 @@ class ProgramExplored(Answer):
         search = f"{self.cpu_s:,.1f} s of CPU time, including the program's"
         if not self.shrinking_cpu_s:
             return search
-        return f"{search}, and {self.shrinking_cpu_s:,.1f} s more to shrink and repeat the finding"
+        return f"{search}, plus {self.shrinking_cpu_s:,.1f} s to shrink and reproduce the finding"
 
     def card(self) -> Card:
         """Return the finding and its account, or what was tried in vain."""
@@ -194,12 +194,12 @@ class ProgramExplored(Answer):
         if self.found is None:
             lines.append(("not covered", self._gaps()))
         lines.append(("effort", self._effort()))
-        answer = "Nothing broke. The runs are a random sample, so this is no proof."
+        answer = "No counterexample found. The runs are a random sample, so this is not a proof."
         if not self.runs:
-            answer = "No run has finished. The same command with a larger budget continues."
+            answer = "No run finished. Repeat the command with a larger budget to continue."
         if self.found is not None:
-            answer = f"Found {self.finding}. The account names validators by their numbers."
-            lines[:0] = [("account", "\n".join(self._account())), ("finding", self.found.text)]
+            answer = f"Found {self.finding}. Numbers in the trace are validator IDs."
+            lines[:0] = [("trace", "\n".join(self._account())), ("finding", self.found.text)]
         return Card(
             title=printable(f"explore `{shlex.join(self.tested.protocol['command'])}`"),
             verdict={MET: "met", FAILED: "violated"}.get(self.exit_code, "inconclusive"),
@@ -214,7 +214,7 @@ class ProgramExplored(Answer):
     def save(self, folder: str | Path) -> Path:
         """Write the scenario of the finding into a folder, and return its file."""
         if self.scenario is None:
-            raise ValueError("the search has found nothing to save")
+            raise ValueError("there is no counterexample to save")
         (folder := user_path(folder)).mkdir(parents=True, exist_ok=True)
         plain = {key: value for key, value in self.scenario.items() if value != []}
         heading = {"schema": plain["schema"], "title": f"Found by explore: {self.finding}"}

@@ -82,7 +82,7 @@ class _Runs:
         self.work.spent_cpu_s += cpu_ns / 1e9
         finding = ran.finding
         if finding is not None and finding.monitor == TWIN_ERROR:
-            text = f"runs in which a twin fails are left out, as run {number}: {finding.text}"
+            text = f"ignoring runs in which a twin fails, such as run {number}: {finding.text}"
             self.twin_error = self.twin_error or text
             self.counts.update(cpu_ns=cpu_ns)
         elif ran.ends_search:
@@ -95,7 +95,7 @@ class _Runs:
             self.depth = None if self.depth is None else self.depth.union(ran.depth)
 
     def on_failure(self, task: Series, reason: str) -> None:
-        self.errors.append(f"the runs from {task.numbers[0]} on: {reason}")
+        self.errors.append(f"runs {task.numbers[0]} onwards: {reason}")
 
 
 def explore_program(
@@ -114,7 +114,7 @@ def explore_program(
     kept = {key: asked[key] for key in ("seed", "nodes")}
     if any(value for key, value in asked.items() if key not in kept):
         raise Unworkable(
-            "a program's state cannot be copied: give a budget, and besides only --seed or --nodes"
+            "a program's state cannot be copied: use only --budget, --seed and --nodes"
         )
     out = RESUMED.get() or out
     folder = None
@@ -167,5 +167,5 @@ def _add_finding(
         found, account = trace_finding(plain)
         if found is not None:
             return replace(result, found=found, scenario=plain, account=tuple(account))
-    lost = f"a finding did not recur, so the program may not be repeatable: {ran.finding.text}"
+    lost = f"a finding did not reproduce; the program may be nondeterministic: {ran.finding.text}"
     return replace(result, errors=(*result.errors, lost))

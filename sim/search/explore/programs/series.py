@@ -21,8 +21,8 @@ RUNS_PER_PROCESS = 20
 _CHECKED_EVERY = 3 * RUNS_PER_PROCESS
 """One run in so many is given to two processes, to notice a program that is not repeatable."""
 _LEAK = (
-    'the program declares "reset": true, but after the event `reset` it differs from a new process;'
-    " make it drop all its variables and files, or remove the declaration"
+    'the program declares "reset": true, but behaves differently from a new process after a `reset`'
+    " event; clear all its variables and files on reset, or remove the declaration"
 )
 
 

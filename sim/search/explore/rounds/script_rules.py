@@ -136,7 +136,7 @@ def subject_text(rule: ScriptRule) -> str:
     """Return which messages a rule of the search matches, without their senders and receivers."""
     if rule.phase == ("Missing",):
         return "every request for retransmission"
-    view = f" of view {id_list(rule.view.listed)}" if rule.view else ""
+    view = f" in view {id_list(rule.view.listed)}" if rule.view else ""
     has_height = rule.height and rule.height.listed != (0,)
     height = f" at height {id_list(rule.height.listed)}" if rule.height and has_height else ""
     return f"{rule.phase[0] if rule.phase else 'every message'}{view}{height}"

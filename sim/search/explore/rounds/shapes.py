@@ -49,7 +49,7 @@ class NetworkShape(NamedTuple):
     """Whether each validator receives a few batches of transactions."""
 
     def __str__(self) -> str:
-        stakes = f" with the stakes {ratio_text(self.weights)}" if self.weights else ""
+        stakes = f" with stakes {ratio_text(self.weights)}" if self.weights else ""
         later = (f", {ratio_text(each)} from height {height}" for height, each in self.changes)
         return (
             f"{self.size} validators{stakes}{''.join(later)}" + " with batches" * self.has_batches

@@ -61,9 +61,9 @@ def known_flaws(names: Sequence[str] = ()) -> list[Flaw]:
     known = {
         r["name"]: Flaw(r["name"], r["effect"], r["origin"], r["held_out"] == "yes") for r in rows
     }
-    listed = f"the flaws are {', '.join(known)}"
+    listed = f"choose from {', '.join(known)}"
     if unknown := [name for name in names if name not in known]:
-        raise Unworkable(*(f"no flaw `{n}`: {hint(n, list(known), listed)}" for n in unknown))
+        raise Unworkable(*(f"unknown flaw `{n}`: {hint(n, list(known), listed)}" for n in unknown))
     return [known[name] for name in dict.fromkeys(names or known)]
 
 
@@ -137,7 +137,7 @@ class FlawScore(Answer):
     def plot(self) -> Figure:
         """Draw the number of searches with a finding for each flaw."""
         counts = {flaw.name: len(self._hits(flaw)) for flaw in self._flaws()}
-        return bars(self.card().title, f"searches with a finding, of {self.seeds}", counts)
+        return bars(self.card().title, f"searches with a finding (out of {self.seeds})", counts)
 
     def card(self) -> Card:
         """Return the score, with the held-out flaws counted apart, and a row for each flaw."""
@@ -154,15 +154,15 @@ class FlawScore(Answer):
                     (label, text + (f"; {label_of_wrong}: {', '.join(wrong)}" if wrong else ""))
                 )
         heads = ("flaw", "origin", "finding", "seeds", "median s", "longest s", "median CPU s")
-        notes = ["Times are those of the searches with a finding."]
+        notes = ["Times cover only the searches with a finding."]
         if spent := [e.cpu_s for e in self.searches if e not in self._hits(e.flaw)]:
-            notes.append(f"Each other search got at least {min(spent):.1f} s of CPU time.")
+            notes.append(f"Every other search used at least {min(spent):.1f} s of CPU time.")
         if not self.mended:
             notes.append(
                 f"A flaw counts as found if at least {self._minimum} of {self.seeds} seeds find it."
             )
         return Card(
-            title=f"explore on {'the mended protocols' if self.mended else 'known flaws'}, "
+            title=f"explore on {'the fixed protocols' if self.mended else 'known flaws'}, "
             f"at most {60 * self.minutes:g} s per search",
             lines=lines,
             table=TextTable(heads, [self._row(flaw) for flaw in self._flaws()], 3, notes),
@@ -210,8 +210,8 @@ def flaws(
     Raises:
         ValueError: A name is unknown, or a number is out of range.
     """
-    wrong = {("minutes", "must be above 0"): minutes <= 0, ("seeds", "must be above 0"): seeds < 1}
-    wrong["seed", "must not be negative"] = seed < 0
+    wrong = {("minutes", "must be positive"): minutes <= 0}
+    wrong |= {("seeds", "must be positive"): seeds < 1, ("seed", "must not be negative"): seed < 0}
     work = Work(workers, progress, budget_of(budget, minutes), [p for p in wrong if wrong[p]])
     chosen = known_flaws([names] if isinstance(names, str) else names)
     minutes = work.budget_s / 60

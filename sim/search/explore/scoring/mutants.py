@@ -118,15 +118,15 @@ class MutationScore(Answer):
         counts = self.counts
         if self.original.outcome != SURVIVED:
             text = f"The protocol itself has a violation ({self.original.finding}), so its mutants"
-            return Card(title=title, answer=f"{text} were not tried. `explore` shows it.")
+            return Card(title=title, answer=f"{text} were not tested. Run `explore` to see it.")
         caught = counts[CAUGHT]
         counted = counts[CAUGHT] + counts[SURVIVED]
-        answer = "No mutant works without faults, so there is no score."
+        answer = "Every mutant fails even without faults, so there is no score."
         if self.score is not None:
             share = percent(round(self.score, 2))
             answer = (
                 f"The search caught {caught} of the {plural(counted, 'mutant')} that work without "
-                f"faults ({share}), and found nothing in the protocol itself."
+                f"faults ({share}), and no bug in the original protocol."
             )
         left_out = [f"{each}: {counts[each]}" for each in (OBVIOUS, RAISES) if counts[each]]
         survivors = [
@@ -135,15 +135,15 @@ class MutationScore(Answer):
             if row["outcome"] == SURVIVED
         ]
         notes = [
-            "A survivor is harmless, or else a flaw that this search misses: read each to decide. "
-            "Its files are in the subfolder `survivors/NUMBER`, for a longer search."
+            "Review each survivor: it is either harmless or a bug that this search misses. "
+            "For a longer search, use its files in `survivors/NUMBER`."
         ]
         return Card(
             title=title,
             answer=answer,
             lines=[("not counted", "; ".join(left_out))] if left_out else [],
             table=TextTable(
-                ("survivor", "place", "change"), survivors, 3, notes if survivors else []
+                ("survivor", "location", "change"), survivors, 3, notes if survivors else []
             ),
         )
 
@@ -179,9 +179,7 @@ def mutants(
     work.deadline_s = float("inf")  # The budget limits each search, and not all together.
     scenario = scenario_of(protocol)
     if scenario.protocol.kind in ("creto", "program"):
-        raise Unworkable(
-            f"mutants need a protocol written as rules, not `{scenario.protocol.kind}`"
-        )
+        raise Unworkable(f"mutants require a `Rules` protocol, not `{scenario.protocol.kind}`")
     values = dict(parts_of(protocol)["protocol"])
     name = short_name(values)
     kind = values.pop("kind")
@@ -198,7 +196,7 @@ def mutants(
         folder = work.begin("mutants", place, scenario, seed=seed)
         journal = JobJournal(work, folder / "searches.jsonl", _search, MutantSearch)
         journal.results = {k: r for k, r in journal.results.items() if r.holds_for(work.budget_s)}
-        [original] = _results(journal, {"the protocol itself": job(mutator.sources())})
+        [original] = _results(journal, {"original protocol": job(mutator.sources())})
         made = dict(enumerate(mutator.mutants(), 1)) if original.outcome == SURVIVED else {}
         jobs = {f"{n}. {m.file}:{m.line}: {m.change}": job(m.sources) for n, m in made.items()}
         rows = []

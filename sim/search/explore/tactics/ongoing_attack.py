@@ -30,13 +30,13 @@ from sim.search.explore.tactics.tactics import AdversaryPowers
 _TEXTS = {
     "silent": "sends no {phase}",
     "only": "sends {phase} only to {target}",
-    "afterwards": "sends {phase} only to {target}, once all have given up the view",
+    "afterwards": "sends {phase} only to {target}, after all have timed out",
     "all_but": "withholds {phase} from {target}",
     "slow": "sends {phase} to {target} at once, and to the rest {rounds} later",
     "late": "sends {phase} {rounds} late",
     "last_moment": "sends {phase} only to {target}, just before that validator's timer expires",
-    "blank": "leaves what it knows out of {phase}",
-    "inflated": "puts numbers that are far too high into {phase}",
+    "blank": "omits what it knows from {phase}",
+    "inflated": "inflates the numbers in {phase}",
     "stale": "makes the block of its {phase} skip its parent",
     "false": "puts the same kind of false value into each {phase}",
     "ahead": "sends {phase} for a later view too",
@@ -90,7 +90,7 @@ class Behaviour(NamedTuple):
 
     def __str__(self) -> str:
         later = {0: "the view's leader", 1: "the next leader"}
-        target = later.get(self.turns, f"the leader of {self.turns} views later")
+        target = later.get(self.turns, f"the leader {self.turns} views ahead")
         return _TEXTS[self.act].format(
             phase=self.phase,
             target=-1 - self.turns if self.turns < 0 else target,

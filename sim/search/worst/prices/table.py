@@ -93,7 +93,7 @@ def price_attacks(
     if small < 4 or seeds < 1:
         problems.append("small must be at least 4, and seeds at least 1")
     if loaded.sweep is not None or loaded.protocol.kind != "creto":
-        problems.append("give a scenario of the main protocol without a `sweep`")
+        problems.append("the scenario must use the main protocol and have no `sweep`")
     with Work(workers, progress, None, problems) as work:
         full = full_network(loaded)
         rows = []
@@ -107,7 +107,7 @@ def price_attacks(
             price = rows[-1].get("stake_text", "no known attack succeeds")
             if loses_graph(full, network):
                 rows[-1]["left_out"] = "the graph of peers"
-                price += ", without the graph of peers"
+                price += ", ignoring the peer graph"
             work.say(f"{name}: {price}")
     return pl.DataFrame(rows, schema=_SCHEMA)
 

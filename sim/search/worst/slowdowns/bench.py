@@ -88,8 +88,8 @@ def run_pilot(
     baseline = network.under(NO_RULES, seed, _MOST_TIMERS * timer_ns)
     (pilot,) = runs.waits([WaitJob(scenario=baseline, rounds=_ROUNDS)])
     if pilot.error or not pilot.blocks or not pilot.mean_ns:
-        why = pilot.error or "it commits no transaction of an honest validator"
-        raise Unworkable(f"a run without any attack fails: {why}")
+        why = pilot.error or "no honest validator's transaction was committed"
+        raise Unworkable(f"the fault-free run failed: {why}")
     timers = max(_FEWEST_TIMERS, -(-pilot.ended_ns // timer_ns))
     least_ns = DEADLINES * network.baseline.deadline_ns if goal == "deny" else 0
     if pilot.has_primary and network.baseline.protocol.kind != "creto":

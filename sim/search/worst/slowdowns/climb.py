@@ -131,7 +131,7 @@ class Climb:
         room = max(0, round(share * self._trials) - len(self.tried))
         fresh = [rules for rules in dict.fromkeys(attacks) if rules not in self.tried][:room]
         for first in range(0, len(fresh), BATCH):
-            self._status(f"tried {len(self.tried)} of {self._trials} attacks made of rules")
+            self._status(f"tried {len(self.tried)} of {self._trials} message-rule attacks")
             found = self._score_attacks(fresh[first : first + BATCH], self._bench.seeds[0], least)
             checked = self._cross_check(self._promising(found))
             self.tried |= {each.rules: replace(each, slowdown=0.0) for each in found}

@@ -81,26 +81,26 @@ class Slowdown:
         """Return what the attackers do, and what that costs honest users."""
         who = f"{plural(self.attackers, 'validator')} with {self.stake_text} of the stake"
         if self.is_cut:
-            who += " (the smallest validator, with its stake cut to that)"
+            who += " (the smallest validator, with its stake reduced to match)"
         if self.is_primary:
-            who += ", the primary" if self.attackers == 1 else ", the primary among them"
+            who += " (the primary)" if self.attackers == 1 else ", including the primary,"
         them = "it" if self.attackers == 1 else "them"
         return (
-            f"The attacker has {who}, and makes {them} {self.deeds}. "
-            f"Honest users wait {number_text(self.slowdown, 2)} times as long as in a calm run, "
-            f"and {number_text(self.crash_slowdown, 2)} times after a mere crash."
+            f"The attacker controls {who} and makes {them} {self.deeds}. "
+            f"Mean latency for honest users is {number_text(self.slowdown, 2)}x the fault-free "
+            f"value, versus {number_text(self.crash_slowdown, 2)}x if the attackers simply crash."
         )
 
     def summary(self) -> str:
         """Return a sentence about the harm, for an answer that lists the attacks below it."""
         return (
-            f"By following rules about their messages, validators with {self.stake_text} of the "
-            f"stake make honest users wait {number_text(self.slowdown, 2)} times as long."
+            f"A message-rule attack with {self.stake_text} of the stake raises honest users' "
+            f"mean latency to {number_text(self.slowdown, 2)}x the fault-free value."
         )
 
     def save_scenario(self, file: Path) -> Slowdown:
         """Write the scenario with words for its readers, and return the attack with its file."""
-        title = f"An attack made of rules, with {self.stake_text} of the stake"
+        title = f"A message-rule attack with {self.stake_text} of the stake"
         question = f"Do honest users wait longer? {self.sentences()}"[:_LONGEST_QUESTION]
         name = f"{self.plain['name'][:30]}-{file.stem[:29]}"
         plain = {"name": name, "title": title, "question": question}
@@ -130,21 +130,20 @@ class Slowdown:
 
 def table_of(found: Sequence[Slowdown]) -> TextTable:
     """Return the attacks of a search, one in each row."""
-    heads = ("the attackers", "file", "stake", "wait", "if they crash", "blocks")
+    heads = ("attack", "file", "stake", "latency", "if crashed", "blocks")
     rows = [
         [
             shorten(each.deeds, _LONGEST_CELL, placeholder=" ..."),
             each.file.name if each.file else "",
             each.stake_text,
-            f"{number_text(each.slowdown, 2)} x",
-            f"{number_text(each.crash_slowdown, 2)} x",
+            f"{number_text(each.slowdown, 2)}x",
+            f"{number_text(each.crash_slowdown, 2)}x",
             f"{each.blocks:,} of {each.calm_blocks:,}",
         ]
         for each in found
     ]
     note = (
-        "The wait is the mean time that honest users wait for a commit, as a multiple of the "
-        f"{time_text(found[0].calm_wait_ns)} that they wait without an attack. If the chain "
-        "stalls, the wait grows with the length of the run."
+        "Latency is honest users' mean commit latency, as a multiple of the fault-free "
+        f"{time_text(found[0].calm_wait_ns)}. If the chain stalls, it grows with the run length."
     )
-    return TextTable(heads, rows, labels=2, notes=[note], title="attacks made of rules")
+    return TextTable(heads, rows, labels=2, notes=[note], title="message-rule attacks")

@@ -88,7 +88,7 @@ class LoadedNetwork:
         is_later = isinstance(own.nodes, Sybils | RunningVersion)
         attackers = () if is_later else members_of(scenario, census, index)
         if not attackers or max(attackers) >= scenario.validators.count:
-            raise Unworkable("the attackers are not among the scenario's first validators")
+            raise Unworkable("the attackers are not genesis validators")
         attack = to_plain(replace(own, rules=NO_RULES))
         if not isinstance(scenario.validators.stake, DEALT_STAKES):
             # A random selection would draw other validators for the crash.
@@ -140,7 +140,7 @@ class LoadedNetwork:
 def _valid(plain: dict[str, Any]) -> Scenario:
     scenario, findings = validate(plain)
     if scenario is None:
-        raise Unworkable(f"the validators cannot run with their load: {findings_text(findings)}")
+        raise Unworkable(f"the scenario is invalid under load: {findings_text(findings)}")
     return scenario
 
 

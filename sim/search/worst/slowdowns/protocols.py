@@ -165,7 +165,7 @@ def _cell(search: RuleSearch, network: LoadedNetwork, trials: int, file: Path) -
         "crash_slowdown": bench.slowdown(None),
         "calm_wait_s": sum(baseline_ns) / len(baseline_ns) / 1e9,
         "run_s": duration_ns / 1e9,
-        "how": f"Nothing was found among {search.tried} attacks.",
+        "how": f"None of the {search.tried} attacks tried was effective.",
         "tried": search.tried,
         "cpu_s": search.runs.cpu_s,
         "errors": "; ".join(search.runs.errors) or None,

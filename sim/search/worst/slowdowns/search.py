@@ -104,7 +104,7 @@ class RuleSearch:
         try:
             networks = attacked_networks(scenario, stake_ppm)
             if not networks:
-                raise Unworkable("no validator has so little stake")
+                raise Unworkable("every validator has more stake than the limit")
             for rank, network in enumerate(networks):
                 share_s = (deadline_s - time.time()) / (len(networks) - rank)
                 trials = -(-self._trials // len(networks))
@@ -118,9 +118,9 @@ class RuleSearch:
             if stake_ppm is None and self._successes:
                 self._try_fewer(scenario, deadline_s)
         except Unworkable as error:
-            self._notes.append(f"Rules could not be tried, because {error}.")
+            self._notes.append(f"Message rules were skipped, because {error}.")
         if self.tried and not has_transactions(scenario):
-            self._notes.append("The scenario has no transactions, so light clients were added.")
+            self._notes.append("The scenario has no transactions, so a light load was added.")
 
     def _try_fewer(self, scenario: Scenario, deadline_s: float) -> None:
         """Bisect the number of attackers with which the cheapest success still reaches the goal."""
@@ -147,7 +147,7 @@ class RuleSearch:
             faulty = plural(too_few, "faulty validator")
             self._notes.append(f"With only {faulty}, the best attack does not reach the goal.")
         elif enough == 1:
-            self._notes.append("To try less than the smallest validator's stake, give `--stake`.")
+            self._notes.append("To try less than the smallest validator's stake, use `--stake`.")
 
     def _measure_own(self, scenario: Scenario, stake_ppm: int | None) -> None:
         """Confirm each of the scenario's own lists of rules alone, or tell why it is left out."""
@@ -159,17 +159,17 @@ class RuleSearch:
             try:
                 network = LoadedNetwork.as_stated(scenario, index)
                 if stake_ppm is not None and network.stake_ppm > stake_ppm:
-                    raise Unworkable("the attackers have more stake than was given")
+                    raise Unworkable("the attackers have more stake than the limit")
                 duration_ns = scenario.duration_ns
                 if not attack.start_ns and attack.end_ns is None and attack.when is None:
                     # A stall grows with the run, so it is as long as those of the search.
                     _, duration_ns = run_pilot(network, self.runs, self._first(network), self._goal)
                 bench = self.confirming(network, duration_ns)
                 if not self._confirm(attack.rules, bench, f"follow the scenario's {name}"):
-                    raise Unworkable("they did not reliably make honest users wait a tenth longer")
+                    raise Unworkable("they did not reliably raise honest users' latency by 10 %")
             except OutOfTime:
                 self.is_complete = False
-                self._notes.append(f"The time ran out before the scenario's {name} were measured.")
+                self._notes.append(f"The budget ran out before measuring the scenario's {name}.")
             except Unworkable as error:
                 self._notes.append(f"The scenario's {name} are not listed, because {error}.")
 
@@ -208,7 +208,7 @@ class RuleSearch:
         enough = len(self.found) + most
         known: list[Rules] = []
         for rules in attacks:
-            runs.work.status(f"confirming attacks made of rules on {full.count} validators")
+            runs.work.status(f"confirming message-rule attacks on {full.count} validators")
             if len(self.found) == enough:
                 break
             confirming = self.confirming(full, confirming_ns)
@@ -263,19 +263,17 @@ class RuleSearch:
     def _tell(self, full: LoadedNetwork, small: LoadedNetwork, tried: int, run_ns: int) -> None:
         who = f"{plural(full.attackers, 'validator')} with {number_text(full.stake_ppm / 1e4, 3)} %"
         if full.is_cut:
-            self._notes.append("No validator has so little stake, so that of the smallest was cut.")
+            self._notes.append("The smallest validator's stake was reduced to fit the limit.")
         self._notes.append(
-            f"For {who} of the stake, the search tried {plural(tried, 'attack')}. They "
-            f"ran on {small.count} validators, for up to {time_text(run_ns)} each."
+            f"For {who} of the stake, the search tried {plural(tried, 'attack')} "
+            f"on {small.count} validators, for up to {time_text(run_ns)} each."
         )
 
     def scope(self) -> list[tuple[str, str]]:
         """Return what was tried and at what cost, as a labelled line if anything was."""
         runs = plural(len(self.runs.asked), "run")
         cost = [f"That took {runs} and {clock(self.runs.cpu_s)} of CPU time."] * bool(self.tried)
-        nothing = ["None was confirmed to make honest users wait a tenth longer."] * (
-            not self.found
-        )
+        nothing = ["No attack reliably raised honest users' latency by 10 %."] * (not self.found)
         lines = [*self._notes, *cost, *(nothing if self.tried else [])]
         return [("rules", " ".join(lines))] if lines else []
 

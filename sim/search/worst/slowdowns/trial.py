@@ -151,7 +151,7 @@ class _WaitRun:
             has_primary=most > _PRIMARY_SHARE * blocks and blocks > 2 * len(replicate.nodes),
             sent=tuple(kind for is_sent, kind in attack.seen if is_sent),
             received=tuple(kind for is_sent, kind in attack.seen if not is_sent),
-            error=f"the invariant `{broken[0]}` broke" if broken else "",
+            error=f"the invariant `{broken[0]}` was violated" if broken else "",
         )
 
 

@@ -13,10 +13,10 @@ _THINGS = {
     kinds.CONSENSUS: "all consensus messages",
     "timeouts": "timeouts",
     kinds.BATCH: "batches",
-    kinds.PULLED_BATCH: "the answers to pulls",
-    kinds.PULL: "pulls",
+    kinds.PULLED_BATCH: "pull responses",
+    kinds.PULL: "pull requests",
     kinds.ACKNOWLEDGEMENT: "acknowledgements",
-    kinds.BATCH_CERTIFICATE: "the certificates of batches",
+    kinds.BATCH_CERTIFICATE: "batch certificates",
     kinds.RELAYED: "relayed messages",
 }
 _CONDITIONS = {
@@ -46,12 +46,12 @@ def _action_text(rule: MessageRule) -> str:
     when = "every" if (rule.copies or 1) > 2 else "after"
     sent = {
         "drop": f"withhold {what}{target.replace(' to ', ' from ', 1)}",
-        "delay": f"send {what} {time} late{target}",
+        "delay": f"delay {what}{target} by {time}",
         "repeat": f"send {what}{target} {1 + (rule.copies or 1):,} times",
         "replay": f"replay {what}{source}{target} {when} {time}",
         "pass": f"send {what}{target} as usual",
     }
-    received = {"drop": f"ignore {what}{source}", "delay": f"read {what}{source} {time} late"}
+    received = {"drop": f"ignore {what}{source}", "delay": f"process {what}{source} {time} late"}
     action = (received if source else {}).get(rule.action) or sent[rule.action]
     if rule.message == kinds.TRANSACTIONS:
         action = "propose no transactions"

@@ -1,13 +1,14 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../million_agents.yaml
-title: The main scenario under the rules of CretoAI's published code
+title: Global network under the rules of CretoAI's published code
 question: >-
-  Weights, quorum, reputation, stake and forks follow the published Phase 7 modules, and the
-  protocol is ours. Do 150 validators still serve a million agents, and convict three that vote
-  twice? The page `sim/docs/model/design.md` says where a rule could not be kept exactly.
+  Can the 150 validators of `million_agents` still serve their agents and slash three double voters
+  under the rules of the published Phase 7 code? Weights, quorum, reputation, stake and fork
+  resolution follow the published modules, but the consensus protocol is ours.
+  `sim/docs/model/design.md` lists the rules that we could not reproduce exactly.
 
-# The published maximum also cuts the honest stakes that we assume. The total stake is therefore
-# lower than in the main scenario, and the same number of identities is a larger share of it.
+# The published maximum also caps the honest stakes that we assume. The total stake is therefore
+# lower than in `million_agents`, and the same number of identities is a larger share of it.
 validators:
   stake: {kind: lognormal, median: 1000000, sigma: 0.5, maximum: 1000000}
 
@@ -15,33 +16,34 @@ validators:
 consensus: {on_safety_violation: reconcile, fork_margin: 10 %}
 
 weights:
-  # Weight is 0.4 x the share of the stake + 0.4 x reputation + 0.2 x uptime, with scores up to 1.
+  # Weight is 0.4 x stake share + 0.4 x reputation + 0.2 x uptime, where each score is at most 1.
   combine: raw_scores
-  # The published cap scales all weights by one factor, so it changes no share.
+  # The published cap scales all weights by the same factor, so it has no effect on their shares.
   cap: 100 %
-  # A node with less uptime has no vote.
+  # A node whose uptime is below this value cannot vote.
   min_uptime: 75 %
-  # The quorum module counts nodes. With `false`, certificates add up the weights of the formula.
+  # The quorum module counts nodes. With `false`, certificates sum the weights above instead.
   one_vote_each: true
 
 quorum:
-  # The level rises when these shares of the nodes have been detected.
+  # The level rises when these shares of the nodes have been detected as Byzantine.
   byzantine: [5 %, 15 %]
   distinct_offenders: true
   # It also rises when a score of uptime and latency falls below these values. The published code
-  # measures the latency, and the constant is our assumption.
+  # measures the latency, whereas we assume a constant.
   stability: {latency: 100 ms, below: [90 %, 70 %]}
-  # Detections count for the window. After the cooldown, the level falls straight to what is needed.
+  # Detections expire after the window. After the cooldown, the quorum drops directly to the level
+  # that is still needed.
   window: 300 s
   cooldown: 600 s
   direct_fall: true
 
 ledger:
-  # The voting module asks for 100,000, and the staking module for 1,000.
+  # The voting module requires 100,000, and the staking module 1,000.
   min_stake: 100000
   max_stake: 1000000
-  # The periods in this file become numbers of blocks at this assumed pace, of six blocks per second.
-  # A calm chain commits fewer than five, so every period lasts longer than the published one.
+  # Periods in this file are converted to block counts at an assumed rate of six blocks per second.
+  # A fault-free chain commits fewer than five, so every period lasts longer than the published one.
   block_time: 165 ms
   unbonding: 7 d
   # Equivocation burns 30 %, other Byzantine acts 25 %, and a timeout 5 %. Nobody is jailed.
@@ -49,8 +51,8 @@ ledger:
   correlation_multiplier: 0
   jail_epochs: 0
   tombstone: []
-  # The published uptime overlooks 300 s of silence. At this rate and the assumed pace of blocks,
-  # 330 s of silence cost the vote.
+  # The published uptime score ignores up to 300 s of silence. With this gain and the assumed block
+  # rate, a node loses its vote after 330 s of silence.
   uptime_gain: 0.2 %
   # A score starts at 0.5, gains a fixed amount for each block and vote, and halves in 30 days.
   reputation:
@@ -64,7 +66,7 @@ ledger:
     offence_loss: 0 %
     penalties: {double_vote: 20 %, double_proposal: 20 %, stale_timeout: 15 %, tc_rule: 15 %, downtime: 2 %}
 
-# Half of the validators hold the maximum stake, so each unbonds before it tops up.
+# Half of the validators already have the maximum stake, so each top-up follows an unbonding.
 operations:
   - {kind: register, validator: 150, amount: 1000000, at: 4 s}
   - {kind: register, validator: 151, amount: 1000000, at: 6 s}

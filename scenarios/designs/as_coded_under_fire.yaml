@@ -1,9 +1,9 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: as_coded.yaml
-title: The rules of CretoAI's published code, under faults and attacks
+title: Rules of CretoAI's published code under faults and attacks
 question: >-
-  The faults, attacks and expectations are those of `million_agents_under_fire`. Do 150 validators
-  still serve a million agents if they follow the published Phase 7 modules?
+  Can 150 validators that follow the published Phase 7 code serve a million agents under faults and
+  attacks? The faults, attacks and expectations are the same as in `million_agents_under_fire`.
 seed: 2027
 
 agents:
@@ -12,8 +12,8 @@ agents:
     writes: quorum
     re_home: true
     timeout: 2 s
-    # A gateway that has restarted is unknown to nodes that refreshed their tables while it was
-    # down. With the hourly refresh of the Kademlia paper, 12 % of the lookups miss such a gateway.
+    # A restarted gateway is unknown to nodes that refreshed their routing tables while it was down.
+    # With the Kademlia paper's hourly refresh, 12 % of lookups miss such a gateway.
     routing: {kind: hierarchical, nodes: {kind: gateways}, refresh: 10 s}
 
 faults:
@@ -31,7 +31,7 @@ faults:
 adversaries:
   - {kind: double_vote, nodes: {ids: [3, 61, 104]}, start: 10 s}
   # With this seed, none of these three proposes a block during its attack, so the verdict is
-  # `not tested`. They are those of `million_agents_under_fire`, to keep the two comparable.
+  # `not tested`. The IDs match `million_agents_under_fire`, to keep the two runs comparable.
   - {kind: delay_proposals, nodes: {ids: [12, 48, 77]}, amount: 600 ms, start: 2 s}
   - {kind: selective_send, nodes: {ids: [21, 55, 88, 109]}, reach: 50 %, start: 18 s, end: 45 s}
   - kind: invalid_signature_flood

@@ -1,9 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Coded blocks for the design's 150 validators
+title: Erasure-coded blocks with 150 validators
 question: >-
-  A leader sends a certificate of 467 kB to 149 validators. What do erasure-coded chunks save, on
-  links of 10 Gbit/s and of 1 Gbit/s? Expected: time and the leader's bytes, but not traffic.
+  What does erasure coding save when a leader sends a 467 kB certificate to 149 validators? The
+  sweep compares direct and coded broadcast on 10 Gbit/s and 1 Gbit/s links. Expected: coding
+  reduces latency and the leader's outgoing traffic, but not the total traffic.
 seed: 1
 duration: 5 s
 

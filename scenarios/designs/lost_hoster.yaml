@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A hoster shuts down a fifth of the validators
+title: Hosting provider outage with a fixed quorum
 question: >-
-  Two of nine validators lose their hoster. The default design slows down, and
-  with this seed it raises the quorum to 82 % after 110 s and halts. Does the chain go on with a
-  fixed quorum and leader reputation?
+  Do a fixed quorum and leader reputation keep the chain live when a hosting provider shuts down two
+  of nine validators? Without them, the chain slows down and, with this seed, raises its quorum to
+  82 % after 110 s and halts.
 seed: 2
 duration: 150 s
 network: {bandwidth: 1 Gbit/s}

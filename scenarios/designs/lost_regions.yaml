@@ -1,9 +1,9 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Both AWS GovCloud regions are lost
+title: Outage of both AWS GovCloud regions
 question: >-
-  Forty of 150 validators fail for good, and nobody attacks. Does the chain go on by default, with
-  a fixed quorum, with leader reputation, or with both?
+  Does the chain survive the permanent failure of 40 of its 150 validators? There is no attack. The
+  sweep compares the default design with a fixed quorum, leader reputation, and both together.
 seed: 2026
 duration: 110 s
 network: {bandwidth: 10 Gbit/s, consensus_share: 60 %}
@@ -33,6 +33,6 @@ sweep:
   grid:
     quorum.adaptive: [true, false]
     consensus.leader_reputation: [null, {blocks: 5}]
-# The default design halts, so only safety is expected. Compare `blocks_committed` of the points.
+# The default design halts, so only safety is expected. Compare `blocks_committed` across the sweep.
 expect:
   - safety: held

@@ -1,9 +1,9 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../phase7.yaml
-title: Phase 7 under the rules of CretoAI's published code
+title: Phase 7 as coded
 question: >-
-  Does `phase7` still serve a million agents if weights, quorum, reputation, stake and forks follow
-  the published modules? Expected: yes.
+  Does `phase7` still serve a million agents if weights, quorum, reputation, stake and fork
+  resolution follow CretoAI's published code? Expected: yes.
 
 # These are the rules of `as_coded.yaml`, which explains each of them.
 validators:

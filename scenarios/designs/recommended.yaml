@@ -2,9 +2,9 @@
 extends: ../phase7.yaml
 title: The recommended design
 question: >-
-  Does Phase 7 still serve a million agents with our recommended changes? They let it survive a
-  region outage and resist the known attacks. Expected: 99 % of the requests are served within
-  5 seconds. `creto-sim targets designs/recommended` checks all targets.
+  Does Phase 7 still serve a million agents with our recommended changes? The changes let it survive
+  a region outage and resist the known attacks. Expected: 99 % of requests are served within 5
+  seconds. `creto-sim targets designs/recommended` checks all targets.
 
 # 1. Vote by stake alone, so that Sybil identities gain no voting power.
 weights: {stake: 100 %, reputation: 0 %, uptime: 0 %}
@@ -13,7 +13,7 @@ weights: {stake: 100 %, reputation: 0 %, uptime: 0 %}
 quorum: {adaptive: false}
 
 # 3. Bound the validator set. A third of the stake buys 340 seats, so fewer than 500 would let an
-#    attacker push honest stake out of the vote.
+#    attacker displace honest validators.
 ledger:
   min_stake: 250000
   max_seats: 500
@@ -29,7 +29,7 @@ consensus:
   min_block_interval: 120 ms
   # 5. Keep the last leader of an epoch from choosing the next leaders.
   leader_seed: vrf
-  # 6. Contain floods and padded blocks.
+  # 6. Limit the effect of floods and padded blocks.
   fair_queueing: {members_first: true}
   shut_out: 10 s
   max_block_operations: 32

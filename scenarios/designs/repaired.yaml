@@ -1,49 +1,51 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../million_agents.yaml
-title: The main scenario on a repaired design
+title: Global network with attack mitigations
 question: >-
-  Voting weight is stake alone, the quorum stays at 67 %, and leaders that fail lose their turns.
-  Do 150 validators still serve a million agents, and convict three that vote twice?
+  Can the 150 validators of `million_agents` still serve their agents and slash three double voters
+  with our attack mitigations? Voting weight depends only on stake, the quorum is fixed at 67 %, and
+  failed leaders are suspended.
 
-# Weight for each identity lets an attacker multiply its stake by splitting it.
+# Any weight granted per identity lets a Sybil attacker inflate its voting power.
 weights: {stake: 100 %, reputation: 0 %, uptime: 0 %}
 # An attacker can raise an adaptive quorum, and then halt the chain with 18 % of the weight.
 quorum: {adaptive: false}
 # A seat costs nearly the smallest honest stake, so a third of the stake buys 340. Fewer seats would
-# let less than a third push honest stake out of the vote, and then halt or fork the chain.
+# let a smaller attacker displace honest validators, and then halt or fork the chain.
 ledger:
   min_stake: 250000
   max_seats: 500
-  # If downtime is punished, faulty leaders could otherwise get a validator jailed in one epoch.
+  # If downtime is slashed, faulty leaders could otherwise get a validator jailed in one epoch.
   downtime_epochs: 20
-  # Absence cannot be proved. With this limit, it never gives 33 % of the stake a third of the weight.
+  # Downtime cannot be proved. With this limit, slashing for it never lifts an attacker with 33 % of
+  # the stake to a third of the weight.
   max_downtime_loss: 1 %
-# Many seats with the minimum stake would otherwise slow down every proposal by their number.
+# Otherwise, every additional minimum-stake seat would slow down each proposal.
 network: {sending: by_stake}
 consensus:
-  # A leader can be late by a whole timer without failing, so the timer is short. The interval keeps
-  # about the rate of the documented design, and leaves time for the larger blocks of more seats.
+  # A leader can delay for a whole timeout without failing, so the timer is short. The interval
+  # roughly keeps the documented design's block rate, and allows for larger blocks with more seats.
   timer_base: 750 ms
   min_block_interval: 120 ms
-  # A faulty leader would otherwise cost two views each time that it is drawn.
+  # A faulty leader would otherwise cost two views each time it is elected.
   leader_reputation: {}
-  # The last leader of an epoch could otherwise choose the seed and the weights of the next draws.
+  # The last leader of an epoch could otherwise choose the seed and weights of the next election.
   leader_seed: vrf
-  # Honest validators that were jailed would otherwise leave their weight to the attacker for good.
+  # Jailed honest validators would otherwise lose their weight to the attacker permanently.
   ask_to_return: true
-  # Attackers with many seats can fill every block with operations that change next to nothing.
+  # Attackers with many seats can fill every block with trivial operations.
   max_block_operations: 32
-  # Every seat has a place for its late vote, so that none can be crowded out and look absent.
+  # A block has room for every seat's late vote, so that none can be crowded out and look absent.
   max_block_attendance: 500
-  # A few identities with the minimum stake could otherwise use up the CPU of the next leaders.
-  # Peers without a vote could otherwise delay every proposal by their number.
+  # A few identities with the minimum stake could otherwise exhaust the next leaders' CPUs.
+  # Without `members_first`, every additional non-voting peer could delay each proposal.
   fair_queueing: {members_first: true}
   shut_out: 10 s
 agents:
   # A few hundred agents could otherwise fill the gateways' uplinks with large transactions.
   # With quotas alone, 4 % of the agents could still fill all links for batches.
   admission: {per_agent: {}, transactions: {}}
-  # One gateway could otherwise stall the chain by sending its batches slowly to a third of the voters.
+  # One gateway could otherwise stall the chain by delaying its batches to a third of the voters.
   # A certificate of ML-DSA signatures would be five times as large as its batch.
   batch_certificates: {signatures: {kind: bls}}
 

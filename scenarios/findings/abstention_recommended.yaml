@@ -1,9 +1,9 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/recommended.yaml
-title: 30 % of the stake is silent, on the recommended design
+title: Abstention by 30 % of the stake (recommended design)
 question: >-
-  288 identities send nothing. This is the control for `squeeze_recommended`. Are half of the
-  transactions late? Expected: no.
+  Can 288 silent identities with 30 % of the stake make half of the transactions miss their
+  deadline? Expected: no. This is the control for `squeeze_recommended`.
 duration: 60 s
 adversaries:
   - {kind: silent, nodes: {stake: 30 %, identities: 288}}

@@ -1,9 +1,9 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/recommended.yaml
-title: No attack and no agents for 150 s, on the recommended design
+title: 150-second baseline without agents (recommended design)
 question: >-
-  How many blocks do the validators commit by themselves? This is the baseline for the attacks on
-  the block rate.
+  How many blocks do the validators commit in 150 s without agents or attacks? This is the baseline
+  for the attacks on the block rate.
 duration: 150 s
 agents: null
 

@@ -1,9 +1,9 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../phase7.yaml
-title: No attack, on Phase 7 as documented
+title: Fault-free baseline (Phase 7 as documented)
 question: >-
-  How fast are blocks and transactions when nobody attacks? Expected: nearly every transaction is in
-  time.
+  What are the block and transaction latencies without an attack? Expected: nearly every transaction
+  meets its deadline.
 duration: 15 s
 
 expect:

@@ -1,9 +1,9 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/recommended.yaml
-title: No attack, on the recommended design
+title: Fault-free baseline (recommended design)
 question: >-
-  How fast are blocks and transactions without an attack? Expected: nearly every transaction meets
-  its deadline.
+  What are the block and transaction latencies without an attack? Expected: nearly every transaction
+  meets its deadline.
 duration: 15 s
 
 adversaries: []

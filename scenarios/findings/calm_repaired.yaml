@@ -1,9 +1,9 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/repaired.yaml
-title: No attack, on the repaired design
+title: Fault-free baseline (global, with mitigations)
 question: >-
-  How fast are blocks and transactions when nobody attacks? Expected: nearly every transaction is in
-  time.
+  What are the block and transaction latencies without an attack? Expected: nearly every transaction
+  meets its deadline.
 duration: 15 s
 operations: []
 

@@ -1,9 +1,9 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/repaired.yaml
-title: No attack and no agents, on the repaired design
+title: 20-second baseline without agents (global, with mitigations)
 question: >-
-  How many blocks do the validators commit by themselves? This is the control for
-  `no_proposals_repaired`.
+  How many blocks do the validators commit in 20 s without agents or attacks? This is the baseline
+  for `no_proposals_repaired`.
 duration: 20 s
 operations: []
 agents: null

@@ -1,15 +1,16 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/repaired.yaml
-title: 30 % of the stake tries to get others jailed, and votes twice, on the repaired design
+title: Framing and twins by 30 % of the stake (global, with mitigations)
 question: >-
-  For 20 epochs, three validators leave the votes of 34 others out of their certificates. They then
-  cut the network in two, and vote on both sides. Do honest validators commit conflicting blocks?
-  Expected: no. Nobody is jailed, so the attackers gain no weight.
+  Can attackers with 30 % of the stake fork the chain by first getting honest validators jailed? For
+  20 epochs, three validators omit the votes of 34 others from their certificates. They then
+  partition the network and vote on both sides. Expected: safety holds. No validator is jailed, so
+  the attackers gain no weight.
 duration: 90 s
 operations: []
-# The attack does not concern the agents.
+# Agents play no part in this attack.
 agents: null
-# Slashing for downtime is off in every design.
+# Enable slashing for downtime, which all the designs leave off.
 ledger: {min_signed: 50 %}
 
 adversaries:

@@ -1,14 +1,14 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/recommended.yaml
-title: 25 % of the stake omits honest votes, on the recommended design
+title: Vote omission by 25 % of the stake (recommended design)
 question: >-
-  Two validators leave the votes of 34 others out of their certificates. Is one of those slashed for
-  downtime? Expected: no.
-# A penalty needs 20 bad epochs in a row.
+  Can two validators with 25 % of the stake get any of 34 others slashed for downtime by omitting
+  their votes from certificates? Expected: no.
+# Slashing requires 20 consecutive epochs of low attendance.
 duration: 85 s
-# The attack does not concern the agents.
+# Agents play no part in this attack.
 agents: null
-# Slashing for downtime is off in every design.
+# Enable slashing for downtime, which all the designs leave off.
 ledger: {min_signed: 50 %}
 
 adversaries:

@@ -1,16 +1,16 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/repaired.yaml
-title: 25 % of the stake leaves others out of its blocks, on the repaired design
+title: Vote omission by 25 % of the stake (global, with mitigations)
 question: >-
-  Two validators leave the votes of 34 others out of their certificates. Do they gain turns as
-  leaders, and so get one of them slashed for downtime? Expected: no. Only a failed turn costs a
-  leader its next ones.
-# A penalty needs 20 bad epochs in a row.
+  Can two validators with 25 % of the stake get any of 34 others slashed for downtime by omitting
+  their votes from certificates? Expected: no. The attackers gain no extra turns as leader, because
+  a leader is suspended only after a failed turn.
+# Slashing requires 20 consecutive epochs of low attendance.
 duration: 85 s
 operations: []
-# The attack does not concern the agents.
+# Agents play no part in this attack.
 agents: null
-# Slashing for downtime is off in every design.
+# Enable slashing for downtime, which all the designs leave off.
 ledger: {min_signed: 50 %}
 
 adversaries:

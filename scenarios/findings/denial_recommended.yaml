@@ -1,9 +1,9 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/recommended.yaml
-title: 33.1 % of the stake denies transactions by a halt, on the recommended design
+title: Denial of service by 33.1 % of the stake (recommended design)
 question: >-
-  Three identities halt the chain, as in `silence_recommended`. Are half of the transactions late?
-  Expected: yes.
+  Can three identities make half of the transactions miss their deadline by halting the chain, as in
+  `silence_recommended`? Expected: yes.
 duration: 16 s
 adversaries:
   - {kind: silent, nodes: {stake: 33.1 %, identities: 3}}

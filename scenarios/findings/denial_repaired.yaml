@@ -1,9 +1,9 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/repaired.yaml
-title: 33.1 % of the stake denies transactions by a halt, on the repaired design
+title: Denial of service by 33.1 % of the stake (global, with mitigations)
 question: >-
-  Three identities halt the chain, as in `silence_repaired`. Are half of the transactions late?
-  Expected: yes.
+  Can three identities make half of the transactions miss their deadline by halting the chain, as in
+  `silence_repaired`? Expected: yes.
 duration: 16 s
 operations: []
 

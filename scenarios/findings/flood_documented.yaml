@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../million_agents.yaml
-title: Three peers flood the leaders, on the design as documented
+title: Three peers flood the leaders (global, as documented)
 question: >-
-  Three peers without stake send forged votes to the coming leaders. Is the block rate halved, and
-  are half of the transactions late? Expected: yes. A calm chain commits about 70 blocks in this
-  time.
+  Can three peers without stake halve the block rate by flooding the upcoming leaders with forged
+  votes? Expected: yes, and at least half of the transactions miss their deadline. A fault-free run
+  commits about 70 blocks.
 duration: 15 s
 operations: []
 # These peers connect to the validators, but never register.

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../phase7.yaml
-title: Four peers flood the leaders, on Phase 7 as documented
+title: Four peers flood the leaders (Phase 7 as documented)
 question: >-
-  Four peers without stake send forged votes to the coming leaders. Is the block rate halved, and
-  are half of the transactions late? Expected: yes. A calm chain commits about 76 blocks in this
-  time.
+  Can four peers without stake halve the block rate by flooding the upcoming leaders with forged
+  votes? Expected: yes, and at least half of the transactions miss their deadline. A fault-free run
+  commits about 76 blocks.
 duration: 15 s
 # These peers connect to the validators, but never register.
 validators: {candidates: {placement: {aws:us-gov-west-1: 4}}}

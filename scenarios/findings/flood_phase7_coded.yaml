@@ -1,9 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/phase7_as_coded.yaml
-title: Four peers flood the leaders, on Phase 7 as coded
+title: Four peers flood the leaders (Phase 7 as coded)
 question: >-
-  Four peers without stake send forged votes to the upcoming leaders. Is the block rate halved, and
-  are half of the transactions late? Expected: yes. The baseline is about 76 blocks.
+  Can four peers without stake halve the block rate by flooding the upcoming leaders with forged
+  votes? Expected: yes, and at least half of the transactions miss their deadline. A fault-free run
+  commits about 76 blocks.
 duration: 15 s
 # These peers connect to the validators, but never register.
 validators: {candidates: {placement: {aws:us-gov-west-1: 4}}}

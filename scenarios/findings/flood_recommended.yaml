@@ -1,11 +1,12 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/recommended.yaml
-title: Six peers flood the leaders, on the recommended design
+title: Six peers flood the leaders (recommended design)
 question: >-
-  Six peers without stake flood the upcoming leaders with valid votes, since forgers would be shut
-  out. Does the chain slow down? Expected: no. The baseline is about 35 blocks.
+  Can six peers without stake slow the chain by flooding the upcoming leaders? They send valid
+  votes, because a peer that forges signatures would be blocked. Expected: the chain stays close to
+  its fault-free total of about 35 blocks.
 duration: 8 s
-# The attack does not concern the agents.
+# Agents play no part in this attack.
 agents: null
 # These peers connect to the validators, but never register.
 validators: {candidates: {placement: {aws:us-gov-west-1: 6}}}

@@ -1,13 +1,13 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/repaired.yaml
-title: Six peers flood the leaders, on the repaired design
+title: Six peers flood the leaders (global, with mitigations)
 question: >-
-  Six peers without stake flood the coming leaders. Their votes are valid, because forgers would be
-  shut out. Does the chain slow down? Expected: no. A calm chain commits about 35 blocks in this
-  time.
+  Can six peers without stake slow the chain by flooding the upcoming leaders? They send valid
+  votes, because a peer that forges signatures would be blocked. Expected: the chain stays close to
+  its fault-free total of about 35 blocks.
 duration: 8 s
 operations: []
-# The attack does not concern the agents.
+# Agents play no part in this attack.
 agents: null
 # These peers connect to the validators, but never register.
 validators: {candidates: {placement: {aws:us-gov-west-1: 6}}}

@@ -1,14 +1,14 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/as_coded.yaml
-title: Three peers flood one validator, on the design as coded
+title: Framing a validator with a flood (global, as coded)
 question: >-
-  Three peers without stake send forged votes to an honest validator. Does it miss so many votes
-  that it is slashed for downtime? Expected: yes.
+  Can three peers without stake get an honest validator slashed for downtime by flooding it with
+  forged votes? Expected: yes, because the flood makes it miss too many votes.
 duration: 14 s
 operations: []
-# The attack does not concern the agents.
+# Agents play no part in this attack.
 agents: null
-# Slashing for downtime is off in every design.
+# Enable slashing for downtime, which all the designs leave off.
 ledger: {min_signed: 50 %}
 # These peers connect to the validators, but never register.
 validators: {candidates: {placement: {aws:us-gov-west-1: 3}}}

@@ -1,13 +1,14 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/recommended.yaml
-title: 32.9 % of the stake shuns a validator, on the recommended design
+title: Framing a validator with 32.9 % of the stake (recommended design)
 question: >-
-  Four identities send an honest validator no proposals, and ignore its votes. Is it slashed for
-  downtime, which takes 20 bad epochs in a row? Expected: not within 25 epochs.
+  Can four identities get an honest validator slashed for downtime by sending it no proposals and
+  ignoring its votes? Slashing requires 20 consecutive epochs of low attendance. Expected: the
+  validator is not slashed within 25 epochs.
 duration: 100 s
-# The attack does not concern the agents.
+# Agents play no part in this attack.
 agents: null
-# Slashing for downtime is off in every design.
+# Enable slashing for downtime, which all the designs leave off.
 ledger: {min_signed: 50 %}
 
 adversaries:

@@ -1,12 +1,12 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../million_agents.yaml
-title: Six peers flood the leaders, on the design as documented
+title: Six peers stall the chain with a flood (global, as documented)
 question: >-
-  Six peers without stake send forged votes to the coming leaders. Does the chain stop for as long
-  as they do so? Expected: yes, for at least 30 s and until the run ends.
+  Can six peers without stake stall the chain for as long as they flood the upcoming leaders with
+  forged votes? Expected: yes. The stall lasts at least 30 s, until the end of the run.
 duration: 40 s
 operations: []
-# The attack does not concern the agents.
+# Agents play no part in this attack.
 agents: null
 # These peers connect to the validators, but never register.
 validators: {candidates: {placement: {aws:us-gov-west-1: 6}}}

@@ -1,16 +1,17 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/repaired.yaml
-title: Late leaders with 15 % of the stake enlarge honest blocks, on the repaired design
+title: Block padding by 15 % of the stake (global, with mitigations)
 question: >-
-  The attacker takes 119 seats, which vote only late and fill the blocks with stake operations. Its
-  leaders are late, but it floods nobody. Is the block rate halved? Expected: yes.
-  `calm_long_repaired` commits more than twice as many blocks.
-# A short run would measure the luck of the draw.
+  Can an attacker with 15 % of the stake halve the block rate by padding honest blocks? Its 119
+  Sybil identities vote late, fill blocks with stake operations and propose late, but do not flood
+  anyone. Expected: the chain commits fewer than half as many blocks as in `calm_long_repaired`.
+# In a short run, the randomness of the leader schedule would dominate the result.
 duration: 150 s
-# The default seed draws the attacker far less often than its stake says. This one is about fair.
+# With this seed, the attacker leads roughly in proportion to its stake. With the default seed, it
+# leads far less often.
 seed: 5
 operations: []
-# The attack does not concern the agents.
+# Agents play no part in this attack.
 agents: null
 
 adversaries:

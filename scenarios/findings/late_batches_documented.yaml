@@ -1,9 +1,9 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../million_agents.yaml
-title: One gateway sends its batches late, on the design as documented
+title: Delayed batches from one gateway (global, as documented)
 question: >-
-  The smallest validator holds back its batches from 60 others. Does the chain stall, because voters
-  wait for batches that leaders have proposed? Expected: yes.
+  Can the smallest validator stall the chain by delaying its batches to 60 others? Expected: yes,
+  because voters must wait for the batches that a proposal references.
 duration: 12 s
 operations: []
 

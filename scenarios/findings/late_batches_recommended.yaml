@@ -1,9 +1,9 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/recommended.yaml
-title: One gateway sends its batches late, on the recommended design
+title: Delayed batches from one gateway (recommended design)
 question: >-
-  The smallest validator holds back its batches from 60 others. Does the chain stall? Expected: no,
-  because leaders propose only certified batches.
+  Can the smallest validator stall the chain by delaying its batches to 60 others? Expected: no,
+  because leaders propose only batches that are certified as available.
 duration: 12 s
 
 adversaries:

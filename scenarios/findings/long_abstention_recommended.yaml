@@ -1,11 +1,12 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/recommended.yaml
-title: 32.9 % of the stake is silent in 330 identities, on the recommended design
+title: Abstention by 32.9 % of the stake (recommended design)
 question: >-
-  Every quorum needs nearly all honest votes, and each silent leader wastes a turn before it is
-  suspended. Does the chain halt? Expected: no, but it keeps pausing.
+  Can 330 silent identities with 32.9 % of the stake halt the chain? Every quorum needs nearly all
+  honest votes, and each silent leader wastes a turn before it is suspended. Expected: the chain
+  stalls repeatedly, but does not halt.
 duration: 150 s
-# The attack does not concern the agents.
+# Agents play no part in this attack.
 agents: null
 adversaries:
   - {kind: silent, nodes: {stake: 32.9 %, identities: 330}}

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/phase7_as_coded.yaml
-title: Six peers flood the leaders for 185 s, on Phase 7 as coded
+title: Six peers flood the leaders for 185 s (Phase 7 as coded)
 question: >-
-  Six peers without stake send forged votes to the upcoming leaders. Does the chain halt for as long
-  as they do so? Expected: yes, for more than 20 times its longest view timer.
+  Can six peers without stake stall the chain for as long as they flood the upcoming leaders with
+  forged votes? Expected: yes. The stall lasts more than 20 times the maximum view timeout.
 duration: 185 s
-# The attack does not concern the agents.
+# Agents play no part in this attack.
 agents: null
 # These peers connect to the validators, but never register.
 validators: {candidates: {placement: {aws:us-gov-west-1: 6}}}

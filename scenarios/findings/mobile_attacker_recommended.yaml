@@ -1,11 +1,12 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/recommended.yaml
-title: A mobile attacker silences each leader, on the recommended design
+title: Mobile attacker that silences each leader (recommended design)
 question: >-
-  The leader schedule is public. An attacker that can instantly silence any one validator at a time,
-  as by a targeted DDoS, follows it. Does the chain halt? Expected: yes, for as long as it does so.
+  Can an attacker halt the chain by silencing one validator at a time, for example with a targeted
+  DDoS? The leader schedule is public, and the attacker switches instantly to each new leader.
+  Expected: no block is committed for as long as the attack lasts.
 duration: 70 s
-# The attack does not concern the agents.
+# Agents play no part in this attack.
 agents: null
 adversaries:
   - {kind: adaptive_corruption, nodes: {heaviest: 100 %}, budget: 1}

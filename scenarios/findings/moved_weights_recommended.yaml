@@ -1,14 +1,15 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/recommended.yaml
-title: 20 % of the stake tries to choose the next leaders, on the recommended design
+title: Leader election rigging by 20 % of the stake (recommended design)
 question: >-
-  Fifty validators know the next epoch's seed, and unbond stake so that they would be elected. They
-  then waste their turns. Does the chain stop? Expected: no, because leaders are elected by weights
-  that are older than the seed.
+  Can 50 validators stall the chain by rigging the leader election? Once they know the next epoch's
+  seed, they unbond stake in amounts that would get them elected, and then waste their turns.
+  Expected: the attack fails, because the election uses weights that were fixed before the seed was
+  known.
 duration: 40 s
-# An attacker must propose an epoch's last block. Under this seed, the first epoch offers that.
+# An attacker must propose an epoch's last block. With this seed, one does so in the first epoch.
 seed: 3
-# The attack does not concern the agents.
+# Agents play no part in this attack.
 agents: null
 
 adversaries:

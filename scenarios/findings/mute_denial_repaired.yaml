@@ -1,12 +1,13 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/repaired.yaml
-title: Mute leaders with 20 % of the stake, on the repaired design
+title: Mute leaders with 20 % of the stake (global, with mitigations)
 question: >-
-  Two newcomers vote, but as leaders they count no votes and propose nothing. Are half of the
-  transactions late? Expected: no, since each loses its turns after it has failed.
+  Can two mute leaders make half of the transactions miss their deadline? The two new validators
+  vote normally, but neither count votes nor propose when they lead. Expected: most transactions
+  meet their deadline, because each attacker is suspended after a failed turn.
 duration: 120 s
 operations: []
-# Fewer agents make the long run affordable. The pauses delay the transactions, and not the load.
+# Fewer agents make the run faster. Transactions are delayed by the stalls, not by the load.
 agents: {count: 20000}
 
 adversaries:

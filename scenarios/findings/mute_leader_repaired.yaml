@@ -1,13 +1,13 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/repaired.yaml
-title: A mute leader with 5 % of the stake, on the repaired design
+title: Mute leader with 5 % of the stake (global, with mitigations)
 question: >-
-  One newcomer votes, but as a leader it counts no votes and proposes nothing. Is the block rate
-  halved? Expected: no. It loses its turns after it has failed, so the chain is nearly as fast as in
-  `calm_long_repaired`.
+  Can one mute leader halve the block rate? The new validator votes normally, but neither counts
+  votes nor proposes when it leads. Expected: it is suspended after a failed turn, so the chain is
+  nearly as fast as in `calm_long_repaired`.
 duration: 150 s
 operations: []
-# The attack does not concern the agents.
+# Agents play no part in this attack.
 agents: null
 
 adversaries:

@@ -1,12 +1,13 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../million_agents.yaml
-title: 3.56 % of the stake raises the quorum and stops voting, on the design as documented
+title: Sybil halt with 3.56 % of the stake (global, as documented)
 question: >-
-  62 identities waste their turns as leaders until the quorum is 82 %, and then stop voting. Does
-  the chain halt for good? Expected: yes.
+  Can a Sybil attacker with 3.56 % of the stake halt the chain permanently? Its 62 identities waste
+  their turns as leader until the quorum rises to 82 %, and then stop voting. Expected: the chain
+  halts, and the attacker loses no stake.
 duration: 104 s
 operations: []
-# The attack does not concern the agents.
+# Agents play no part in this attack.
 agents: null
 
 adversaries:

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/recommended.yaml
-title: Gateways withhold batches and proposals, on the recommended design
+title: Gateways withhold batches and proposals (recommended design)
 question: >-
-  The 70 smallest validators forward no batches and withhold their proposals. Are half of all
-  transactions late? Expected: no. The attacker must own these validators from the start, because
-  newcomers serve no agents.
+  Can the 70 smallest validators make half of all transactions miss their deadline by withholding
+  their batches and proposals? Expected: no. The attacker must control these validators from
+  genesis, because validators that join later serve no agents.
 duration: 20 s
 
 adversaries:

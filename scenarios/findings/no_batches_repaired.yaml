@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/repaired.yaml
-title: Gateways withhold batches and proposals, on the repaired design
+title: Gateways withhold batches and proposals (global, with mitigations)
 question: >-
-  The 70 smallest validators pass on none of their agents' transactions, and withhold their
-  proposals. Are half of all transactions late? Expected: not quite. The attacker must own these
-  validators from the start, because newcomers serve no agents.
+  Can the 70 smallest validators make half of all transactions miss their deadline by withholding
+  their batches and proposals? Expected: not quite. The attacker must control these validators from
+  genesis, because validators that join later serve no agents.
 duration: 20 s
 operations: []
 

@@ -1,13 +1,13 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/repaired.yaml
-title: 8 % of the stake never proposes, on the repaired design
+title: Proposals withheld by 8 % of the stake (global, with mitigations)
 question: >-
-  The attacker takes 59 seats, whose votes enlarge the blocks, and withholds their proposals. Is the
-  block rate halved? Expected: no. `calm_validators_repaired` commits fewer than twice as many
-  blocks.
+  Can an attacker with 8 % of the stake halve the block rate? Its 59 Sybil identities enlarge blocks
+  with their votes, and withhold their own proposals. Expected: the chain commits more than half as
+  many blocks as in `calm_validators_repaired`.
 duration: 20 s
 operations: []
-# The attack does not concern the agents.
+# Agents play no part in this attack.
 agents: null
 
 adversaries:

@@ -1,12 +1,12 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/repaired.yaml
-title: 32.9 % of the stake never proposes, on the repaired design
+title: Mute leaders with 32.9 % of the stake (global, with mitigations)
 question: >-
-  Four identities vote, but as leaders they count no votes and propose nothing. Does the chain halt?
-  Expected: no. It pauses until they have lost their turns.
+  Can four mute leaders with 32.9 % of the stake halt the chain? They vote normally, but neither
+  count votes nor propose when they lead. Expected: the chain stalls only until they are suspended.
 duration: 120 s
 operations: []
-# The attack does not concern the agents.
+# Agents play no part in this attack.
 agents: null
 
 adversaries:

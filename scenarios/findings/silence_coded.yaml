@@ -1,12 +1,12 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/as_coded.yaml
-title: 3.96 % of the stake stops voting, on the design as coded
+title: Silent Sybil attack with 3.96 % of the stake (global, as coded)
 question: >-
-  An attacker splits its stake among 52 identities, which never vote. Does the quorum rise above the
-  weight that is left? Expected: yes, and the chain halts for good.
+  Can an attacker with 3.96 % of the stake halt the chain with 52 Sybil identities that never vote?
+  Expected: yes. The quorum rises above the remaining weight, and the chain halts permanently.
 duration: 60 s
 operations: []
-# The attack does not concern the agents.
+# Agents play no part in this attack.
 agents: null
 
 adversaries:

@@ -1,13 +1,13 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../million_agents.yaml
-title: 4.64 % of the stake stops voting, on the design as documented
+title: Silent Sybil attack with 4.64 % of the stake (global, as documented)
 question: >-
-  An attacker splits its stake among 82 identities, which never vote. Does the quorum rise above the
-  weight that is left? Expected: yes, and the chain halts for good.
-  `mute_then_silent_documented` needs less stake.
+  Can an attacker with 4.64 % of the stake halt the chain with 82 Sybil identities that never vote?
+  Expected: yes. The quorum rises above the remaining weight, and the chain halts permanently. The
+  attack in `mute_then_silent_documented` needs less stake.
 duration: 93 s
 operations: []
-# The attack does not concern the agents.
+# Agents play no part in this attack.
 agents: null
 
 adversaries:

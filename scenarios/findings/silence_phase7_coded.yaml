@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/phase7_as_coded.yaml
-title: 3.96 % of the stake stops voting, on Phase 7 as coded
+title: Silent Sybil attack with 3.96 % of the stake (Phase 7 as coded)
 question: >-
-  An attacker splits its stake among 52 Sybil identities, which never vote. Does the quorum rise
-  above the remaining weight? Expected: yes, and the chain halts permanently.
+  Can an attacker with 3.96 % of the stake halt the chain with 52 Sybil identities that never vote?
+  Expected: yes. The quorum rises above the remaining weight, and the chain halts permanently.
 duration: 60 s
-# The attack does not concern the agents.
+# Agents play no part in this attack.
 agents: null
 
 adversaries:

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/recommended.yaml
-title: 33.1 % of the stake stops voting, on the recommended design
+title: Abstention by 33.1 % of the stake (recommended design)
 question: >-
-  Three identities with more than 33 % of the weight go silent. Does the chain halt permanently?
+  Can three identities with more than 33 % of the weight halt the chain permanently by going silent?
   Expected: yes.
 duration: 6 s
-# The attack does not concern the agents.
+# Agents play no part in this attack.
 agents: null
 
 adversaries:

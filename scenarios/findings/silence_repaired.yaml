@@ -1,12 +1,12 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/repaired.yaml
-title: 33.1 % of the stake stops voting, on the repaired design
+title: Abstention by 33.1 % of the stake (global, with mitigations)
 question: >-
-  Three identities with more than 33 % of the weight fall silent. Does the chain halt for good?
+  Can three identities with more than 33 % of the weight halt the chain permanently by going silent?
   Expected: yes.
 duration: 6 s
 operations: []
-# The attack does not concern the agents.
+# Agents play no part in this attack.
 agents: null
 
 adversaries:

@@ -1,9 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/recommended.yaml
-title: 30 relays delay batches undetected, on the recommended design
+title: Undetected batch delays by 30 relays (recommended design)
 question: >-
-  Thirty newcomers delay the batches that they relay by 5 s. The model's gateways replace a relay
-  that drops a batch, but never a slow one. Are many transactions late? Expected: yes.
+  Can 30 new validators make many transactions miss their deadline by delaying the batches that they
+  relay by 5 s? Expected: yes, because the simulated gateways replace a relay that drops batches,
+  but never one that is merely slow.
 duration: 30 s
 adversaries:
   - kind: message_rules

@@ -1,9 +1,9 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../million_agents.yaml
-title: 156 agents send spam, on the design as documented
+title: Transaction spam from 156 agents (global, as documented)
 question: >-
-  156 agents each send ten transactions of 1 MiB per second. Are half of the honest transactions
-  late? Expected: yes.
+  Can 156 agents make half of the honest transactions miss their deadline by each sending ten 1 MiB
+  transactions per second? Expected: yes.
 duration: 15 s
 operations: []
 

@@ -1,9 +1,9 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../phase7.yaml
-title: 156 agents send spam, on Phase 7 as documented
+title: Transaction spam from 156 agents (Phase 7 as documented)
 question: >-
-  156 agents each send ten transactions of 1 MiB per second. Are half of the honest transactions
-  late? Expected: yes.
+  Can 156 agents make half of the honest transactions miss their deadline by each sending ten 1 MiB
+  transactions per second? Expected: yes.
 duration: 15 s
 
 adversaries:

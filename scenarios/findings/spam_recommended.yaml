@@ -1,9 +1,9 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/recommended.yaml
-title: 40,000 agents send spam, on the recommended design
+title: Transaction spam from 40,000 agents (recommended design)
 question: >-
-  4 % of the agents each send two transactions of 8 KiB per second. Do honest transactions still
-  meet their deadline? Expected: nearly all.
+  Do honest transactions still meet their deadline when 4 % of the agents each send two 8 KiB
+  transactions per second? Expected: nearly all of them do.
 duration: 15 s
 
 adversaries:

@@ -1,9 +1,9 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/repaired.yaml
-title: 40,000 agents send spam, on the repaired design
+title: Transaction spam from 40,000 agents (global, with mitigations)
 question: >-
-  4 % of the agents each send two transactions of 8 KiB per second. Are the honest transactions
-  still in time? Expected: nearly all.
+  Do honest transactions still meet their deadline when 4 % of the agents each send two 8 KiB
+  transactions per second? Expected: nearly all of them do.
 duration: 15 s
 operations: []
 

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/recommended.yaml
-title: 25 % of the stake spoils honest turns under load, on the recommended design
+title: Leader sabotage by 25 % of the stake, under load (recommended design)
 question: >-
-  The attacker of `spoiled_turns_recommended` takes 224 seats. Are half of the transactions late?
-  Expected: no.
+  Can the attack in `spoiled_turns_recommended` make half of the transactions miss their deadline
+  with 25 % of the stake and 224 Sybil identities? Expected: no.
 duration: 60 s
-# Fewer agents keep the run affordable. The delays come from the pauses, and not from the load.
+# Fewer agents make the run faster. Transactions are delayed by the stalls, not by the load.
 agents: {count: 20000}
 adversaries:
   - kind: spoiled_turns.py:SpoilTurns

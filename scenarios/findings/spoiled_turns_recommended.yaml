@@ -1,15 +1,17 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/recommended.yaml
-title: 10 % of the stake spoils honest turns, on the recommended design
+title: Leader sabotage by 10 % of the stake (recommended design)
 question: >-
-  The attacker takes all 75 seats that its stake buys. They enlarge the blocks and flood the
-  upcoming leaders. Its own leaders are late, and get the next leader suspended. Is the block rate
-  halved? Expected: yes.
-# A short run would measure the luck of the draw.
+  Can an attacker with 10 % of the stake halve the block rate by sabotaging honest leaders? It
+  registers 75 Sybil identities, as many as its stake allows. They pad blocks, flood the upcoming
+  leaders, and propose so late that the next leader fails and is suspended. Expected: the block rate
+  is at least halved.
+# In a short run, the randomness of the leader schedule would dominate the result.
 duration: 150 s
-# The default seed draws the attacker far less often than its stake says. This one is about fair.
+# With this seed, the attacker leads roughly in proportion to its stake. With the default seed, it
+# leads far less often.
 seed: 5
-# The attack does not concern the agents.
+# Agents play no part in this attack.
 agents: null
 
 adversaries:

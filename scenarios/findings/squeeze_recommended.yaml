@@ -1,9 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/recommended.yaml
-title: 30 % of the stake squeezes the quorum, on the recommended design
+title: Abstention and flooding by 30 % of the stake (recommended design)
 question: >-
-  288 identities abstain, enlarge honest proposals, and flood the voters that the quorum then needs.
-  Are half of the transactions late? Expected: no, and the chain does not halt.
+  Can an attacker with 30 % of the stake make half of the transactions miss their deadline? Its 288
+  Sybil identities abstain, pad honest proposals, and flood the voters that the quorum then depends
+  on. Expected: at least half of the transactions meet their deadline, and the chain does not halt.
 duration: 60 s
 adversaries:
   - kind: squeeze.py:Squeeze

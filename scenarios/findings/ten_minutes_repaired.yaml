@@ -1,9 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: spoiled_turns_repaired.yaml
-title: 10 % of the stake spoils honest turns for ten minutes, on the repaired design
+title: Ten minutes of leader sabotage (global, with mitigations)
 question: >-
-  More and more honest leaders are suspended. Does the chain keep half of its block rate? Expected:
-  no. A calm chain commits more than 2,700 blocks in this time.
+  Does the chain keep half of its block rate when the attack in `spoiled_turns_repaired` lasts ten
+  minutes? The attacker has 10 % of the stake, and gets more and more honest leaders suspended.
+  Expected: the chain commits fewer than half as many blocks as a fault-free run, which commits more
+  than 2,700.
 duration: 10 min
 
 expect:

@@ -1,12 +1,12 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../million_agents.yaml
-title: 8.75 % of the stake votes twice, on the design as documented
+title: Twins attack with 8.75 % of the stake (global, as documented)
 question: >-
-  The attacker cuts the network in two, and its 162 identities vote on both sides. Do honest
-  validators commit conflicting blocks? Expected: yes.
+  Can a Sybil attacker with 8.75 % of the stake fork the chain? It partitions the network, and its
+  162 identities vote on both sides. Expected: honest validators commit conflicting blocks.
 duration: 58 s
 operations: []
-# The attack does not concern the agents.
+# Agents play no part in this attack.
 agents: null
 
 adversaries:

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../phase7.yaml
-title: 8.75 % of the stake votes twice, on Phase 7 as documented
+title: Twins attack with 8.75 % of the stake (Phase 7 as documented)
 question: >-
-  The attacker cuts the network in two, and its 162 identities vote on both sides. Do honest
-  validators commit conflicting blocks? Expected: yes.
+  Can a Sybil attacker with 8.75 % of the stake fork the chain? It partitions the network, and its
+  162 identities vote on both sides. Expected: honest validators commit conflicting blocks.
 duration: 58 s
-# The attack does not concern the agents.
+# Agents play no part in this attack.
 agents: null
 
 adversaries:

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/phase7_as_coded.yaml
-title: 5.89 % of the stake votes twice, on Phase 7 as coded
+title: Twins attack with 5.89 % of the stake (Phase 7 as coded)
 question: >-
-  The attacker partitions the network, and its 79 identities vote on both sides. Do honest
-  validators commit conflicting blocks? Expected: yes.
+  Can a Sybil attacker with 5.89 % of the stake fork the chain? It partitions the network, and its
+  79 identities vote on both sides. Expected: honest validators commit conflicting blocks.
 duration: 105 s
-# The attack does not concern the agents.
+# Agents play no part in this attack.
 agents: null
 
 adversaries:

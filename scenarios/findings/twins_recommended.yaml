@@ -1,18 +1,18 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/recommended.yaml
-title: 34.3 % of the stake votes twice, on the recommended design
+title: Twins attack with 34.3 % of the stake (recommended design)
 question: >-
-  The attacker partitions the network, and its 4 identities vote on both sides. Do honest validators
-  commit conflicting blocks? Expected: yes.
+  Can an attacker with 34.3 % of the stake fork the chain? It partitions the network, and its four
+  identities vote on both sides. Expected: honest validators commit conflicting blocks.
 duration: 73 s
-# The attack does not concern the agents.
+# Agents play no part in this attack.
 agents: null
 
 adversaries:
   - kind: twins
     nodes: {stake: 34.3 %, identities: 4}
     balanced: true
-    # Newcomers lead from their second epoch as members.
+    # New validators can lead only from their second epoch as members.
     when: {epochs: {from: 3}}
 
 expect:

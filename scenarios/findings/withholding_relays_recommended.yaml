@@ -1,9 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 extends: ../designs/recommended.yaml
-title: 70 relays withhold batches, on the recommended design
+title: Batch withholding by 70 relays (recommended design)
 question: >-
-  The 70 smallest validators have 28 % of the stake, and forward no batches as relays. Are half of
-  the transactions late? Expected: no, because gateways switch to other relays.
+  Can the 70 smallest validators, with 28 % of the stake, make half of the transactions miss their
+  deadline by withholding the batches that they should relay? Expected: no, because gateways switch
+  to other relays.
 duration: 30 s
 adversaries:
   - kind: withhold_batches

@@ -2,9 +2,10 @@
 extends: million_agents.yaml
 title: A million agents for 24 hours
 question: >-
-  Can the 150 validators of million_agents serve a million agents from midnight to midnight UTC? The
-  afternoon peak moves from Europe to the western United States, all validators are upgraded in the
-  quiet morning hours, and one region is down for ten minutes of the busiest hour.
+  Can the 150 validators of `million_agents` serve a million agents for a full day, from midnight to
+  midnight UTC? The afternoon peak moves from Europe to the western United States, all validators
+  are upgraded in the quiet morning hours, and one region is down for ten minutes of the busiest
+  hour.
 seed: 2028
 duration: 24 h
 record: {detail: rounds, step: 5 min}

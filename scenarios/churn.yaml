@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../sim/scenario/schema.json
 schema: creto-sim/1
-title: DHT lookups while agents join and leave
+title: DHT lookups under churn
 question: >-
-  Agents join and leave as they did in crawls of the Kad network, and routing tables are refreshed
-  only once per hour, so many contacts are offline. Do iterative lookups with three parallel queries
-  still find their host within the gateway's timeout of ten seconds?
+  Do iterative DHT lookups with three parallel queries still find their host within the gateway's
+  10 s timeout under churn? Agents join and leave at the rates measured in the Kad network. Routing
+  tables are refreshed only once per hour, so many contacts are offline.
 seed: 5
 duration: 20 s
 

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../sim/scenario/schema.json
 schema: creto-sim/1
-title: A DHT of a million agents
+title: DHT with a million nodes
 question: >-
-  Every agent is a node of a hierarchical DHT (zone, region, world) with Kademlia buckets of 20
-  contacts. A tenth of the nodes is offline, others join and leave, and each query to an offline
-  contact costs half a second. Do lookups end at the right node, and how long do they take?
+  How accurate and how fast are lookups in a DHT with a million nodes? Every agent is a node in a
+  hierarchical DHT (zone, region, world) with Kademlia buckets of 20 contacts. A tenth of the nodes
+  are offline, others join and leave, and each query to an offline contact times out after 500 ms.
 extends: million_agents.yaml
 seed: 2026
 duration: 10 s

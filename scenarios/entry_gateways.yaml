@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../sim/scenario/schema.json
 schema: creto-sim/1
-title: Direct delivery compared with one entry gateway per region
+title: Direct delivery vs. one entry gateway per region
 question: >-
-  Four fifths of the messages travel between regions. How many batches and bytes are saved if they
-  enter a region through one of its gateways instead of going directly to the recipient's gateway,
-  and how much latency does that add?
+  How many batches and bytes does an entry gateway save, and at what cost in latency? Four fifths of
+  the messages cross regions. They either go directly to the recipient's gateway, or enter its
+  region through a single gateway.
 seed: 7
 duration: 10 s
 replicates: 3

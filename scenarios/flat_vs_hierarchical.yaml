@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../sim/scenario/schema.json
 schema: creto-sim/1
-title: A flat DHT compared with a hierarchical one
+title: Flat vs. hierarchical DHT
 question: >-
-  20,000 agents send the same traffic in both cases, and 60 % of it stays within a region. How many
-  messages between regions, and how much lookup time, does a hierarchical DHT save compared with
-  flat Kademlia?
+  How much does a hierarchical DHT reduce cross-region messages and lookup latency compared with
+  flat Kademlia? In both cases, 20,000 agents send the same traffic, 60 % of which stays within a
+  region.
 seed: 4
 duration: 10 s
 replicates: 3

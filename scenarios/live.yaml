@@ -2,8 +2,8 @@
 schema: creto-sim/1
 title: Seven validators in five regions
 question: >-
-  Does a block take as long to commit between real processes as it does in the simulation?
-  `creto-sim live live` runs both and compares them.
+  Is the block latency between real processes the same as in the simulation? `creto-sim live live`
+  runs both and compares them.
 duration: 20 s
 
 network: {bandwidth: 10 Gbit/s}

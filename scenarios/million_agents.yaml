@@ -2,10 +2,10 @@
 schema: creto-sim/1
 title: A million agents on 150 validators
 question: >-
-  Can 150 validators in five government regions and nine commercial regions of AWS and Azure serve a
-  million agents? They must deliver more than ten million messages and commit half a million
-  transactions per minute, each exactly once. Meanwhile stakes change, three validators vote twice
-  and are convicted, and the quorum level rises and falls again.
+  Can 150 validators in five government and nine commercial regions of AWS and Azure serve a million
+  agents? Every minute, they must deliver more than ten million messages and commit half a million
+  transactions, each exactly once. Meanwhile, stakes change, three validators are slashed for double
+  voting, and the adaptive quorum rises and falls again.
 seed: 2026
 duration: 60 s
 record: {detail: blocks, sample: 0.1 %}

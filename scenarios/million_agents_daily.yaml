@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../sim/scenario/schema.json
 schema: creto-sim/1
 extends: million_agents
-title: Agents with a daily cycle on 150 validators
+title: A million agents with a daily load cycle
 question: >-
-  What must be bought if the load of `million_agents` rises and falls by half each day, and every
-  validator keeps 30 days of history? The cycle is an assumption. Ask with `creto-sim plan`.
+  What must be provisioned if the load of `million_agents` varies by 50 % around its mean each day,
+  and each of the 150 validators retains 30 days of history? The daily cycle is an assumption. Use
+  `creto-sim plan` to size the deployment.
 
 validators: {disk: {retention: 30 d}}
 

@@ -1,11 +1,10 @@
 # yaml-language-server: $schema=../sim/scenario/schema.json
 extends: million_agents.yaml
-title: A million agents on 150 validators, each agent a DHT node
+title: A million agents as DHT nodes on 150 validators
 question: >-
-  This is million_agents with every agent as a node of the hierarchical DHT (zone, region, world)
-  that locates agents. Are agents found while others join and leave, and do the validators commit as
-  before? Expected: 98 % of the lookups end at the right node, 99 % take at most a second, and
-  consensus is not affected.
+  Does the `million_agents` network still work under churn if every agent is a DHT node? Agents are
+  located through a hierarchical DHT (zone, region, world). Expected: 98 % of lookups reach the
+  right node, 99 % finish within a second, and consensus is unaffected.
 
 agents:
   directory:

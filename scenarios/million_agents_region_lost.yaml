@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../sim/scenario/schema.json
 extends: million_agents.yaml
-title: A million agents lose us-gov-west-1
+title: Permanent region outage with a million agents
 question: >-
-  The region us-gov-west-1 is lost for good, with 20 validators and the gateways of 150,000 agents.
-  How soon are those agents served again? They notice the loss, register in the nearest region and
-  send from there. Expected: 99 % of them have a gateway within ten seconds, and the chain goes on.
+  How quickly is service restored to the agents of a region that fails permanently? us-gov-west-1
+  fails with 20 validators and the gateways of 150,000 agents. Those agents detect the outage and
+  re-register in the nearest region. Expected: 99 % of them have a new gateway within ten seconds,
+  and the chain keeps committing.
 duration: 40 s
 adversaries: []
 operations: []

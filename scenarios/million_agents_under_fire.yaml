@@ -3,11 +3,12 @@ extends: million_agents.yaml
 title: A million agents on 150 validators, under faults and attacks
 question: >-
   Can 150 validators in 14 regions serve a million agents under faults and attacks? A region with 15
-  validators fails, Europe is cut off for five seconds, and other validators crash, slow down or
-  have drifting clocks. Eleven attack: three vote twice, three propose late, four send to only half
-  of their peers, and one floods forged signatures. The registry has three replicas and a
-  hierarchical DHT. Expected: safety holds, a block commits within 12 seconds of the last heal, the
-  double voters are convicted, and every message and registration is accounted for.
+  validators fails, Europe is partitioned for five seconds, and other validators crash, slow down or
+  have drifting clocks. Eleven validators are Byzantine: three double-vote, three propose late, four
+  send to only half of their peers, and one sends a flood of forged votes. The registry has three
+  replicas and a hierarchical DHT. Expected: safety holds, a block commits within 12 s after the
+  last fault ends, the double voters are slashed, and every message and registration is accounted
+  for.
 seed: 2027
 
 agents:

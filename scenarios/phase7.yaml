@@ -2,16 +2,17 @@
 schema: creto-sim/2
 title: Phase 7 as documented
 question: >-
-  Do 150 validators in AWS GovCloud and Azure Government serve a million agents, with every
-  component that the Phase 7 document names? Nobody attacks. Expected: 99 % of the requests are
-  served within 5 seconds, and nothing is lost. `creto-sim targets` judges it by all targets.
+  Can 150 validators in AWS GovCloud and Azure Government serve a million agents with every
+  component in the Phase 7 design document? There are no faults or attacks. Expected: 99 % of
+  requests are served within 5 seconds, and nothing is lost. `creto-sim targets` checks the design
+  against all of its targets.
 seed: 2026
 duration: 60 s
 record: {detail: blocks, sample: 0.1 %}
 
-# The design document gives the validator and agent counts, and the weight and quorum rules. Those
-# rules are the defaults, as are ML-DSA-87, reputation, stake, batching and alerts. Every other
-# number in this file is our assumption.
+# The design document specifies the validator and agent counts, and the weight and quorum rules.
+# Those rules are the defaults, as are ML-DSA-87, reputation, stake, batching and alerts. Every
+# other number in this file is our assumption.
 
 network:
   bandwidth: 10 Gbit/s
@@ -20,7 +21,7 @@ network:
 
 validators:
   count: 150
-  # The document names two government clouds. These are all of their regions.
+  # The document specifies two government clouds. These are all of their regions.
   placement: &regions
     - aws:us-gov-west-1
     - aws:us-gov-east-1

@@ -3,7 +3,7 @@ schema: creto-sim/2
 title: Real ML-DSA-87 signatures
 question: >-
   Does the chain commit when pqcrypto signs and verifies every proposal and vote with ML-DSA-87?
-  Expected: it does, with the same tables as when signatures are only modelled.
+  Expected: yes, and the result tables are the same as with modelled signatures.
 seed: 1
 duration: 1 s
 

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../sim/scenario/schema.json
 schema: creto-sim/1
-title: A tenth of the agents register within ten seconds
+title: Registration storm from a tenth of the agents
 question: >-
-  10,000 of 100,000 agents register again within ten seconds, in addition to their usual traffic.
-  Does a registry with three replicas and quorum writes still answer within a region in less than
-  10 ms, and do its rate limits refuse only the excess registrations?
+  Does the registry still serve same-region lookups within 10 ms during a registration storm? On top
+  of their usual traffic, 10,000 of 100,000 agents re-register within ten seconds. The registry has
+  three replicas and quorum writes, and its rate limits should reject only the excess registrations.
 seed: 3
 duration: 10 s
 

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../sim/scenario/schema.json
 schema: creto-sim/1
-title: A million agents fall into a retry storm
+title: Retry storm with a million agents
 question: >-
-  A million agents keep twelve gateways 70 % busy. For five seconds they send three times as much,
-  so that waits exceed their timeout and they retry. Does the network recover when the spike is
-  over? Expected: it does not, because the retries alone keep the queues full. The notebook
-  `retry_storm` tries the remedies.
+  Does the network recover after a load spike triggers a retry storm? A million agents keep twelve
+  gateways at 70 % utilisation. For five seconds they triple their load, so requests time out and
+  are retried. Expected: the network does not recover, because the retries alone keep the queues
+  full. The `retry_storm` notebook compares mitigations.
 seed: 1
 duration: 70 s
 

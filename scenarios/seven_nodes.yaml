@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../sim/scenario/schema.json
 schema: creto-sim/1
-title: Seven validators, two of them down
+title: Seven validators with two crash faults
 question: >-
-  Do seven validators keep committing while two are down, the most that (n - 1) / 3 allows? A quorum
-  of 67 % needs five of the seven votes, and a quorum of 75 % needs six. Without the liveness guard,
-  the missed votes would raise the quorum to 75 % and stop the chain.
+  Do seven validators keep committing while two are down, the maximum that f = (n - 1) / 3 allows? A
+  67 % quorum needs five of the seven votes, and a 75 % quorum needs six. Without the liveness
+  guard, the missed votes would raise the quorum to 75 % and stall the chain.
 # The liveness guard considers only past epochs. Under seeds where an epoch ends between the two
 # crashes, the quorum can rise to 75 %, which stalls the chain until the validators restart.
 seed: 2

@@ -1,9 +1,9 @@
 # yaml-language-server: $schema=../sim/scenario/schema.json
 schema: creto-sim/1
-title: Four validators, four hundred agents
+title: Smoke test
 question: >-
-  Does the simulator work end to end? Four validators in two government regions commit the
-  transactions of four hundred agents, and every message is delivered or accounted for.
+  Does the simulator work end to end? Four validators in two government regions commit transactions
+  from 400 agents, and every message is delivered or accounted for.
 seed: 1
 duration: 10 s
 record: {detail: blocks, sample: 1 %}

@@ -2,10 +2,10 @@
 schema: creto-sim/1
 title: A thousand agents, end to end
 question: >-
-  Do ten validators in the five government regions serve a thousand agents end to end? The agents
+  Can ten validators in the five government regions serve a thousand agents end to end? The agents
   register, renew their leases, look each other up, exchange messages and wait for their
-  transactions. Meanwhile one validator restarts, one region is cut off for six seconds, and one
-  validator votes twice.
+  transactions to commit. Meanwhile, one validator restarts, one region is partitioned for six
+  seconds, and one validator double-votes.
 seed: 1000
 duration: 60 s
 record: {detail: messages, sample: 10 %}

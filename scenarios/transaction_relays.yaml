@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../sim/scenario/schema.json
 schema: creto-sim/1
-title: Transaction batches sent to every validator, or once to each region
+title: Direct batch broadcast vs. one relay per region
 question: >-
-  Each of four regions has six validators. How many bytes between regions are saved if a gateway
-  sends each transaction batch to one relay per region, and how much latency does that add?
-  Expected: a sixth of the batches' bytes between regions, at about the same latency.
+  How much cross-region traffic do relays save, and at what cost in latency? Each of four regions
+  has six validators, and a gateway sends each transaction batch either to every validator or to one
+  relay per region. Expected: relays cut the cross-region batch traffic to a sixth, at about the
+  same latency.
 seed: 7
 duration: 6 s
 

@@ -1,7 +1,9 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Alpenglow with 40 % of the stake down
-question: Do the remaining 60 % still finalize a block, in two rounds of votes?
+title: Alpenglow with 40 % of the stake offline
+question: >-
+  Can the remaining 60 % of the stake still finalise a block in two voting rounds? Four of ten
+  validators are down from the start.
 seed: 1
 duration: 12 s
 

@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
 extends: ../published/autobahn.yaml
-title: Autobahn with its east and west cut apart for 20 seconds
+title: Autobahn under a 20-second partition
 question: >-
-  Does Autobahn order the backlog of a partition at once, as in figure 8 of its paper? Expected:
-  yes. Each half keeps certifying its lanes, and a few cuts cover all of them.
+  Does Autobahn commit its backlog as soon as a partition heals, as in figure 8 of its paper? The
+  eastern and western validators are partitioned for 20 seconds. Expected: each half keeps
+  certifying its lanes, so a few cuts cover the whole backlog.
 duration: 25 s
 
 consensus: {timer_base: 1 s}

@@ -2,8 +2,9 @@
 schema: creto-sim/1
 title: Bullshark with a crashed validator
 question: >-
-  What does a crashed validator cost Bullshark? Expected: the others wait for one timer in each
-  round whose anchor it should propose. After its restart it fetches the rounds that it has missed.
+  How does a crashed validator affect Bullshark? Expected: the others wait for a timeout in each
+  round whose anchor it should have proposed. After restarting, it fetches the rounds that it
+  missed.
 seed: 1
 duration: 12 s
 

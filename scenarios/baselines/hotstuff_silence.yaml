@@ -1,9 +1,9 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: HotStuff with three of ten validators silent
+title: HotStuff with three silent validators out of ten
 question: >-
   Does chained HotStuff tolerate as many silent validators as n >= 3f + 1 allows? Expected: yes, but
-  the view of each silent leader times out, and commits wait until enough consecutive views have
+  each silent leader's view times out, and commits wait until enough consecutive views have
   succeeded.
 seed: 1
 duration: 40 s

@@ -2,9 +2,9 @@
 schema: creto-sim/1
 title: Mysticeti under equivocation
 question: >-
-  What does it cost Mysticeti when one of four validators sends different blocks to different peers?
-  Expected: the others first have to fetch the version that their peers have built on, so rounds
-  take longer, but all order the same blocks.
+  How is Mysticeti affected when one of four validators sends different blocks to different peers?
+  Expected: rounds take longer, because validators must first fetch the version that their peers
+  built on, but all of them commit the same blocks in the same order.
 seed: 1
 duration: 6 s
 

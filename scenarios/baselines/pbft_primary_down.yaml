@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: PBFT with its primary and the next replica down
+title: PBFT with two consecutive failed primaries
 question: >-
-  What does a failed primary cost PBFT? Expected: nothing commits until the timer of 1 s expires. A
-  view change follows, whose messages carry a certificate for each block since the last checkpoint.
-  The next primary, validator 4, is also down, so a second view change is needed. Both validators
-  catch up after they restart.
+  How does PBFT recover when its primary and the next one, validator 4, both crash?
+  Expected: nothing commits until the 1 s timer expires, and recovery then takes two view changes.
+  View-change messages include a certificate for each block since the last checkpoint. Both
+  validators catch up after they restart.
 seed: 1
 duration: 15 s
 

@@ -3,9 +3,9 @@ schema: creto-sim/1
 title: Five protocols side by side
 question: >-
   How do five protocols compare in latency, messages and bytes per block on the same seven
-  validators? Expected: PBFT and Tendermint commit in three message delays, with a number of
-  messages that is quadratic in the number of validators. HotStuff needs seven delays and a linear
-  number of messages. The main protocol needs five delays.
+  validators? Expected: PBFT and Tendermint commit in three message delays, with quadratic message
+  complexity. HotStuff takes seven delays, with linear message complexity. The main protocol takes
+  five delays.
 # `creto-sim baselines` compares the protocols at more sizes.
 seed: 1
 duration: 3 s

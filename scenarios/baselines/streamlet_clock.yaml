@@ -2,10 +2,10 @@
 schema: creto-sim/1
 title: Streamlet with fixed-length epochs
 question: >-
-  What does it cost Streamlet to advance by the clock? Expected: an epoch lasts 300 ms even though a
-  message takes 10 ms, and a block is final in the next epoch at the earliest. Finality needs
-  notarised blocks in three consecutive epochs, so two silent validators of seven also delay the
-  blocks before and after their own epochs.
+  How much latency do Streamlet's fixed-length epochs add? Expected: an epoch lasts 300 ms even
+  though a message takes 10 ms, and a block is final in the next epoch at the earliest. Finality
+  requires notarised blocks in three consecutive epochs, so two silent validators out of seven also
+  delay the blocks before and after their own epochs.
 seed: 1
 duration: 30 s
 

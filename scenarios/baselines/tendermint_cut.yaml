@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Tendermint partitioned for four seconds
+title: Tendermint under a four-second partition
 question: >-
   Does Tendermint recover from a partition in which neither side has a quorum? Expected: yes. No
-  height is decided during the partition, and none is decided twice. Afterwards, lost messages are
-  sent again, and a validator moves to a later round when it receives f + 1 messages of that round.
+  height is decided during the partition, and none is decided twice. After it heals, lost messages
+  are retransmitted, and a validator skips to a later round once it receives f + 1 messages from
+  that round.
 seed: 1
 duration: 16 s
 

@@ -2,9 +2,9 @@
 schema: creto-sim/2
 title: PBFT on three continents
 question: >-
-  How long does a block take if the validators are in America, Europe and Asia? Expected: three
-  message delays, which are less than half a second. The notebook `protocols` compares other
-  protocols on this network.
+  What is PBFT's block latency with validators in America, Europe and Asia? Expected: three message
+  delays, or less than half a second. The `protocols` notebook compares other protocols on this
+  network.
 seed: 1
 duration: 3 s
 

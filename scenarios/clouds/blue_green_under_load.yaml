@@ -2,12 +2,12 @@
 schema: creto-sim/1
 title: Blue-green and rolling upgrades under load
 question: >-
-  Twelve validators are upgraded while 2,000 agents send traffic. Which strategy stalls the chain
-  least, and is anything lost? The rollout aborts after two seconds without a commit. Expected:
-  upgrading all at once (blue-green) stalls it once, for over 1 s. Waves of one or three validators, a
-  second apart, usually stall it for about 1 s. With some seeds, the waves hit consecutive
-  leaders, which stalls the chain for 2 s or more and can abort the rollout of a good version.
-  Agents retry, so no message or transaction is lost.
+  Which upgrade strategy stalls the chain least? Twelve validators are upgraded while 2,000 agents
+  send traffic, and the rollout aborts after two seconds without a commit. Expected: upgrading all
+  at once (blue-green) causes one stall of over 1 s, and waves of one or three validators, a second
+  apart, usually cause stalls of about 1 s. With some seeds, the waves hit consecutive leaders,
+  which stalls the chain for 2 s or more and can abort a healthy rollout. Agents retry, so no
+  message or transaction is lost.
 seed: 5
 duration: 16 s
 

@@ -1,13 +1,13 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: "A version with a safety bug: one canary, or four at once"
+title: Canary vs. all-at-once rollout of a double-signing bug
 question: >-
-  A new version starts while the old one keeps running, so two processes sign with one key. Four of
-  ten validators are to be upgraded, and the other six are partitioned for seven seconds. Does it
-  help to upgrade one canary first? Expected: only if it is caught. One validator (10 %, below the safety limit of
-  34 %) cannot break safety. It is accused within two seconds of the heal, and the rollout aborts.
-  If all four (40 %) are upgraded at once, both sides commit conflicting blocks before the rollout
-  aborts.
+  Does a canary release limit the damage of a bug that leaves the old and new processes signing with
+  the same key? Four of ten validators are due to be upgraded, while the other six are partitioned
+  for seven seconds. Expected: a canary helps only if it exposes the bug. One validator (10 %, below
+  the 34 % safety threshold) cannot violate safety; it is accused within two seconds after the
+  partition heals, and the rollout aborts. If all four (40 %) are upgraded at once, the two sides
+  commit conflicting blocks before the rollout aborts.
 # The bug is detected only when both processes sign in the same view, which depends on the leader
 # order. With most other seeds, the canary is not caught in time.
 seed: 20

@@ -2,11 +2,11 @@
 schema: creto-sim/1
 title: "Disaster recovery: five regions and a warm standby"
 question: >-
-  Each of the five government regions of AWS and Azure holds a fifth of the validators. Does the
-  chain continue without any intervention when us-gov-west-1 is lost?
-# Not always. The other four regions form a quorum at first, but the adaptive quorum can rise above
-# their combined weight. With `quorum.adaptive: false`, no intervention is needed. A run covers only
-# the first seconds, so use `creto-sim recovery`.
+  Does the chain survive an outage of us-gov-west-1 without operator intervention? The validators
+  are spread evenly over the five government regions of AWS and Azure.
+# The chain does not always survive. The other four regions form a quorum at first, but the adaptive
+# quorum can rise above their combined weight. With `quorum.adaptive: false`, no intervention is
+# needed. A run covers only the first seconds, so use `creto-sim recovery`.
 seed: 7
 duration: 20 s
 record: {detail: rounds}

@@ -2,9 +2,9 @@
 schema: creto-sim/1
 title: "Disaster recovery: two regions and hourly backups"
 question: >-
-  us-gov-west-1 is lost with half of the validators, and the other half is not a quorum. How long
-  does it take to restore enough validators elsewhere from backups, and how old is the restored
-  data? A run shows only the stall; `creto-sim recovery` estimates both values.
+  What RTO and RPO do hourly backups achieve after a region outage? us-gov-west-1 fails with half of
+  the validators. The other half cannot form a quorum until enough validators have been restored
+  elsewhere. A run shows only the stall; `creto-sim recovery` estimates the RTO and RPO.
 # With hourly backups, up to an hour of records is lost.
 seed: 7
 duration: 20 s

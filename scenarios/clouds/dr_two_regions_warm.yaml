@@ -2,9 +2,9 @@
 schema: creto-sim/1
 title: "Disaster recovery: two regions and a warm standby"
 question: >-
-  us-gov-west-1 is lost with half of the validators, whose state is streamed to standby machines
-  elsewhere. Does the chain resume within 30 minutes, and are less than 15 minutes of data lost? A
-  run shows only the stall; `creto-sim recovery` estimates both values.
+  Does a warm standby meet an RTO of 30 minutes and an RPO of 15 minutes? us-gov-west-1 fails with
+  half of the validators, whose state is streamed to standby machines elsewhere. A run shows only
+  the stall; `creto-sim recovery` estimates the RTO and RPO.
 # Failover time is random, so the chain meets its RTO after most outages, but not all.
 seed: 7
 duration: 20 s

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Failback after a lost region returns
+title: Failback after a region outage
 question: >-
+  Can validators fail back to their home region without stalling the chain or losing a commit?
   us-gov-west-1 is down for 20 minutes, and its validators fail over to Azure. When the region
-  returns, they move back one at a time. Does the chain keep committing during the failback, and is
-  any commit lost?
+  recovers, they move back one at a time.
 # Validators fail back one at a time, so the chain keeps committing and no commit is lost.
 seed: 7
 duration: 35 min

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
 extends: kms_throttled_at_peak.yaml
-title: Peak load with keys on the validators' own disks
+title: Peak load with locally stored signing keys
 question: >-
-  This is kms_throttled_at_peak with every validator holding its own key, so no key service can
-  throttle a vote. How much better are the block rate and the transaction latency when agents send
-  four times their usual load?
+  How much do local signing keys improve the block rate and transaction latency at four times the
+  usual load? This is `kms_throttled_at_peak` with each validator's key on its own disk, so no key
+  service can throttle a vote.
 # The chain keeps its block rate throughout the peak.
 
 clouds:

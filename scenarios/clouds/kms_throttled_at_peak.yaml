@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Peak load while the key service is throttled
+title: Peak load with a throttled key service
 question: >-
-  Two thirds of the validators sign every vote through AWS KMS, which allows 1,000 requests per
-  second per account and region. For eight seconds, agents send four times their usual load, while
-  other workloads of the account leave only 8 signatures per second in each region. What happens to
-  the block rate and the transaction latency?
+  How does KMS throttling at peak load affect the block rate and transaction latency? Two thirds of
+  the validators sign every vote through AWS KMS, which allows 1,000 requests per second per account
+  and region. For eight seconds, agents send four times their usual load, while the account's other
+  workloads leave only 8 signatures per second in each region.
 # Every quorum needs votes signed by the key service, so throttling lowers the block rate and raises
 # transaction latency.
 seed: 3

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Failover after the loss of a cloud provider
+title: Cloud provider outage with failover
 question: >-
-  Azure Government is lost permanently with half of the validators. Both of its regions have standby
-  sites at AWS. Does the chain resume within 30 minutes, from replicas that are less than 15 minutes
-  old, and without any validator contradicting what it signed before?
+  Does failover from a failed cloud provider meet an RTO of 30 minutes and an RPO of 15 minutes,
+  without any validator double-signing? Azure Government fails permanently with half of the
+  validators. Both of its regions have standby sites on AWS.
 # Both targets are met. The chain resumes when the first of the two regions has failed over.
 seed: 7
 duration: 40 min

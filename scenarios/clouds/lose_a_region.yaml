@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Failover after the loss of a region
+title: Region outage with failover
 question: >-
-  us-gov-west-1 is lost permanently with two fifths of the validators, and the others are not a
-  quorum. Does the chain resume within 30 minutes, from replicas that are less than 15 minutes old,
-  and without any validator contradicting what it signed before?
+  Does failover from a failed region meet an RTO of 30 minutes and an RPO of 15 minutes, without any
+  validator double-signing? us-gov-west-1 fails permanently with two fifths of the validators, and
+  the rest cannot form a quorum.
 # With a warm standby in Azure, both targets are met and no validator contradicts its earlier votes.
 seed: 7
 duration: 30 min

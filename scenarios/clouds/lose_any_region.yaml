@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
 extends: ../million_agents.yaml
-title: The loss of each of the 14 regions of million_agents
+title: Outage of each of 14 regions in turn
 question: >-
-  Each of 14 runs takes down one region of million_agents, with the number of agents reduced to
-  10,000. Do the remaining validators keep committing in every case, does safety hold, and do the
-  region's agents fail over?
+  Can the `million_agents` network survive an outage of any one of its 14 regions? Each run takes
+  down one region, with the population reduced to 10,000 agents. It checks that safety holds, the
+  remaining validators keep committing, and the region's agents fail over.
 # The other regions always form a quorum, and the failed region's agents fail over. Their
 # availability is not checked, because it depends on how many failed validators are chosen to lead.
 duration: 30 s

@@ -1,10 +1,9 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A security group that allows only one direction
+title: Security group that allows traffic in only one direction
 question: >-
-  Seven validators run in two government clouds. The firewall rules let AWS send to Azure, but the
-  rule for the opposite direction is missing. Every validator is honest and running. Does the chain
-  commit?
+  Does the chain commit if the firewall allows traffic from AWS to Azure, but not from Azure to AWS?
+  All seven validators, spread over the two government clouds, are honest and running.
 # No block is committed, although every validator is running. Safety holds.
 seed: 1
 duration: 20 s

@@ -2,9 +2,9 @@
 schema: creto-sim/1
 title: Firewall rules that block one link
 question: >-
-  Ten validators run in four regions of two government clouds, each region with its own address
-  range. By mistake, the firewall rules do not let usgovtexas send to us-gov-east-1. Does the chain
-  keep committing?
+  Does the chain keep committing if the firewall mistakenly blocks traffic from usgovtexas to
+  us-gov-east-1? Ten validators run in four regions of two government clouds, and each region has
+  its own address range.
 # The chain continues, because only one of the twelve inter-region links is blocked.
 seed: 1
 duration: 20 s

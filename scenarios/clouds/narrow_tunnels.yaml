@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A tunnel between AWS and Azure that only relayed batches fit through
+title: Batch relays over a low-bandwidth AWS-Azure tunnel
 question: >-
-  Four validators at AWS and four at Azure are joined by a tunnel of 50 Mbit/s. Each side submits
-  20 Mbit/s of transactions. Does the tunnel carry them? Expected: yes, because each batch crosses
-  it once. Without `transaction_relays` each would cross four times, and the backlog would grow
-  without end.
+  Can a 50 Mbit/s tunnel between AWS and Azure sustain 20 Mbit/s of transactions from each side?
+  Each cloud hosts four validators. Expected: the tunnel keeps up, because each batch crosses it
+  only once. Without `transaction_relays`, each batch would cross four times, and the backlog would
+  grow without bound.
 seed: 1
 duration: 10 s
 

@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Replication falls behind at peak load
+title: Replication lag at peak load
 question: >-
-  Each region writes 4 Gbit/s for 24 minutes, and its replication tunnel carries 1.25 Gbit/s.
-  us-gov-west-1 is lost at the end of the peak. How old is its replica at Azure, and is the target
-  of 15 minutes met? With two tunnels (`--set "clouds.recovery.stream=2.5 Gbit/s"`), it is.
+  Is the 15-minute RPO met if a region fails at the end of a write peak? For 24 minutes, each region
+  writes 4 Gbit/s, but its replication tunnel is limited to 1.25 Gbit/s. us-gov-west-1 then fails,
+  and its replica in Azure is too old. With two tunnels (`--set
+  "clouds.recovery.stream=2.5 Gbit/s"`), the RPO is met.
 # Replication lag reaches 24 min x (1 - 1.25 / 4) = 16.5 min, which misses the RPO target.
 seed: 7
 duration: 30 min

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Split brain between two providers
+title: Split-brain risk in a partition between cloud providers
 question: >-
-  AWS GovCloud and Azure Government cannot reach each other for six minutes. Within a minute, the
-  failover automation on each side considers the other side lost. Does either side commit alone or
-  start second copies of the other side's validators, and is there a single chain after the
-  partition heals?
+  Does a six-minute partition between AWS GovCloud and Azure Government cause a split brain? Within
+  a minute, the failover automation on each side declares the other side down. The run checks that
+  neither side commits alone or starts duplicates of the other side's validators, and that there is
+  a single chain after the partition heals.
 # Neither side commits or promotes standbys for the other's validators, so there is a single chain
 # after the partition heals.
 seed: 7

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: The audit trail of a lost region
+title: Audit trail gap during a region outage
 question: >-
-  CloudTrail and Azure Monitor deliver their records minutes after an event. One machine in
-  us-gov-east-1 restarts, and a minute later the whole region is lost for ten minutes. Up to what
-  time is the region's delivered audit trail complete, and which records arrive only after the
-  region returns?
+  How much of a region's audit trail is missing while the region is down? CloudTrail and Azure
+  Monitor deliver records minutes after each event. One machine in us-gov-east-1 restarts, and a
+  minute later the whole region fails for ten minutes. The run shows up to what time the delivered
+  trail is complete, and which records arrive only after the region recovers.
 # The delivered trail is complete only up to a few minutes before the outage, although some later
 # records get through. The rest arrives when the region recovers.
 seed: 4

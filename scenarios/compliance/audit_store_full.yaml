@@ -1,11 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: The audit log's storage is full
+title: Full audit log storage
 question: >-
-  What happens when the audit log can no longer be written? Expected: with `stop`, actions that
-  cannot be recorded are refused until a records officer frees space. With `degrade`, they proceed,
-  and a later record states how many are missing from the log. With rotation, the storage never
-  fills.
+  What happens when the audit log runs out of space? Expected: with `stop`, actions that cannot be
+  logged are refused until a records officer frees space. With `degrade`, they proceed, and a later
+  record states how many are missing from the log. With log rotation, the storage never fills up.
 seed: 607
 duration: 20 s
 

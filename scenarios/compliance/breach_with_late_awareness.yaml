@@ -1,11 +1,12 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A data breach that the controller learns of late
+title: Data breach notification after late detection
 question: >-
-  Personal data leaks twice. Each time, the processor notices later and informs the controller hours
-  after that. Is the supervisory authority notified within 72 hours? Expected: the deadline runs
-  from when the controller becomes aware, not from the breach. So a notification 71 hours after that
-  is on time, and one after 73 hours is late. The processor's own delay is recorded.
+  Is the supervisory authority notified of a data breach within 72 hours? Personal data leaks twice.
+  Each time, the processor detects the leak after a delay, and informs the controller hours later.
+  Expected: the 72 hours start when the controller becomes aware of the breach, so a notification 71
+  hours later is on time and one 73 hours later is late. The processor's delay is recorded
+  separately.
 seed: 605
 duration: 78 h
 

@@ -1,11 +1,12 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Consent is withdrawn under full load
+title: Consent withdrawal under full load
 question: >-
-  More than a thousand data subjects withdraw their consent while services read 900 rows per second
-  from three replicas, one of which is cut off for six seconds. Does processing stop within the
-  limit of two seconds? Expected: yes. A replica that has received no updates for that long refuses
-  all reads, so a partition reduces availability but never extends the limit.
+  Does processing stop within two seconds after consent is withdrawn? More than a thousand data
+  subjects withdraw consent while services read 900 rows per second from three replicas, one of
+  which is partitioned for six seconds. Expected: the limit is met. A replica that has received no
+  updates for two seconds refuses all reads, so a partition reduces availability but never prolongs
+  processing.
 seed: 604
 duration: 20 s
 

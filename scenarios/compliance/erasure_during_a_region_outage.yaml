@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Erasure while a region is down
+title: Data erasure during a region outage
 question: >-
-  How long does an erasure take while a region that holds a replica is down, and can the data be
-  read in the meantime? Expected: the subject's key is destroyed at once, so the rows in that region
-  cannot be decrypted. The erasure completes when the region returns and deletes them. The audit log
-  records the deletion at each replica.
+  How long does an erasure take while a region with one of the replicas is down? Expected: it
+  completes when the region recovers and deletes its rows. The rows cannot be read in the meantime,
+  because the subject's encryption key is destroyed immediately. The audit log records the deletion
+  at each replica.
 seed: 602
 duration: 30 s
 
@@ -30,7 +30,7 @@ compliance:
     requests: {erasure: 1 /s}
     retry: 1 s
 
-# The region holds two of ten validators, so the chain continues without it.
+# The region has two of ten validators, so the chain continues without it.
 faults:
   - {kind: crash, nodes: {region: aws:eu-central-1}, at: 5 s, until: 20 s}
 

@@ -1,11 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Ten thousand data subjects request an export
+title: Burst of 10,000 data export requests
 question: >-
-  Ten thousand data subjects request an export of their data within the same second. When is the
-  last request completed, and does every export match the stored data? Expected: all exports match.
-  Two data officers complete them in about 20 seconds, well within the month that GDPR Article 12(3)
-  allows.
+  How long does it take to serve 10,000 data subjects who request an export within the same second?
+  Expected: two data officers complete the requests in about 20 seconds, well within the month that
+  GDPR Article 12(3) allows. Every export matches the stored data.
 seed: 606
 duration: 25 s
 

@@ -1,12 +1,12 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: An insider tampers with the audit log
+title: Insider tampering with the audit log
 question: >-
-  An insider can change the stored audit log, rebuild its Merkle tree, and sign with the log
-  keeper's key. Is the tampering detected? Expected: a change to records under a signed tree head
-  that witnesses hold is detected, by a witness at the next epoch or by an auditor at the next
-  inspection. The newest records, which no tree head covers yet, can be removed without detection
-  (point 7 of the sweep).
+  Can an insider tamper with the audit log undetected? The insider can edit the stored log, rebuild
+  its Merkle tree, and sign with the log keeper's key. Expected: once witnesses have a signed tree
+  head, any change to the records that it covers is detected, either by a witness at the next epoch
+  or by an auditor at the next inspection. Newer records can be removed undetected (point 7 of the
+  sweep).
 seed: 601
 duration: 20 s
 

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A revoked permission and the decision cache
+title: Permission revocation with cached access decisions
 question: >-
-  A service keeps sending requests after its permission is revoked. How many are still allowed, and
-  for how long? Expected: requests are allowed only while the earlier decision is cached, and not at
-  all without a cache. Each such request is counted. After that, every request is denied and logged.
+  For how long are a service's requests still allowed after its permission is revoked?
+  Expected: only until the cached access decision expires, and not at all without a cache. The run
+  counts these requests. Every later request is denied and logged.
 seed: 603
 duration: 15 s
 

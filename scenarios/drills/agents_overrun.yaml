@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: "Drill: gateways are overloaded, then half of them crash"
+title: "Drill: gateway overload, then gateway crashes"
 question: >-
-  Do the alerts show which part of the agents' path is overloaded? One region sends 80 times its
-  usual messages to gateways with one worker each. Later, half of the gateways crash. Expected:
-  alerts report saturation, long and full queues and slow requests, and then agents that move to
-  other gateways. Every message is accounted for.
+  Do the alerts show which part of the request path is overloaded? One region sends 80 times its
+  usual message load to gateways that have one worker each. Later, half of the gateways crash.
+  Expected: alerts report saturation, long and full queues and slow requests, and then agents moving
+  to other gateways. Every message is accounted for.
 # At least these alerts fire: queues_full, station_queue_long, station_saturated, agents_move,
 # request_latency_high, gateways_down and agent_retries_high.
 seed: 1

@@ -3,9 +3,9 @@ schema: creto-sim/1
 title: "Drill: slow signatures, then late transaction batches"
 question: >-
   Do the alerts show what the chain is waiting for? First, half of the validators sign through a
-  slow key service. Later, the same validators have a twentieth of their bandwidth, so transaction
-  batches reach them after the blocks that refer to them. Every quorum needs some of these
-  validators. Expected: alerts report each cause while it lasts.
+  slow key service. Later, their bandwidth drops to 5 %, so transaction batches reach them after the
+  blocks that reference those batches. Every quorum needs some of these validators. Expected: alerts
+  report each cause while it lasts.
 # At least these alerts fire: signatures_slow, payloads_missing and batches_saturated.
 seed: 1
 duration: 24 s

@@ -2,10 +2,10 @@
 schema: creto-sim/1
 title: "Drill: slow links, an isolated validator, message loss"
 question: >-
-  Do the alerts distinguish delay from loss? First, the links between regions take half a second
-  longer. Then one validator is cut off. Finally, one message in twenty between the providers is
-  lost. Expected: alerts report high latency, then a lagging validator, then losses. The chain
-  continues, and nobody is accused.
+  Do the alerts distinguish delay from loss? First, the delay between regions rises by 500 ms. Then
+  one validator is isolated. Finally, 5 % of the messages between the providers are lost.
+  Expected: alerts report high latency, then a lagging validator, then message loss. The chain keeps
+  committing, and no validator is accused.
 # At least these alerts fire: block_latency_high, certificate_latency_high, validators_behind and
 # message_latency_high.
 seed: 4

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: "Drill: too little bandwidth, then too little CPU"
+title: "Drill: bandwidth exhaustion, then CPU exhaustion"
 question: >-
-  Do the alerts name the resource that is exhausted? First, two of 12 validators have a fiftieth of
-  their 20 Mbit/s. Then three validators with one worker each compute 500 times slower. Expected:
-  alerts report saturated links, and then saturated CPUs and a backlog of signatures to verify. The
-  chain stalls, and nobody is accused.
+  Do the alerts identify the exhausted resource? First, two of 12 validators are throttled to 2 % of
+  their 20 Mbit/s. Then three validators with one worker each run 500 times slower. Expected: alerts
+  report saturated links, and then saturated CPUs and a signature verification backlog. The chain
+  stalls, and no validator is accused.
 # At least these alerts fire: uplink_saturated, downlink_saturated, cpu_saturated, commits_slow,
 # verification_backlog and timeouts_per_block.
 # An uplink saturates only if a throttled validator becomes leader.

@@ -1,9 +1,9 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: "Drill: two conflicting chains are reconciled"
+title: "Drill: a fork and its reconciliation"
 question: >-
-  Do the alerts report that commits were reverted? Four of ten validators each run two copies, so
-  both sides of a partition commit blocks. When the partition heals, one chain replaces the other.
+  Do the alerts report reverted commits? Four of ten validators each run two instances, so both
+  sides of a partition commit blocks. When the partition heals, one branch replaces the other.
   Expected: alerts report the fork, the violated invariant and the reconciliation, and the four
   attackers are accused.
 # At least these alerts fire: reconciled, fork_finality and byzantine_weight_high.

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: "Drill: a registry without replicas loses a disk"
+title: "Drill: disk loss in an unreplicated registry"
 question: >-
-  Do the alerts distinguish hosts that are down from data that is lost? Each shard has only one
-  host. Two of six hosts crash and restart with their data, and then another host loses its disk.
+  Do the alerts distinguish host downtime from data loss? Each shard has only one host. Two of six
+  hosts crash and restart with their data intact, and then another host loses its disk.
   Expected: alerts report waiting requests, and then lost registrations. Losing a registration
-  breaks an invariant, so the verdict of this run is `violated`.
+  violates an invariant, so the verdict is `violated`.
 # At least these alerts fire: registrations_lost.
 seed: 1
 duration: 16 s

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: "Drill: a replicated registry is partitioned"
+title: "Drill: partition of a replicated registry"
 question: >-
-  Do the alerts distinguish a registry that cannot answer from one that has lost data? Each shard
-  has three replicas, and reads and writes need a quorum. One region is cut off, and later two hosts
-  crash. Expected: alerts report shards without a quorum and shards that other hosts take over. No
-  registration is lost.
+  Do the alerts distinguish an unavailable registry from one that has lost data? Each shard has
+  three replicas, and reads and writes require a quorum. One region is partitioned, and later two
+  hosts crash. Expected: alerts report shards that lack a quorum and shards that other hosts take
+  over. No registration is lost.
 # At least these alerts fire: registry_without_quorum and shards_taken_over.
 seed: 1
 duration: 24 s

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: "Drill: lookups use stale routing tables"
+title: "Drill: stale DHT routing tables"
 question: >-
   Do the alerts report failing lookups? Registry hosts are located through a DHT whose routing
   tables are refreshed once per hour, and two of six hosts crash and restart. Expected: alerts

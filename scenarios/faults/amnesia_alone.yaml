@@ -1,8 +1,8 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: One of seven validators loses its stored state
+title: One validator restarts without its stored state
 question: >-
-  Can one of seven validators (14 %, below the safety limit of 34 %) break safety if it restarts
+  Can one of seven validators (14 %, below the 34 % safety threshold) violate safety by restarting
   without its stored state? Expected: no. It starts from genesis and catches up.
 seed: 1
 duration: 8 s

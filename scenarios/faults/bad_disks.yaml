@@ -2,10 +2,10 @@
 schema: creto-sim/1
 title: Slow, failing and full disks
 question: >-
-  Does a validator that cannot store its votes endanger safety? Of seven validators, one needs 50 ms
-  per disk write, one fails half of its writes and also crashes, and one has a full disk. Expected:
-  no. A validator does not send a vote that it could not store, so nobody is accused. The others
-  keep committing, and the three catch up.
+  Is safety at risk when a validator cannot persist its votes? Of seven validators, one takes 50 ms
+  per disk write, one fails half of its writes and also crashes, and one has a full disk.
+  Expected: safety holds and no validator is accused, because a vote is sent only after it has been
+  persisted. The other four keep committing, and the three catch up.
 seed: 1
 duration: 10 s
 

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Links that lose, delay, duplicate, reorder and corrupt
+title: Message loss, delay, duplication, reordering and corruption
 question: >-
-  Which link faults affect consensus? Five faults follow one another, for two seconds each, on all
-  links between two halves of seven validators. Expected: losing or corrupting a tenth of the
-  messages causes timeouts, delay and reordering only add latency, and duplication has no effect.
-  Safety holds, and nobody is accused.
+  Which link faults affect consensus? Seven validators are divided into two groups, and five faults
+  hit all links between the groups in turn, for two seconds each. Expected: losing or corrupting
+  10 % of the messages causes timeouts, delay and reordering only add latency, and duplication has
+  no effect. Safety holds, and no validator is accused.
 seed: 1
 duration: 14 s
 

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A broken version, deployed to all validators at once
+title: Blue-green rollout of a broken version
 question: >-
-  A version that fails to start is deployed to all 12 validators at once (blue-green), and the
-  failure is noticed after two seconds. What does that cost? Expected: the chain stalls until the
-  rollback, for two seconds plus two restarts, and then continues.
+  What happens if a version that fails to start is deployed to all 12 validators at once? The
+  failure is detected after two seconds, and the version is rolled back. Expected: the chain stalls
+  for those two seconds plus two restarts, and then resumes.
 seed: 1
 duration: 12 s
 

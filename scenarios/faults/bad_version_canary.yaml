@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A broken version, deployed to two canaries first
+title: Canary rollout of a broken version
 question: >-
-  A version that fails to start is deployed to two of 12 validators first. The failure is noticed
-  after two seconds, before the others are upgraded. What does that cost? Expected: the chain
-  continues without the two (17 %), and they return after the rollback.
+  What happens if a version that fails to start is first deployed to two of 12 validators? The
+  failure is detected after two seconds, before the others are upgraded. Expected: the chain keeps
+  committing without the two canaries (17 %), which rejoin after the rollback.
 seed: 4
 duration: 12 s
 

@@ -2,9 +2,9 @@
 schema: creto-sim/1
 title: Two of seven validators crash and restart
 question: >-
-  Does the chain tolerate a crash of 29 % of the weight, less than the 33 % that a quorum can spare,
-  and do the crashed validators catch up? Expected: yes. Blocks keep being committed, also after the
-  restart, and nobody is accused.
+  Does the chain tolerate a crash of 29 % of the voting weight, just under its 33 % fault threshold?
+  Expected: yes. Blocks are committed throughout, the crashed validators catch up after restarting,
+  and no validator is accused.
 seed: 1
 duration: 8 s
 

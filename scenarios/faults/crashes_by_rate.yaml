@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Nine months of random crashes in half a minute
+title: Nine months of random crashes compressed into 30 seconds
 question: >-
-  How do seven validators cope with virtual machines that crash every 90 days on average and restart
-  in three minutes (both are assumptions, see sim/settings/data)? The time between crashes is
-  divided by 800,000 and the restart time by 450, so machines are down for far more of the time than
-  in reality. Expected: safety holds, and stalls are short.
+  How do seven validators cope with random VM crashes? We assume that a VM crashes every 90 days on
+  average and restarts in three minutes (see `sim/settings/data`). The scenario divides the time
+  between crashes by 800,000 and the restart time by 450, so availability is far lower than in
+  reality. Expected: safety holds, and stalls are short.
 seed: 1
 duration: 30 s
 

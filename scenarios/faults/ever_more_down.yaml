@@ -1,9 +1,9 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: One to five of ten validators crash
+title: Permanent crashes of one to five of ten validators
 question: >-
-  One to five of ten validators crash permanently. How do throughput and latency change? Expected:
-  both get worse with each crash, and with four or more crashes the chain stops. Safety holds
+  How do throughput and latency degrade as one to five of ten validators crash permanently?
+  Expected: both get worse with each crash, and the chain halts with four or more. Safety holds
   throughout.
 # `creto-sim report` plots throughput and latency across the sweep.
 duration: 10 s

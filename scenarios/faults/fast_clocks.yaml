@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Clocks that run fast or jump ahead
+title: Clock drift and a clock jump
 question: >-
-  Does the protocol need synchronised clocks? The clocks of two of seven validators run ten times
-  too fast, and a third clock jumps an hour ahead. Expected: no. Safety holds, and at most a few
-  views are lost. The two validators that time out early (29 %) cannot make the others join them,
-  because that takes more than 33 % of the weight.
+  Does the protocol need synchronised clocks? Two of seven validators have clocks that run ten times
+  too fast, and a third validator's clock jumps an hour ahead. Expected: safety holds, and at most a
+  few views fail. The two validators that time out early have 29 % of the weight, and it takes more
+  than 33 % to force a view change.
 seed: 1
 duration: 8 s
 

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A one-way partition that comes and goes
+title: Flapping one-way partition
 question: >-
-  Monitoring often misses links that fail in only one direction. What happens if a one-way partition
-  between three and four validators switches on and off every 700 ms? Expected: the chain stalls and
-  resumes with the partition, and safety holds.
+  What happens if a one-way partition between groups of three and four validators flaps every
+  700 ms? Monitoring often misses such asymmetric link failures. Expected: the chain stalls and
+  resumes in step with the partition, and safety holds.
 seed: 1
 duration: 10 s
 

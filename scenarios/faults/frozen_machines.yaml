@@ -2,9 +2,9 @@
 schema: creto-sim/1
 title: Three of seven validators freeze for two seconds
 question: >-
-  What does it cost if three of seven validators stand still for 2 s, as in a long garbage
-  collection? Expected: the chain pauses, because the others have no quorum. The messages wait
-  for the frozen validators, so commits resume within one view timer after they continue.
+  What happens if three of seven validators freeze for 2 s, as in a long garbage collection pause?
+  Expected: the chain stalls, because the other four cannot form a quorum. Messages to the frozen
+  validators are queued, so commits resume within one view timeout after the freeze ends.
 seed: 1
 duration: 6 s
 

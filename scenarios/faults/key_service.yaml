@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A key service that throttles, then fails
+title: Key service throttling, then an outage
 question: >-
-  Validators sign their votes through a key management service. What happens if the service of a
-  region with half of the weight allows only six signatures per second per validator, and then all
-  key services of AWS fail? Expected: blocks wait for signatures during the throttling. The chain
-  stalls during the outage and resumes after it.
+  What happens when the key management service that signs the validators' votes is throttled and
+  then fails? First, a region with half of the weight is limited to six signatures per second per
+  validator. Then all AWS key services fail. Expected: blocks wait for signatures during the
+  throttling. The chain stalls during the outage and resumes afterwards.
 seed: 2
 duration: 14 s
 

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A validator returns after its peers have pruned the blocks that it missed
+title: State sync after a long outage
 question: >-
-  One of seven validators is down for longer than its peers keep blocks. It must fetch a snapshot of
-  100 MB over a consensus lane of 500 Mbit/s. How long does it take until it votes again? Expected:
-  1.6 s for the bytes and a few round trips. The chain then survives the crash of two others, for
-  which it needs this validator's vote.
+  How long does a validator take to rejoin after its peers have pruned the blocks that it missed?
+  One of seven validators must fetch a 100 MB snapshot over a 500 Mbit/s consensus lane.
+  Expected: it votes again after a 1.6 s transfer and a few round trips. The chain then relies on
+  its vote to survive the crash of two other validators.
 seed: 1
 duration: 14 s
 
@@ -27,7 +27,7 @@ faults:
 
 expect:
   - safety: held
-  # The pause after the second crash depends on the leader order, and is usually under 1 s.
+  # The stall after the second crash depends on the leader order, and is usually under 1 s.
   - liveness: {commit_within: 4 s}
   - {metric: validators_rejoined, at_least: 1}
   - {metric: rejoin_time, at_least: 1600 ms, at_most: 2 s}

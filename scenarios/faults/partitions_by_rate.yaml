@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Repeated partitions of a wide-area network
+title: Repeated WAN partitions
 question: >-
-  The network is partitioned again and again. The durations are log-normal, as measured for software
-  failures in the CENIC network (median 2.7 minutes), but 300 times shorter. Does safety hold, and
-  does the chain recover? Expected: yes. Commits resume within a few view timeouts of each heal,
-  however long the partition lasted.
+  Does the chain stay safe and recover under repeated partitions? Partition durations follow the
+  log-normal distribution measured for software failures in the CENIC network (median 2.7 minutes),
+  scaled down by a factor of 300. Expected: safety holds, and commits resume within a few view
+  timeouts after each partition heals, however long it lasted.
 seed: 1
 duration: 30 s
 

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: One cloud provider is cut off from the other
+title: Partition between two cloud providers
 question: >-
   What happens if AWS, with 75 % of the weight, cannot reach Azure for twelve seconds? Expected: the
-  validators at AWS have a quorum of 67 % and continue, although the views of unreachable leaders
-  time out. The validators at Azure wait and then catch up. Safety holds.
+  AWS validators still reach the 67 % quorum and keep committing, although views with an unreachable
+  leader time out. The Azure validators wait and then catch up. Safety holds.
 seed: 1
 duration: 22 s
 

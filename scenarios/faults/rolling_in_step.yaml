@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A rolling upgrade in step with the leader rotation
+title: Rolling upgrade in step with the leader rotation
 question: >-
-  Can restarting one of 12 validators at a time stall the chain? Here they restart in the order in
-  which they lead, one per view timeout, so each new leader has just gone down. Expected: yes. No
-  block is committed for at least 2.5 seconds, although 92 % of the validators are up at all times.
-  Random leaders avoid this, as rolling_upgrade shows.
+  Can restarting 12 validators one at a time stall the chain? They restart in leader order, one per
+  view timeout, so each new leader has just gone down. Expected: no block is committed for at least
+  2.5 seconds, although 92 % of the validators are up at all times. Random leader election avoids
+  this, as `rolling_upgrade` shows.
 seed: 1
 duration: 14 s
 

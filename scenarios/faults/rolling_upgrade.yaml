@@ -1,9 +1,9 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A rolling upgrade with random leaders
+title: Rolling upgrade with random leader election
 question: >-
-  Can 12 validators be upgraded one at a time without a long stall, if leaders are drawn at random
-  by weight? Expected: yes. No gap between commits is longer than four view timeouts (2.4 seconds).
+  Can 12 validators be upgraded one at a time without a long stall if leaders are elected at random
+  by weight? Expected: yes. No gap between commits exceeds four view timeouts (2.4 seconds).
 seed: 1
 duration: 16 s
 

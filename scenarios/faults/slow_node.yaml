@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Two of seven validators are slow
+title: Two slow validators out of seven
 question: >-
-  What does it cost if two of seven validators compute 20 times slower but still answer every
-  message? Expected: only the views in which they lead or collect votes are slow, because a quorum
-  does not need their 29 % of the weight. No view times out.
+  What happens if two of seven validators run 20 times slower but still respond to every message?
+  Expected: only the views in which they lead or collect votes are slow, because a quorum can form
+  without their 29 % of the weight. No view times out.
 seed: 1
 duration: 8 s
 

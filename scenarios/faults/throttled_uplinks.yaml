@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Two of seven validators have 2 % of their bandwidth
+title: Two of seven validators throttled to 2 % of their bandwidth
 question: >-
-  What does it cost if the links of two of seven validators are throttled to 20 Mbit/s, when each
-  block carries a certificate of 23 kB? Expected: these two are slower as leaders, but no view times
-  out. At half of that bandwidth, views would time out.
+  What happens if two of seven validators are throttled to 20 Mbit/s while each block contains a
+  23 kB certificate? Expected: they are slower as leaders, but no view times out. At half that
+  bandwidth, views would time out.
 seed: 1
 duration: 8 s
 

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: An availability zone fails
+title: Availability zone outage
 question: >-
-  One of a region's three zones fails, and with it two of 12 validators and their gateways. Does
-  that cost more than retries? Expected: no. The chain continues, agents switch to their secondary
-  gateway, and every message is accounted for.
+  Does a zone outage cause anything worse than retries? One of a region's three zones fails, taking
+  down two of 12 validators and their gateways. Expected: the chain keeps committing, agents switch
+  to their secondary gateway, and every message is accounted for.
 seed: 1
 duration: 10 s
 

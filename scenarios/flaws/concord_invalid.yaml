@@ -1,6 +1,8 @@
 extends: no_attack.yaml
-title: An invalid certificate hides a prepared block
-question: Can one false view change make a leader ignore the true ones?
+title: "Concord-BFT: an invalid certificate masks a prepared block"
+question: >-
+  Can one invalid view-change message make the leader ignore the valid ones? A Byzantine validator's
+  certificate masks the valid certificates from the same view, and the chain forks.
 protocol: {kind: concord_invalid.py:Flawed}
 lockstep:
   byzantine: [0]

@@ -1,6 +1,8 @@
 extends: no_attack.yaml
-title: A Raft follower commits a stale entry of its own log
-question: Is the leader's commit index enough to commit an entry?
+title: "Copycat: a Raft follower commits a stale log entry"
+question: >-
+  Can a follower safely commit an entry based only on the leader's commit index? A deposed leader
+  commits its own stale entry instead of the one that the majority stored.
 protocol: {kind: copycat_commit.py:Flawed}
 lockstep:
   script:

@@ -1,6 +1,8 @@
 extends: no_attack.yaml
-title: dBFT 1.0 forks without a commit phase
-question: Can lost messages alone make two blocks final?
+title: "dBFT 1.0: fork without a commit phase"
+question: >-
+  Can message loss alone finalise two conflicting blocks in dBFT 1.0? One validator sees a quorum
+  and finalises a block, while the others change view and agree on a different one.
 protocol: {kind: dbft1_fork.py:Flawed}
 lockstep:
   script:

@@ -1,6 +1,8 @@
 extends: no_attack.yaml
-title: dBFT 2.0 stalls with commits in two views
-question: Does the chain go on if validators that have committed stay in their view?
+title: "dBFT 2.0: deadlock after commits in two views"
+question: >-
+  Does the chain stay live if a validator that has sent its commit never leaves that view? Two of
+  four validators get stuck in different views, and the other two cannot form a quorum.
 protocol: {kind: dbft2_lock.py:Flawed}
 lockstep:
   script:

@@ -1,6 +1,8 @@
 extends: no_attack.yaml
-title: FaB gets stuck with evidence for two blocks
-question: Can a leader always find a block that it may propose?
+title: "FaB: deadlock on evidence for two blocks"
+question: >-
+  Can a FaB leader always find a block that it is allowed to propose? The view-change messages
+  contain evidence for two different blocks, so the leader can propose neither.
 protocol: {kind: fab.py:Flawed}
 lockstep:
   byzantine: [0]

@@ -1,6 +1,8 @@
 extends: no_attack.yaml
-title: The first Fast-HotStuff forks under partitions
-question: Is a block final once its child of any later view is certified?
+title: "Early Fast-HotStuff: fork under partitions"
+question: >-
+  Is it safe to commit a block once its child is certified, even if their views are not consecutive?
+  Partitions alone make four honest validators fork.
 protocol: {kind: fast_hotstuff.py:Flawed}
 lockstep:
   script:

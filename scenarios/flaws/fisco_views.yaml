@@ -1,6 +1,8 @@
 extends: no_attack.yaml
-title: One Byzantine validator forces view changes for ever
-question: Can one validator pass for f + 1 by asking for two views?
+title: "FISCO BCOS: one validator forces endless view changes"
+question: >-
+  Can one Byzantine validator count as f + 1 by requesting two views at once? Its requests end every
+  view before a block is decided, although no honest message is lost or delayed.
 protocol: {kind: fisco_views.py:Flawed}
 lockstep:
   byzantine: [0]

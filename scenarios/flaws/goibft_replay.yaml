@@ -1,6 +1,8 @@
 extends: no_attack.yaml
-title: Replayed view changes displace a final block
-question: Can a leader justify its block with the view changes of an earlier view?
+title: "go-ibft: replayed view changes override a final block"
+question: >-
+  Can a leader justify its proposal with view-change messages from an earlier view? A Byzantine
+  leader replays messages that predate a commit, and gets a conflicting block committed.
 protocol: {kind: goibft_replay.py:Flawed}
 lockstep:
   byzantine: [0]

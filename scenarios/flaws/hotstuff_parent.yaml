@@ -1,6 +1,8 @@
 extends: no_attack.yaml
-title: HotStuff forks if a block need not extend its certificate
-question: Is a fresh certificate enough to vote for a block on any parent?
+title: "HotStuff: fork if a block need not extend its certificate"
+question: >-
+  Is it safe to vote for a block with a recent certificate, whatever its parent? A Byzantine leader
+  presents a valid certificate, but proposes a block that bypasses a final one.
 protocol: {kind: hotstuff_parent.py:Flawed}
 lockstep:
   byzantine: [0]

@@ -1,6 +1,8 @@
 extends: no_attack.yaml
-title: IBFT 1.0 stalls with two locks
-question: Does the chain go on after two validators have locked on different blocks?
+title: "IBFT 1.0: deadlock on conflicting locks"
+question: >-
+  Does the chain stay live after two validators have locked on different blocks? IBFT 1.0 never
+  releases a lock, so once a third validator crashes, neither block can reach a quorum.
 protocol: {kind: ibft_lock.py:Flawed}
 faults:
   - {kind: crash, nodes: {ids: [0]}, at: 850 ms}

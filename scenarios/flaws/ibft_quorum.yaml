@@ -1,6 +1,8 @@
 extends: no_attack.yaml
-title: A quorum of 2f + 1 forks six validators
-question: Can both halves of a partition commit?
+title: "IBFT 1.0: a 2f + 1 quorum forks six validators"
+question: >-
+  Can both sides of a partition commit if the quorum is always 2f + 1? With six validators, f is 1,
+  so two quorums of three need not overlap.
 protocol: {kind: ibft_quorum.py:Flawed}
 validators: {count: 6}
 lockstep:

@@ -3,7 +3,9 @@
 # round 50, after which the chain must commit.
 schema: creto-sim/1
 title: Four validators in lockstep, without an attack
-question: Does the protocol on which several flaws are built commit when nothing goes wrong?
+question: >-
+  Does the correct protocol on which several flaws are based commit blocks when there are no faults
+  or attacks? The other scenarios in `flaws/` extend this one.
 seed: 1
 duration: 14 s
 protocol: {kind: three_phases.py:ThreePhases}

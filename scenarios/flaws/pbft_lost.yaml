@@ -1,6 +1,8 @@
 extends: no_attack.yaml
-title: A second view change loses a prepared block
-question: Does a final block survive two view changes in a row?
+title: "PBFT: a second view change loses a prepared block"
+question: >-
+  Does a final block survive two consecutive view changes? In this flawed PBFT, the second view
+  change loses the block's prepared certificate, and the chain forks.
 protocol: {kind: pbft_lost.py:Flawed}
 lockstep:
   script:

@@ -1,6 +1,8 @@
 extends: no_attack.yaml
-title: Raft forks if elections compare only the length of logs
-question: Is a log of the same length recent enough?
+title: "Raft: fork if elections compare only log length"
+question: >-
+  Is it safe to elect a leader by log length alone? A candidate with an equally long log from an
+  older term is elected, and overwrites a committed entry.
 protocol: {kind: raft_length.py:Flawed}
 lockstep:
   script:

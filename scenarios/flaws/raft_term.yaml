@@ -1,6 +1,8 @@
 extends: no_attack.yaml
-title: Raft forks if it commits an entry of an earlier term
-question: Is an entry safe once a majority has stored it?
+title: "Raft: fork after committing an entry from an earlier term"
+question: >-
+  Is it safe to commit any entry that a majority has stored? A leader commits an entry from an
+  earlier term, and the next leader overwrites it.
 protocol: {kind: raft_term.py:Flawed}
 lockstep:
   script:

@@ -1,6 +1,8 @@
 extends: no_attack.yaml
-title: Simplex forks if a validator both skips and finalizes a view
-question: May a validator finalize a block that was notarized after its timer expired?
+title: "Simplex: fork if a validator both skips and finalises a view"
+question: >-
+  Can a validator safely finalise a block that was notarised after its timer expired? One validator
+  sees the block finalised, while the next leader sees only that the view was skipped.
 protocol: {kind: simplex_finalize.py:Flawed}
 lockstep:
   script:

@@ -1,6 +1,8 @@
 extends: no_attack.yaml
-title: Streamlet forks with a commit rule of two blocks
-question: Are two notarized blocks of consecutive epochs enough?
+title: "Streamlet: fork with a two-block commit rule"
+question: >-
+  Are two notarised blocks from consecutive epochs enough for finality? With two blocks instead of
+  Streamlet's three, message loss alone forks the chain.
 protocol: {kind: streamlet_two.py:Flawed}
 lockstep:
   script:

@@ -1,6 +1,8 @@
 extends: no_attack.yaml
-title: A synchronous protocol forks if it waits only one delay bound
-question: Is one bound enough to notice that the leader has equivocated?
+title: "Synchronous BFT: fork after waiting only one delay bound"
+question: >-
+  Is waiting one delay bound enough to detect an equivocating leader? A validator commits before the
+  conflicting proposal reaches it, although no honest message exceeds the bound.
 protocol: {kind: sync_wait.py:Flawed}
 validators: {count: 5}
 lockstep:

@@ -1,6 +1,8 @@
 extends: no_attack.yaml
-title: Tendermint forks if a restart loses the lock
-question: Is it enough never to sign twice in one round?
+title: "Tendermint: fork if a restart loses the lock"
+question: >-
+  Is it enough for safety that a validator never signs twice in one round? Two validators lose their
+  locks in a restart, and then vote for a block that conflicts with a committed one.
 protocol: {kind: tendermint_amnesia.py:Flawed}
 faults:
   - {kind: crash, nodes: {ids: [0, 2]}, at: 1390 ms, until: 1395 ms}

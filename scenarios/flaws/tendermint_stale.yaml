@@ -1,6 +1,8 @@
 extends: no_attack.yaml
-title: Tendermint forks if an old polka overrides a newer lock
-question: May a locked validator prevote for any block that has once had a polka?
+title: "Tendermint: fork if an old polka overrides a newer lock"
+question: >-
+  Can a locked validator safely prevote for any block that once had a polka (a quorum of prevotes)?
+  A Byzantine proposer uses a polka from round 1 to override the locks from round 2.
 protocol: {kind: tendermint_stale.py:Flawed}
 lockstep:
   byzantine: [0]

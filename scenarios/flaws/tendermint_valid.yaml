@@ -1,6 +1,8 @@
 extends: no_attack.yaml
-title: One Byzantine validator keeps early Tendermint from deciding
-question: Does Tendermint decide on a perfect network while one validator attacks?
+title: "Early Tendermint: livelock caused by one Byzantine validator"
+question: >-
+  Does Tendermint without `validValue` decide on a perfect network if one validator is Byzantine?
+  The attacker times its prevotes so that a different honest validator locks alone in each round.
 protocol: {kind: tendermint_valid.py:Flawed}
 consensus: {timer_backoff: 1}  # With equal timers, the attack has the same timing in every round.
 lockstep:

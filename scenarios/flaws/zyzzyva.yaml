@@ -1,6 +1,9 @@
 extends: no_attack.yaml
-title: Zyzzyva forks after two view changes
-question: Can an old commit certificate displace a block that all validators have accepted?
+title: "Zyzzyva: fork after two view changes"
+question: >-
+  Can an old commit certificate override a block that all validators have accepted? The leader of
+  view 3 prefers a certificate from view 1 to the votes from view 2, whose block is already
+  committed.
 protocol: {kind: zyzzyva.py:Flawed}
 lockstep:
   byzantine: [0]

@@ -1,8 +1,10 @@
 # A synthetic hour, replayed at two minutes per simulated second.
 schema: creto-sim/1
 extends: measured.yaml
-title: A peak of load and two incidents
-question: Does the chain recover when a region is cut off and a validator crashes during the peak?
+title: Replay of a load peak with two incidents
+question: >-
+  Does the chain recover when a region is partitioned and a validator crashes during peak load? The
+  load curve and the incidents are read from CSV files.
 # The chain stalls while three of the seven validators are unavailable, then catches up.
 duration: 30 s
 clients:

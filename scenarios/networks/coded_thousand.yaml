@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Coded blocks among 1,000 validators
+title: Erasure-coded blocks with 1,000 validators
 question: >-
-  A certificate of 1,000 validators has 3.1 MB, and a leader would need 5 s to send it to all of
-  them. How fast is the chain if blocks travel as 64 chunks, of which any 32 rebuild them? All
-  delays are equal, so that the answer can be checked by hand.
+  How fast is a chain of 1,000 validators with erasure-coded blocks? A certificate is 3.1 MB, so a
+  leader would need 5 s to send it to every validator directly. Instead, each block is sent as 64
+  chunks, any 32 of which can reconstruct it. All delays are equal, so the result can be checked by
+  hand.
 # This large network takes much longer to simulate than the others in this folder.
 seed: 1
 duration: 10 s

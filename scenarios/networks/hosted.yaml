@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Twelve validators from a file lose their largest hoster
+title: Outage of the largest hosting provider in a validator list
 question: >-
-  Does the chain go on when the hoster of 30 % of the stake shuts its validators down? Expected: it
-  does, because 70 % of the weight is left for a quorum of 67 %, but views with a lost leader time
-  out. The validators and their hosters are invented.
+  Does the chain keep committing when a hosting provider with 30 % of the stake shuts down its
+  validators? Expected: yes, because the remaining 70 % of the weight exceeds the 67 % quorum, but
+  views with a failed leader time out. The twelve validators and their providers are fictional, and
+  are read from a CSV file.
 # `creto-sim resilience networks/hosted` shows that losing two hosting providers, or one client
 # implementation, halts the chain.
 seed: 1

@@ -1,6 +1,7 @@
 schema: creto-sim/1
-title: Seven validators on a table of latencies
-question: How long does a block take on our own round-trip times?
+title: Seven validators with delays from a latency table
+question: >-
+  What is the block latency with round-trip times read from a CSV file?
 # `creto-sim check` lists the location pairs missing from the table.
 duration: 5 s
 network:

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Simplex under a user-defined attack and fault
+title: Simplex under a custom attack and a custom fault
 question: >-
-  Two of four Simplex validators delay their finalize messages, and another one has a slow CPU and
-  slow links for two seconds. Are views lost, or does only the latency rise?
-# The late finalize messages add latency, but no view fails.
+  Do delayed finalisation messages make Simplex views fail, or only add latency? Two of four
+  validators delay these messages, and a third has a slow CPU and slow links for two seconds.
+# The late finalisation messages add latency, but no view fails.
 duration: 6 s
 
 protocol: {kind: simplex}

@@ -1,9 +1,9 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A DAG-based protocol under load and a crash
+title: Custom DAG protocol under load, with a crash
 question: >-
-  Does a DAG-based protocol, in which every validator proposes a block in every round, commit all
-  transactions when one of four validators crashes and restarts?
+  Does a DAG protocol commit all transactions when one of four validators crashes and restarts? In
+  this protocol, every validator proposes a block in every round.
 # The crashed validator's transactions are committed after it restarts.
 duration: 8 s
 

@@ -1,9 +1,9 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Autobahn as published, in four regions of the United States
+title: Autobahn as published, in four US regions
 question: >-
-  What are the latency and the throughput with the settings of neilgiri/autobahn-artifact, branch
-  autobahn?
+  What latency and throughput does Autobahn achieve with its authors' settings? The settings come
+  from the `autobahn` branch of `neilgiri/autobahn-artifact`.
 seed: 1
 duration: 3 s
 

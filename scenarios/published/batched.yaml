@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
 extends: three_chain.yaml
-title: Batched HotStuff, a baseline of the Autobahn paper, in four regions of the United States
+title: Batched HotStuff from the Autobahn paper, in four US regions
 question: >-
-  What are the latency and the throughput of 3-chain HotStuff with the settings of
-  neilgiri/autobahn-artifact, branch batched-hs?
+  What latency and throughput does 3-chain HotStuff achieve as a baseline in the Autobahn paper? The
+  settings come from the `batched-hs` branch of `neilgiri/autobahn-artifact`.
 duration: 6 s
 
 network:

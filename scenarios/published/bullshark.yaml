@@ -2,8 +2,8 @@
 schema: creto-sim/1
 title: Bullshark as published, in five regions
 question: >-
-  What is the transaction latency with the settings of the authors' runs of facebookresearch/narwhal?
-  Their validators wait up to 5 s for a leader.
+  What is Bullshark's transaction latency with its authors' settings? The settings come from their
+  runs of `facebookresearch/narwhal`, in which validators wait up to 5 s for a leader.
 seed: 1
 duration: 20 s
 

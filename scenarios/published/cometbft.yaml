@@ -1,14 +1,14 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: CometBFT with its defaults, in one data centre
+title: CometBFT with default settings, in one data centre
 question: >-
-  How often does CometBFT v1.0.0-alpha.2 commit a block under the load of its published quality
-  assurance test? That test ran 175 validators; this scenario uses 40 so that it finishes sooner.
+  How often does CometBFT v1.0.0-alpha.2 commit a block under the load of its published QA test?
+  That test ran 175 validators; this scenario uses 40 so that it finishes sooner.
 seed: 1
 duration: 14 s
 
 protocol: {kind: tendermint, commit_wait: 1 s}
-# The flow limit is CometBFT's send_rate. The report gives no bandwidth; this one is never reached.
+# The flow limit is CometBFT's send_rate. The report states no bandwidth; ours is never reached.
 network: {bandwidth: 10 Gbit/s, flow_limit: 40.96 Mbit/s}
 signatures: {kind: ed25519}
 validators: {count: 40, placement: [aws:us-east-1]}

@@ -2,8 +2,9 @@
 schema: creto-sim/1
 title: Mysticeti as measured by its authors, in six regions
 question: >-
-  What is the transaction latency with the settings of the runs stored in asonnino/mysticeti? Its
-  validators wait only for leaders, and only for those to which they have a connection.
+  What is Mysticeti's transaction latency with its authors' settings? The settings come from the
+  runs stored in `asonnino/mysticeti`, in which validators wait only for leaders to which they are
+  connected.
 seed: 1
 duration: 3 s
 

@@ -2,8 +2,9 @@
 schema: creto-sim/1
 title: 3-chain HotStuff as published, in five regions
 question: >-
-  What are the block and transaction latencies with the settings of asonnino/hotstuff, branch
-  3-chain, which sends a batch only when it is full?
+  What are the block and transaction latencies of 3-chain HotStuff with its published settings? The
+  settings come from the `3-chain` branch of `asonnino/hotstuff`, which sends a batch only when it
+  is full.
 seed: 1
 duration: 20 s
 

@@ -2,8 +2,8 @@
 schema: creto-sim/1
 title: Tusk as published, in five regions
 question: >-
-  What is the transaction latency with the settings of the authors' runs of facebookresearch/narwhal?
-  Their validators propose a header every 200 ms at most.
+  What is Tusk's transaction latency with its authors' settings? The settings come from their runs
+  of `facebookresearch/narwhal`, in which each validator proposes at most one header every 200 ms.
 seed: 1
 duration: 20 s
 

@@ -2,8 +2,9 @@
 schema: creto-sim/1
 title: 2-chain HotStuff as published, in five regions
 question: >-
-  What are the block and transaction latencies with the settings of asonnino/hotstuff v0.3.0? The
-  scenario runs the main protocol, which has the same commit rule within an epoch.
+  What are the block and transaction latencies of 2-chain HotStuff with the settings of
+  `asonnino/hotstuff` v0.3.0? The scenario runs the main protocol, which has the same commit rule
+  within an epoch.
 seed: 1
 duration: 20 s
 

@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
 extends: three_chain.yaml
-title: HotStuff without batches, the baseline of the Narwhal paper
+title: Unbatched HotStuff from the Narwhal paper
 question: >-
   What are the block and transaction latencies of 3-chain HotStuff if each transaction is sent
   separately?

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: An adversary that always corrupts the next leader
+title: Adaptive corruption of each upcoming leader
 question: >-
-  The leaders of an epoch are known in advance. Can an adversary stall 13 validators if it controls
-  only one at a time, but can switch to the next leader within a view? Expected: yes, although it
-  never holds more than 7.7 % of the weight.
+  Can an adversary stall 13 validators by corrupting only one at a time? The leader schedule of each
+  epoch is public, and the adversary can move to the next leader within one view. Expected: the
+  chain stalls, although the adversary never controls more than 7.7 % of the weight.
 seed: 1
 duration: 8 s
 

@@ -2,10 +2,10 @@
 schema: creto-sim/1
 title: Adaptive corruption that takes two seconds per validator
 question: >-
-  Can an adversary that controls one of 13 validators at a time stall the chain if each takeover
-  needs two seconds? Leaders are known only for the current epoch, which is ten blocks of 60 ms.
-  Expected: no. The targeted leader's turn is over before the takeover succeeds, and the chain keeps
-  committing.
+  Can an adversary that corrupts one of 13 validators at a time stall the chain if each takeover
+  takes two seconds? Leaders are known only for the current epoch, which lasts ten blocks of 60 ms
+  each. Expected: the chain keeps committing, because the targeted leader's turn is over before the
+  takeover completes.
 seed: 1
 duration: 8 s
 

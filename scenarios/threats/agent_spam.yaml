@@ -2,10 +2,11 @@
 schema: creto-sim/1
 title: Spam slightly above a gateway's rate limit
 question: >-
-  For six seconds, each of the 500 agents of one gateway sends two extra messages per second. The
-  gateway then receives 1,250 messages per second, five times its usual load, and its token bucket
-  admits 1,000. Are messages lost? Expected: no. Refused messages are sent again two seconds later
-  through the secondary gateway, and they arrive.
+  Are messages lost when spam slightly exceeds a gateway's rate limit? For six seconds, each of one
+  gateway's 500 agents sends two extra messages per second. The gateway receives 1,250 messages per
+  second, five times its usual load, and its token bucket admits 1,000. Expected: no message is
+  lost. Rejected messages are retried two seconds later through the secondary gateway, and are
+  delivered.
 seed: 1
 duration: 10 s
 

@@ -2,10 +2,11 @@
 schema: creto-sim/1
 title: Spam at ten times a gateway's rate limit
 question: >-
-  Each of the 500 agents of one gateway sends 20 extra messages per second, 10,000 in all, and the
-  gateway's token bucket admits 1,000. Who loses messages? Expected: the bucket cannot tell spam
-  from other traffic, so the agents of this gateway, and of the gateway that receives their retries,
-  lose messages after three retries. The gateways of other regions are not affected.
+  Which agents lose messages when spam far exceeds a gateway's rate limit? Each of one gateway's 500
+  agents sends 20 extra messages per second, 10,000 in total, and its token bucket admits 1,000.
+  Expected: the bucket cannot distinguish spam from other traffic, so agents lose messages after
+  three retries, both at this gateway and at the one that receives its retries. Gateways in other
+  regions are unaffected.
 seed: 1
 duration: 20 s
 

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Four of ten validators forget their votes
+title: Amnesia in four of ten validators
 question: >-
-  Is losing state as dangerous as Byzantine voting? Four of ten validators (40 %, above the safety
-  limit of 34 %) commit blocks with one side of a partition, crash, lose their stored state, and
-  restart on the other side. Expected: yes. They vote again at the same heights, the two sides
-  commit conflicting blocks, and the four are accused when the partition heals.
+  Is losing state as dangerous as Byzantine voting? Four of ten validators (40 %, above the 34 %
+  safety threshold) commit blocks with one side of a partition, crash, lose their stored state, and
+  restart on the other side. Expected: they vote again at the same heights, so the two sides commit
+  conflicting blocks. All four are accused when the partition heals.
 seed: 1
 duration: 20 s
 

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Two of seven validators send arbitrary messages
+title: Arbitrary messages from two of seven validators
 question: >-
-  Two of seven validators send any message that their keys allow: valid messages with fields
-  exchanged, replays of old ones, and new ones assembled from parts. Does that harm the chain?
-  Expected: no. Invalid messages are rejected with a reason, the chain keeps committing, and only
-  attackers are convicted.
+  Can two of seven validators harm the chain by sending any message that they are able to sign? They
+  send valid messages with swapped fields, replay old messages, and assemble new ones from parts of
+  others. Expected: invalid messages are rejected with a reason, the chain keeps committing, and
+  only attackers are slashed.
 seed: 1
 duration: 8 s
 

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Leaders that do not credit the votes of two validators
+title: Leaders that omit the votes of two validators
 question: >-
-  Three of seven validators never count the votes of two victims when they collect votes. Honest
-  leaders can credit a late vote only if its collector forwards it. What happens to the victims?
-  Expected: they lose uptime, reputation and weight in every epoch. There is no evidence against the
-  attackers, and neither safety nor liveness suffers in the short term.
+  What happens to two validators whose votes are ignored by three attackers in a network of seven?
+  Honest leaders can credit a late vote only if the validator that collected it forwards it.
+  Expected: the victims lose uptime, reputation and weight in every epoch. There is no evidence
+  against the attackers, and neither safety nor liveness suffers in the short term.
 seed: 1
 duration: 8 s
 

@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Relays that withhold chunks, and a leader that codes wrongly
+title: Withheld and inconsistent erasure-coded chunks
 question: >-
-  Blocks travel as nine chunks, of which eight are needed. Two of ten validators relay nothing, and
-  a third sends chunks that are not the code of a block. Does the chain go on? Expected: yes.
-  Receivers repair the withheld chunks, and the views of the third validator time out.
+  Does the chain keep committing when erasure-coded chunks are withheld or inconsistent? Each block
+  is sent as nine chunks, eight of which are needed. Two of ten validators relay nothing, and a
+  third sends chunks that do not encode any block when it leads. Expected: receivers recover the
+  withheld chunks, the third validator's views time out, and the chain keeps committing.
 seed: 1
 duration: 4 s
 

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Leaders that censor an operation
+title: Censorship by leaders
 question: >-
-  How long can four of 13 validators (31 %) keep another validator from unbonding by leaving its
-  operation out of their blocks? Expected: only for a few blocks, until the next honest leader
-  includes it. Nobody is convicted.
+  How long can four of 13 validators (31 %) stop another validator from unbonding by omitting its
+  operation from their blocks? Expected: only for a few blocks, until the next honest leader
+  includes it. No validator is slashed.
 seed: 1
 duration: 8 s
 

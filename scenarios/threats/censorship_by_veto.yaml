@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Five of 13 validators veto blocks that contain an operation
+title: Censorship by veto with five of 13 validators
 question: >-
-  Five of 13 validators (38 %, more than the 33 % that a quorum can spare) leave an operation out of
-  their blocks and refuse to vote for any block that contains it. Is it ever committed? Expected:
-  no. The chain advances in the views that the censors lead, and the other views time out.
+  Can five of 13 validators (38 %, above the 33 % fault threshold) censor an operation indefinitely?
+  They omit it from their own blocks, and refuse to vote for any block that contains it.
+  Expected: the operation is never committed. The chain advances in the views that the censors lead,
+  and the other views time out.
 seed: 1
 duration: 8 s
 

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Two of ten validators vote twice
+title: Double voting by two of ten validators
 question: >-
-  Do two double voters among ten validators (20 %, below the safety limit of 34 %) achieve anything?
-  Expected: no. Both are convicted, slashed and excluded from the next epoch. The quorum rises to
-  82 %, because at least 5 % of the weight is proven faulty, and later returns to 67 %.
+  Do two double voters among ten validators (20 %, below the 34 % safety threshold) gain anything?
+  Expected: no. Both are detected, slashed and excluded from the next epoch. The quorum rises to
+  82 %, because at least 5 % of the weight is provably faulty, and later returns to 67 %.
 seed: 1
 duration: 12 s
 

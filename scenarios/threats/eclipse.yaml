@@ -1,11 +1,12 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: An eclipse attack on 60 agents
+title: Eclipse attack on 60 agents
 question: >-
-  In a DHT of 3,000 agents with buckets of eight contacts, ten Sybil nodes surround the key of each
-  of 60 victims. They answer all other lookups honestly. Can the victims still be found? Expected:
-  only one lookup in eight for a victim succeeds, because the last hop usually reaches a Sybil.
-  Other agents are not affected, so the overall success rate falls by less than 2 %.
+  Can agents still be found when Sybil nodes surround their keys in the DHT? The DHT has 3,000
+  agents and buckets of eight contacts. Ten Sybil nodes surround the key of each of 60 victims, and
+  respond honestly to all other lookups. Expected: only one in eight lookups for a victim succeeds,
+  because the last hop usually reaches a Sybil node. Other agents are unaffected, so the overall
+  success rate falls by less than 2 %.
 seed: 1
 duration: 5 s
 

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: An eclipse attack against lookups over four disjoint paths
+title: Eclipse attack against lookups over four disjoint paths
 question: >-
-  Ten Sybil nodes surround the key of each of 60 victims in a DHT of 3,000 agents. Do they still
-  hide the victims if lookups are iterative and use four paths that share no node? Expected: no. One
-  honest path is enough, so nearly all victims are found, at the cost of four times as many queries.
+  Do iterative lookups over four disjoint paths defeat an eclipse attack? Ten Sybil nodes surround
+  the key of each of 60 victims in a DHT of 3,000 agents. Expected: nearly all victims are found,
+  because one honest path is enough, but lookups need four times as many queries.
 seed: 1
 duration: 5 s
 

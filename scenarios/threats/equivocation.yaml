@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Leaders that propose two blocks in one view
+title: Equivocating leaders
 question: >-
-  Two of seven validators (29 %) propose two blocks in each view that they lead, and send the second
-  block to a third of their peers. What do they gain? Expected: only forks of one block. No
-  conflicting blocks are committed, the chain continues, and a validator that sees both blocks has
-  evidence against the leader.
+  What do two of seven validators (29 %) gain by proposing two blocks in each view that they lead?
+  They send the second block to a third of their peers. Expected: they cause only uncommitted forks,
+  one block long. The chain keeps committing, and any validator that sees both blocks has evidence
+  against the leader.
 seed: 2
 duration: 8 s
 

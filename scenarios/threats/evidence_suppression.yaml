@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Accomplices that suppress evidence
+title: Evidence suppression by accomplices
 question: >-
-  Does a double voter among 13 validators escape punishment if it and two accomplices neither
-  forward the evidence nor include it in their blocks? Expected: no. The next honest leader includes
-  the evidence, and the double voter is punished.
+  Can a double voter among 13 validators escape slashing if it and two accomplices neither forward
+  the evidence nor include it in their blocks? Expected: no. The next honest leader includes the
+  evidence, and the double voter is slashed.
 seed: 1
 duration: 8 s
 

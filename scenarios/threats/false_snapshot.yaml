@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: False chunks for a validator that needs a snapshot
+title: Forged snapshot chunks during state sync
 question: >-
-  One of ten validators returns after its peers have pruned the blocks that it missed. Two attackers
-  answer its requests for a snapshot with false chunks. Can they give it a false state, or keep it
-  out? Expected: no. It rejects one chunk from each, fetches the snapshot from the others, and
-  votes again.
+  Can two attackers corrupt or block a validator's state sync? One of ten validators returns after
+  its peers have pruned the blocks that it missed, and the attackers respond to its snapshot
+  requests with forged chunks. Expected: it rejects one chunk from each attacker, fetches the
+  snapshot from other peers, and resumes voting.
 # The validator trusts a snapshot vouched for by 2q - 1 of the weight, where q is the quorum.
 # Attackers with that much weight could feed it a false one.
 seed: 1

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A leader that proposes 2,000 blocks at once
+title: Leader that proposes 2,000 blocks per view
 question: >-
-  One of seven validators proposes 2,000 different blocks in each view that it leads. Do they push
-  the blocks of honest leaders out of the other validators' block trees? Expected: no. A validator
-  keeps at most four blocks per leader and view, and any two of them convict the attacker. From the
-  next epoch on, the chain continues without it.
+  Can a flood of proposals evict honest blocks from the validators' block trees? One of seven
+  validators proposes 2,000 different blocks in each view that it leads. Expected: the attack fails.
+  A validator keeps at most four blocks per leader and view, and any two of them prove equivocation.
+  The attacker is excluded from the next epoch onwards.
 seed: 1
 duration: 18 s
 

@@ -2,10 +2,11 @@
 schema: creto-sim/1
 title: Forged certificates
 question: >-
-  Two of seven validators propose replacements for a committed block, justified by a certificate
-  without signers or by a timeout certificate with one signer. They also send such a chain to two
-  validators that restart. Does any honest validator accept it? Expected: no. Every certificate
-  without a quorum of signatures is rejected, and the views that the attackers lead time out.
+  Does any honest validator accept a forged certificate? Two of seven validators propose
+  replacements for a committed block, justified by a certificate with no signers or a timeout
+  certificate with one signer. They also send such a chain to two restarting validators.
+  Expected: every certificate without a quorum of signatures is rejected, and the attackers' views
+  time out.
 seed: 1
 duration: 8 s
 

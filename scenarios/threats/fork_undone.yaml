@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/2
-title: The longest-chain rule undoes committed transactions
+title: Longest-chain rule reverts committed transactions
 question: >-
-  Four of ten validators vote on both sides of a partition, while clients send transactions. What
-  does the longest-chain rule do when the sides meet? Expected: both sides commit, the attackers are
-  accused, and one side gives up its blocks. The notebook `forks` draws this run.
+  What does the longest-chain rule do when a partition heals after a fork? Four of ten validators
+  vote on both sides of the partition while clients submit transactions. Expected: both sides
+  commit, the attackers are accused, and one side's blocks are reverted. The `forks` notebook plots
+  this run.
 seed: 1
 duration: 16 s
 

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A forking attack on HotStuff by 8 of 32 validators
+title: Forking attack on HotStuff by 8 of 32 validators
 question: >-
-  What does chained HotStuff lose if Byzantine leaders build on the locked block instead of the
-  newest certified one? Expected: safety holds and there is no evidence, but each attack discards
-  the two blocks above the lock. With a quarter of the leaders attacking, (3/4)^2 = 56 % of the
-  blocks survive (Bamboo, arXiv:2103.00777, measured 0.562). About 70 of 130 proposals are
+  How many blocks does chained HotStuff lose if Byzantine leaders extend the locked block instead of
+  the highest certified one? Expected: each attack orphans the two blocks above the lock, without
+  violating safety or leaving evidence. With a quarter of the leaders attacking, (3/4)^2 = 56 % of
+  the blocks survive (Bamboo, arXiv:2103.00777, measured 0.562). About 70 of 130 proposals are
   committed; without the attack, all but the last three are.
 seed: 1
 duration: 1 s

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Three of 13 validators get three honest ones slashed for downtime
+title: Framing honest validators for downtime
 question: >-
-  Validators that sign less than half of an epoch's blocks are slashed. Three attackers (23 %) keep
-  their proposals from three honest validators and leave their votes uncounted. Are the victims
-  punished? Expected: yes. All three are slashed and jailed, the attackers lose nothing, and their
-  weight rises to 30 %.
+  Can three of 13 validators (23 %) get three honest ones slashed for downtime? A validator is
+  slashed if it signs fewer than half of an epoch's blocks. The attackers withhold their proposals
+  from the victims and ignore their votes. Expected: all three victims are slashed and jailed. The
+  attackers lose nothing, and their share of the weight rises to 30 %.
 seed: 1
 duration: 12 s
 

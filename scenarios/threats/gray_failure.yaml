@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: "Gray failure: five of 13 validators are slow but never down"
+title: Grey failure in five of 13 validators
 question: >-
-  Five of 13 validators (38 %, more than the 33 % that a quorum can spare) answer every message, but
-  compute 40 times slower and need 30 ms per disk write. What does that cost, and is it detected?
-  Expected: every quorum waits for one of them, so the block rate falls by more than half while the
-  fault lasts. No view times out and nobody is accused.
+  How much does a grey failure slow the chain, and is it detected? Five of 13 validators (38 %,
+  above the 33 % fault threshold) respond to every message, but run 40 times slower and take 30 ms
+  per disk write. Expected: every quorum waits for one of them, so the block rate falls by more than
+  half during the fault. No view times out, and no validator is accused.
 seed: 1
 duration: 12 s
 

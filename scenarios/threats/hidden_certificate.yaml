@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Leaders that hide the newest certificate
+title: Leaders that hide the highest certificate
 question: >-
-  After each timeout, two of ten validators propose a block that extends the second newest
-  certificate, which would abandon a block that may already be committed. A third validator is
-  silent, to cause timeouts. Do honest validators vote for such a block? Expected: no. These views
-  time out, and no commit is reverted.
+  Do honest validators vote for a block that ignores the highest certificate? After each timeout,
+  two of ten validators propose a block that extends the second-highest certificate, which would
+  abandon a block that may already be committed. A third validator stays silent to cause timeouts.
+  Expected: honest validators reject these blocks, so the views time out and no commit is reverted.
 seed: 1
 duration: 8 s
 

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: One of seven validators floods the others with forged votes
+title: Forged-vote flood by one of seven validators
 question: >-
-  One of seven validators sends 20,000 forged ML-DSA-87 votes per second, and the receivers must
-  verify each before they can reject it. What does that cost? Expected: views time out during the
-  flood, no forged vote counts, and the chain recovers when the flood ends.
+  What happens when one of seven validators sends 20,000 forged ML-DSA-87 votes per second?
+  Receivers must verify each vote before they can reject it. Expected: views time out during the
+  flood, no forged vote is counted, and the chain recovers when the flood ends.
 # One sender cannot stop the chain, because it gets at most half of a victim's CPU time. The flood
 # saturates the attacker's own uplink, so only the views that depend on the attacker time out.
 seed: 1

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A forged chain for validators that catch up
+title: Forged chain served to lagging validators
 question: >-
-  Two of seven validators restart and ask their peers for the blocks that they missed. Two attackers
-  answer with three forged blocks that only the attackers have signed. Can a lagging validator be
-  fed this forged chain? Expected: no. The certificates lack a quorum of signatures, and both
-  validators catch up from other peers.
+  Can a lagging validator be tricked into accepting a forged chain? Two of seven validators restart
+  and request the blocks that they missed. Two attackers respond with three forged blocks that only
+  they have signed. Expected: the blocks are rejected, because their certificates lack a quorum of
+  signatures, and both validators catch up from other peers.
 seed: 1
 duration: 8 s
 

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Three of seven validators vote late and without checking
+title: Late, unvalidated votes from three of seven validators
 question: >-
-  Three of seven validators, more than a quorum can spare, vote 200 ms late and without checking the
-  block. What does that cost? Expected: every view waits for one of them, so the chain runs at a
-  quarter of its usual rate. No view times out.
+  What happens if three of seven validators vote 200 ms late and without validating the block?
+  Expected: every quorum needs one of their votes, so the block rate falls to a quarter of its usual
+  value. No view times out.
 seed: 1
 duration: 8 s
 

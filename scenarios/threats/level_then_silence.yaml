@@ -1,12 +1,12 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Attackers raise the quorum to 82 %, then fall silent
+title: Attackers raise the quorum to 82 %, then go silent
 question: >-
-  Can 25 % of the weight halt a chain that normally tolerates 33 % of silent weight, even with the
-  liveness guard on? One of 16 validators (6 %) votes twice, which raises the quorum to 82 %. Three
-  of the remaining 15 (20 %, more than the 18 % that this quorum can spare) then fall silent. The
-  guard considers only votes that were missed in the past. Expected: yes. The quorum reaches level
-  2, and no further block is committed.
+  Can attackers with 25 % of the weight halt a chain that normally tolerates 33 %, even with the
+  liveness guard on? One of 16 validators (6 %) double-votes, which raises the quorum to 82 %. Three
+  of the remaining 15 (20 %, above the 18 % that this quorum tolerates) then go silent.
+  Expected: the quorum reaches level 2 and the chain halts, because the guard considers only votes
+  that were missed in the past.
 seed: 1
 duration: 8 s
 

@@ -1,12 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: The liveness guard keeps attackers from raising the quorum
+title: Liveness guard stops attackers from raising the quorum to 82 %
 question: >-
-  Four of 16 validators try to raise the quorum to 82 % and then halt the chain by silence. Do they
-  succeed if three of them vote twice? These three hold 19 % of the weight, and the liveness guard
-  allows that level only up to 16 % (the 18 % that the quorum can spare, less a margin of 2 %).
-  Expected: no. The quorum stays below level 2, so the fourth attacker never falls silent, and the
-  chain continues.
+  Can four of 16 validators raise the quorum to 82 % and then halt the chain if three of them
+  double-vote? Those three have 19 % of the weight, and the liveness guard allows that quorum only
+  up to 16 % (the 18 % that it tolerates, minus 2 % of headroom). Expected: the quorum stays below
+  level 2, so the fourth attacker never goes silent, and the chain keeps committing.
 seed: 1
 duration: 8 s
 

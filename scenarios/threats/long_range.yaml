@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A long-range attack on validators that are up to date
+title: Long-range attack on up-to-date validators
 question: >-
-  Five of seven genesis validators (71 %) withdraw their stake. Once it is unbonded, they use their
-  old keys to sign an alternative chain from genesis. Does a validator that has followed the real
-  chain for more than four further epochs accept it? Expected: no, and the real chain continues.
+  Does an up-to-date validator accept an alternative chain signed with old keys? Five of seven
+  genesis validators (71 %) withdraw their stake and, once it is unbonded, sign an alternative chain
+  from genesis. By then, the victims have followed the real chain for more than four further epochs.
+  Expected: they reject the alternative chain, and the real one keeps committing.
 seed: 1
 duration: 10 s
 

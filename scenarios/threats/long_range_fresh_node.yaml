@@ -1,11 +1,12 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A long-range attack on a node that starts from genesis
+title: Long-range attack on a node that syncs from genesis
 question: >-
-  Five of seven genesis validators withdraw their stake and sign an alternative chain with their old
-  keys. Can a node that starts from genesis tell it from the real chain? Expected: no. It follows
-  the chain that it receives first, so one honest node commits blocks that conflict with the
-  network's. The attackers have no stake left to slash. A new node needs a trusted checkpoint.
+  Can a node that syncs from genesis distinguish the real chain from one signed with old keys? Five
+  of seven genesis validators withdraw their stake and sign an alternative chain. Expected: the node
+  follows whichever chain it receives first, and so commits blocks that conflict with the rest of
+  the network. The attackers have no stake left to slash. A new node therefore needs a trusted
+  checkpoint.
 # With this seed, the node later sees both chains and accuses their signers. With many other seeds
 # it never does, and the run also reports an accountability violation.
 seed: 4

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Poisoned routing tables
+title: Routing table poisoning
 question: >-
-  One percent of the DHT nodes fill a fifth of all routing table entries, and they route lookups to
-  their accomplices. How many lookups succeed? Expected: about four in five. The last hops are not
-  poisoned, so these nodes do as much harm as 10 % of the nodes would without poisoning.
+  How many lookups succeed when 1 % of the DHT nodes occupy a fifth of all routing table entries and
+  route lookups to their accomplices? Expected: about four in five. The last hops are not poisoned,
+  so the attackers do as much harm as 10 % of the nodes would without poisoning.
 seed: 1
 duration: 5 s
 

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Poisoned routing tables and four disjoint paths
+title: Routing table poisoning against four disjoint paths
 question: >-
-  One percent of the DHT nodes fill a fifth of all routing table entries. How many lookups succeed
-  if each uses four paths that share no node? Expected: about 99 %, because one path without an
-  attacker is enough.
+  How many lookups survive routing table poisoning if each uses four disjoint paths? The attackers
+  are 1 % of the DHT nodes, and occupy a fifth of all routing table entries. Expected: about 99 %
+  succeed, because one honest path is enough.
 seed: 1
 duration: 5 s
 

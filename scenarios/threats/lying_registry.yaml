@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Registry hosts that deny that records exist
+title: Lying registry hosts with single-replica reads
 question: >-
-  The registry hosts of one region answer every lookup with "no such agent". Each record has three
-  replicas, and gateways read from the nearest one. Which agents can still be reached from that
-  region? Expected: only those in a gateway's cache, because a gateway does not check a negative
-  answer with another replica.
+  Which agents can be reached from a region whose registry hosts respond to every lookup with "no
+  such agent"? Each record has three replicas, and gateways read from the nearest one.
+  Expected: only agents in a gateway's cache can be reached, because gateways do not confirm a
+  negative response with another replica.
 seed: 1
 duration: 10 s
 

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Lying registry hosts and quorum reads
+title: Lying registry hosts with quorum reads
 question: >-
-  The registry hosts of one region answer every lookup with "no such agent". Can agents still be
-  reached if gateways read from two of the three replicas? Expected: yes. One of the two is honest
-  and returns the signed record, so no message is dropped. Each read costs a round trip between
-  regions.
+  Do quorum reads protect against lying registry hosts? The hosts in one region respond to every
+  lookup with "no such agent", and gateways read from two of the three replicas. Expected: no
+  message is dropped, because one of the two is honest and returns the signed record. Each read
+  costs a cross-region round trip.
 seed: 1
 duration: 10 s
 

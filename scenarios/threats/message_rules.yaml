@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: The primary of PBFT proposes just in time
+title: Slow-primary attack on PBFT
 question: >-
-  The primary holds each proposal for 30 % of the view timer. What does that cost the users of the
-  other validators? Expected: they wait about three times as long as in a calm run, and no backup
-  ever suspects the primary.
+  How much latency can a PBFT primary add by delaying each proposal for 30 % of the view timeout?
+  Expected: clients of the other validators wait about three times as long as in a fault-free run,
+  and no backup ever suspects the primary.
 seed: 1
 duration: 8 s
 

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A fifth of the DHT nodes misroute lookups
+title: Lookup misrouting by a fifth of the DHT nodes
 question: >-
-  A fifth of the DHT nodes route lookups to their accomplices. How many recursive lookups over a
-  single path succeed? Expected: (1 - f)^h, where f is the attackers' share and h is the number of
-  hops. With 3,000 nodes and eight contacts per bucket, a lookup takes two or three hops, so about
-  six in ten succeed.
+  How many single-path recursive lookups succeed when a fifth of the DHT nodes route them to their
+  accomplices? Expected: the success rate is (1 - f)^h, where f is the attackers' share and h is the
+  number of hops. With 3,000 nodes and eight contacts per bucket, a lookup takes two or three hops,
+  so about six in ten succeed.
 seed: 1
 duration: 5 s
 

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A leader that counts no votes
+title: Mute leader that neither counts votes nor proposes
 question: >-
-  One of seven validators votes, but as a leader it counts no votes and proposes nothing. What do
-  its turns cost? Expected: two views each, so that the chain commits less than half of its 80
-  blocks. The attacker loses no stake.
+  How much does a mute leader slow the chain? One of seven validators votes normally, but neither
+  counts votes nor proposes when it leads. Expected: each of its turns wastes two views, so the
+  chain commits fewer than half of its usual 80 blocks. The attacker loses no stake.
 seed: 1
 duration: 4 s
 

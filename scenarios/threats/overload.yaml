@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: One region sends ten times its usual traffic
+title: Tenfold traffic burst from one region
 question: >-
-  For two seconds, the agents of one region send ten times as many messages and lookups as usual.
-  Does the network absorb the burst? Expected: yes. No message is dropped, and the 99th percentile
-  of delivery latency stays below 200 ms.
+  Can the network absorb a two-second burst in which one region's agents send ten times their usual
+  messages and lookups? Expected: yes. No message is dropped, and the p99 delivery latency stays
+  below 200 ms.
 seed: 1
 duration: 6 s
 

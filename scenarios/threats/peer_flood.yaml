@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Small validators flood the coming leaders
+title: Vote flood against fair queueing
 question: >-
-  Four validators with 0.6 % of the stake flood the coming leaders with valid votes, which these must
-  verify. Does the chain keep its pace if validators serve their peers by stake? Expected: yes. With
-  `--set consensus.fair_queueing=null`, it commits less than half of its blocks.
+  Does stake-weighted fair queueing protect the block rate from a vote flood? Four validators with a
+  combined 0.6 % of the stake flood the upcoming leaders with valid votes, each of which must be
+  verified. Expected: the chain keeps its block rate. With `--set consensus.fair_queueing=null`, it
+  commits fewer than half as many blocks.
 seed: 1
 duration: 3 s
 

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A reconnect storm that retries outlast
+title: Reconnect storm absorbed by retries
 question: >-
-  90 % of 3,000 agents disconnect and lose their registrations. They all return within two seconds
-  and register again, at 1,350 per second, while each of six gateways admits 100 per second. Are
-  they all registered after 30 seconds? Expected: yes. The rate limits spread the registrations over
-  three retries, and no agent gives up.
+  Do all agents recover from a reconnect storm within 30 seconds? Of 3,000 agents, 90 % disconnect
+  and lose their registrations. They all re-register within two seconds, at 1,350 per second, while
+  each of six gateways admits 100 per second. Expected: the rate limits spread the registrations
+  over three retries, and no agent gives up.
 seed: 1
 duration: 30 s
 

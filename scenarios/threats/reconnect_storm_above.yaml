@@ -1,11 +1,12 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A reconnect storm that outlasts the retries
+title: Reconnect storm that exhausts the retries
 question: >-
-  90 % of 3,000 agents disconnect and register again within two seconds, while each of six gateways
-  admits only 10 registrations per second. How many get back in? Expected: fewer than half. An agent
-  tries four times in 14 seconds, during which a gateway admits 50 + 140 of its 450 agents. The
-  others give up, and messages to them are dropped. Retries must last longer than the storm.
+  How many agents get back in after a reconnect storm if each of six gateways admits only 10
+  registrations per second? Of 3,000 agents, 90 % disconnect and try to re-register within two
+  seconds. Expected: fewer than half succeed. An agent makes four attempts in 14 seconds, during
+  which a gateway admits 50 + 140 of its 450 agents. The rest give up, and messages to them are
+  dropped, so retries need to outlast the storm.
 seed: 1
 duration: 30 s
 

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A region with 40 % of the weight goes down
+title: Outage of a region with 40 % of the weight
 question: >-
-  Four of ten validators (40 %, more than the 33 % that a quorum can spare) run in one region, which
-  fails for three seconds. What happens to the chain and to the agents? Expected: the chain stalls
-  without a safety violation, and resumes within three seconds of the region's return. The region's
-  agents fail over to another region before that, and every message is accounted for.
+  What happens when a region with four of ten validators (40 %, above the 33 % fault threshold)
+  fails for three seconds? Expected: the chain stalls without violating safety, and resumes within
+  three seconds after the region recovers. In the meantime, the region's agents fail over to another
+  region, and every message is accounted for.
 seed: 1
 duration: 14 s
 

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A registration flood against per-gateway rate limits
+title: Registration flood against per-gateway rate limits
 question: >-
-  500 identities at one gateway each register twice per second, while 600 new agents at six gateways
-  try to register. Does a limit of 50 registrations per second per gateway contain the flood?
-  Expected: yes. New agents are locked out only at that gateway and at the one that receives its
-  retries. At the other gateways they register as usual.
+  Does a per-gateway limit of 50 registrations per second contain a registration flood? At one
+  gateway, 500 identities each register twice per second, while 600 new agents try to register
+  across six gateways. Expected: new agents are locked out only at the flooded gateway and at the
+  one that receives its retries. Elsewhere, they register as usual.
 seed: 1
 duration: 10 s
 

@@ -1,12 +1,13 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A registration flood aimed at one shard
+title: Registration flood against one shard
 question: >-
-  Identities cost nothing, so an attacker can choose those whose records lie in one of six shards.
-  About 100 of them each register 50 times per second, and there is no rate limit. Does the shard's
-  host keep up? Expected: no. Its two servers (500 us per request) handle 4,000 of the 5,000
-  requests per second. Its queue of 500 adds 125 ms to every answer and refuses the excess, which
-  succeeds on retry after the flood. The other five shards are not affected.
+  Can a registry host keep up with a registration flood aimed at its shard? Identities are free, so
+  the attacker picks about 100 that map to one of the six shards. Each registers 50 times per
+  second, with no rate limit. Expected: the host's two servers (500 us per request) handle only
+  4,000 of the 5,000 requests per second. Its 500-entry queue adds 125 ms to every response and
+  rejects the excess requests, which succeed on retry after the flood. The other five shards are
+  unaffected.
 seed: 1
 duration: 10 s
 

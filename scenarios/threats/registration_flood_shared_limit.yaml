@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A registration flood against one shared rate limit
+title: Registration flood against a shared rate limit
 question: >-
-  500 identities at one gateway each register twice per second. Can new agents still register if all
-  six gateways share one limit of 300 registrations per second? Expected: the limit protects the
-  registry, but the flood uses up the shared tokens, so new agents are refused at every gateway.
+  Can new agents still register during a flood if all six gateways share one limit of 300
+  registrations per second? At one gateway, 500 identities each register twice per second.
+  Expected: the limit protects the registry, but the flood exhausts the shared tokens, so new agents
+  are rejected at every gateway.
 seed: 1
 duration: 10 s
 

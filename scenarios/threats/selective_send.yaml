@@ -2,9 +2,9 @@
 schema: creto-sim/1
 title: Validators that send to only half of their peers
 question: >-
-  Two of 13 validators (15 %, which every quorum level tolerates) send their messages to only six
-  peers, and choose different peers in each view. What does that cost? Expected: the views that they
-  lead get too few votes and time out. The chain advances in the other views.
+  What happens if two of 13 validators send their messages to only six peers, chosen afresh in each
+  view? They have 15 % of the weight, which every quorum level tolerates. Expected: the views that
+  they lead get too few votes and time out. The chain advances in the other views.
 seed: 1
 duration: 8 s
 

@@ -1,9 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Two registry hosts lose their disks
+title: Disk loss on two registry hosts
 question: >-
-  Two of six registry hosts lose their disks. Is any registration lost if each record has three
-  replicas and writes need a quorum? Expected: no. The lost replicas are rebuilt from other regions.
+  Is any registration lost when two of six registry hosts lose their disks? Each record has three
+  replicas, and writes require a quorum. Expected: no registration is lost, and the missing replicas
+  are rebuilt from other regions.
 seed: 1
 duration: 6 s
 

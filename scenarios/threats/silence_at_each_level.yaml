@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Silent validators just within each quorum level's limit
+title: Silent validators just below each quorum level's fault threshold
 question: >-
-  How many silent validators does each quorum level tolerate? Expected: the chain continues with
-  three, two and one of ten silent, within the limits of 33, 25 and 18 %. It also continues if three
-  are silent only in the first views of each epoch. The rules that raise the level are disabled
-  here; silence_lifts_the_level shows their effect.
+  How many silent validators does each quorum level tolerate? Expected: the three levels tolerate
+  three, two and one out of ten, within their thresholds of 33, 25 and 18 %. The chain also keeps
+  committing if three are silent only in the first views of each epoch. The rules that raise the
+  level are disabled here; `silence_lifts_the_level` shows their effect.
 seed: 1
 duration: 15 s
 

@@ -1,12 +1,12 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Silence that the liveness guard underestimates
+title: Silent validators raise the quorum despite the liveness guard
 question: >-
-  Three of ten validators (30 %) fall silent, which a quorum of 67 % tolerates. Can the adaptive
-  quorum halt the chain even with the liveness guard on? The silence begins during an epoch, so that
-  epoch has enough timeouts to raise the level, but only 10 % of missed weight. The guard allows a
-  quorum of 75 % up to 23 % of missed weight. Expected: yes. The next epoch needs 75 %, seven of ten
-  validators are too few, and the chain halts.
+  Can the adaptive quorum halt the chain even with the liveness guard on? Three of ten validators
+  (30 %) go silent, which a 67 % quorum tolerates. They start partway through an epoch, so that
+  epoch has enough timeouts to raise the level, but misses only 10 % of the vote weight. The guard
+  allows a 75 % quorum as long as at most 23 % is missed. Expected: the next epoch requires 75 %,
+  which seven of ten validators cannot reach, and the chain halts.
 seed: 1
 duration: 20 s
 

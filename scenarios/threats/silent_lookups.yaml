@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A fifth of the DHT nodes ignore queries
+title: Unresponsive DHT nodes
 question: >-
-  A fifth of the DHT nodes never answer. What does that cost iterative lookups? Expected: time, and the
-  records that those nodes hold. Each silent contact costs a timeout of 500 ms. The registry has one
-  replica, so a fifth of the lookups fail. With `agents.directory.replicas: 3`, about 1 % do.
+  How are iterative lookups affected when a fifth of the DHT nodes never respond? Expected: each
+  unresponsive contact adds a 500 ms timeout, and the records on those nodes are unreachable. With
+  one replica per record, a fifth of the lookups fail. With `agents.directory.replicas: 3`, about
+  1 % fail.
 seed: 1
 duration: 5 s
 

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Four of 13 validators build reputation, then fall silent
+title: Sleeper attack by four of 13 validators
 question: >-
-  Can 31 % of the stake gain more than 33 % of the voting weight? Four of 13 validators behave
-  honestly while four others are down and lose reputation and uptime. When the others are back and
-  an attacker's reputation has reached 58 %, the attackers fall silent. Expected: yes. Their silence
-  halts the chain, which would tolerate four silent validators of equal weight.
+  Can attackers with 31 % of the stake gain more than 33 % of the voting weight? Four of 13
+  validators behave honestly while four others are down and lose reputation and uptime. Once those
+  are back and an attacker's reputation has reached 58 %, the attackers go silent. Expected: the
+  chain halts, although it would tolerate four silent validators if all weights were equal.
 # The attackers barely have enough weight, so the chain halts only with some seeds.
 seed: 5
 duration: 15 s

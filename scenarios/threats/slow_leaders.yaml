@@ -2,9 +2,9 @@
 schema: creto-sim/1
 title: Leaders that propose just before the timeout
 question: >-
-  Three of seven validators learn how long they can delay their proposals without causing a timeout.
-  How much can they slow the chain without leaving evidence? Expected: it commits less than half as
-  many blocks, and hardly any view times out.
+  How much can three of seven validators slow the chain without leaving evidence? They learn how
+  long they can delay their proposals without causing a timeout. Expected: the chain commits fewer
+  than half as many blocks, and hardly any view times out.
 seed: 1
 duration: 8 s
 

@@ -1,12 +1,12 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A twins attack just above each safety limit
+title: Twins attack just above each safety threshold
 question: >-
-  Byzantine validators each run two copies, one on each side of a partition. Does safety break if
-  they hold more than 2q - 1 of the weight, where q is the quorum? They hold 40, 60 and 80 %,
-  against limits of 34, 50 and 64 % at the three quorum levels. Expected: yes. Both sides commit
-  conflicting blocks, and after the partition heals, the two chains are evidence against the
-  attackers.
+  Is safety violated if Byzantine validators have more than 2q - 1 of the weight, where q is the
+  quorum? Each attacker runs two instances, one on each side of a partition. The attackers have 40,
+  60 and 80 % of the weight, against thresholds of 34, 50 and 64 % at the three quorum levels.
+  Expected: the two sides commit conflicting blocks. After the partition heals, the two branches are
+  evidence against the attackers.
 seed: 1
 duration: 13 s
 

@@ -1,11 +1,12 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A twins attack just below each safety limit
+title: Twins attack just below each safety threshold
 question: >-
-  Byzantine validators each run two copies, one on each side of a partition. Does safety hold if
-  they have less than 2q - 1 of the weight, where q is the quorum? They hold 30, 40 and 60 %,
-  against limits of 34, 50 and 64 % at the three quorum levels. Expected: yes. At most one side has
-  a quorum, and the chain continues after the partition heals.
+  Does safety hold if Byzantine validators have less than 2q - 1 of the weight, where q is the
+  quorum? Each attacker runs two instances, one on each side of a partition. The attackers have 30,
+  40 and 60 % of the weight, against thresholds of 34, 50 and 64 % at the three quorum levels.
+  Expected: safety holds, because at most one side has a quorum, and the chain keeps committing
+  after the partition heals.
 seed: 1
 duration: 13 s
 

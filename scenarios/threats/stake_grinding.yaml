@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A leader that grinds the random beacon
+title: Grinding attack on the leader schedule
 question: >-
-  One of seven validators tries 200 variants of each of its blocks that seeds the next leader
-  schedule. Can it lead more than its fair seventh of the views? Expected: yes, as the proposers in
-  the blocks table show, and there is no evidence against it.
+  Can one of seven validators lead more than its fair share of views by grinding the random beacon?
+  Whenever its block seeds the next leader schedule, it tries 200 variants of that block.
+  Expected: it leads more than a seventh of the views, as the proposers in the `blocks` table show,
+  and leaves no evidence.
 seed: 1
 duration: 16 s
 

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A Sybil attack on additive weights
+title: Sybil attack on additive weights
 question: >-
-  What does the holder of 20 % of the stake gain by splitting it among eight identities? The
-  additive rule counts reputation and uptime per identity, so eight of 14 identities get 42 % of the
-  weight (0.4 x 20 % + 0.6 x 8 / 14). A single identity would get 17 %. Expected: the eight hold
-  more than 33 %, so their silence halts the chain.
+  What does an attacker with 20 % of the stake gain by splitting it among eight Sybil identities?
+  The additive rule counts reputation and uptime per identity, so eight of 14 identities get 42 % of
+  the weight (0.4 x 20 % + 0.6 x 8 / 14), where a single identity would get 17 %. Expected: the
+  eight exceed the 33 % fault threshold, and halt the chain by going silent.
 seed: 1
 duration: 8 s
 

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A Sybil attack on stake-multiplied weights
+title: Sybil attack on stake-multiplied weights
 question: >-
-  Does the holder of 20 % of the stake gain by splitting it among eight identities if reputation and
-  uptime only multiply stake? Expected: no. The eight identities together have 20 % of the weight,
-  and the chain continues when they fall silent.
+  Does an attacker with 20 % of the stake gain from eight Sybil identities if reputation and uptime
+  only multiply stake? Expected: no. The eight identities have 20 % of the weight in total, and the
+  chain keeps committing when they go silent.
 seed: 2
 duration: 20 s
 

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Two of seven validators send timeouts for future views
+title: Timeout spam from two of seven validators
 question: >-
-  Two of seven validators (29 %) send timeout messages for views that have not begun. Do honest
-  validators abandon these views too? They join a timeout only when more than 33 % of the weight has
-  sent one. Expected: no, and the chain keeps its usual rate.
+  Can two of seven validators (29 %) force view changes by sending timeout messages for future
+  views? Expected: no, because honest validators join a timeout only once more than 33 % of the
+  weight has sent one. The chain keeps its usual block rate.
 seed: 1
 duration: 8 s
 

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Three of seven validators send timeouts for future views
+title: Timeout spam from three of seven validators
 question: >-
-  Three of seven validators (43 %) send timeout messages for views that have not begun. Honest
-  validators join a timeout when more than 33 % of the weight has sent one. Does the chain continue?
-  Expected: hardly. Honest validators time out before they vote, so only a few blocks are committed
-  after the attack begins, although every validator is up.
+  Can three of seven validators (43 %) stall the chain by sending timeout messages for future views?
+  Honest validators join a timeout once more than 33 % of the weight has sent one. Expected: honest
+  validators time out before they vote, so only a few blocks are committed after the attack begins,
+  although every validator is up.
 seed: 1
 duration: 8 s
 

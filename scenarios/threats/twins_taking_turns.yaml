@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A twins attack under changing partitions
+title: Twins attack under changing partitions
 question: >-
-  Four of 13 validators (31 %) each run two copies, and the honest validators are partitioned at
-  random every 700 ms. Does safety break? Expected: no, because the attackers stay below the safety
-  limit of 34 %. The chain also keeps committing.
+  Does safety hold if four of 13 validators (31 %) each run two instances while the honest
+  validators are randomly repartitioned every 700 ms? Expected: yes, because the attackers stay
+  below the 34 % safety threshold. The chain also keeps committing.
 seed: 1
 duration: 12 s
 

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A raised quorum lets four of 20 validators veto an operation
+title: Censorship by four of 20 validators under a raised quorum
 question: >-
-  One validator votes twice, which raises the quorum to 82 %. Four others (20 %) then refuse to vote
-  for any block that contains an operation. Is it ever committed? Expected: no. The views that the
-  veto costs keep the quorum high, so 25 % of the stake does what takes over 33 % at the lowest
-  level.
+  Does a raised quorum let a smaller coalition censor an operation? One of 20 validators
+  double-votes, which raises the quorum to 82 %. Four others (20 %) then refuse to vote for any
+  block that contains the operation. Expected: it is never committed. The vetoed views time out and
+  keep the quorum high, so 25 % of the stake achieves what would take over 33 % at the lowest level.
 seed: 1
 duration: 40 s
 

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Votes withheld from two collectors
+title: Votes withheld from two vote collectors
 question: >-
-  Three of seven validators (43 %, more than a quorum can spare) never send their votes to two
-  victims. What does that cost? Expected: the victims cannot form certificates, so the views whose
-  votes they collect time out. The chain advances in the other views.
+  What happens if three of seven validators (43 %, above the fault threshold) never send their votes
+  to two victims? Expected: the victims cannot form certificates, so the views in which they collect
+  votes time out. The chain advances in the other views.
 seed: 1
 duration: 8 s
 

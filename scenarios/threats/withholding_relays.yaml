@@ -2,10 +2,10 @@
 schema: creto-sim/1
 title: Relays that withhold transaction batches
 question: >-
-  Transaction batches enter each region through one relay. One validator in each of four regions
-  accepts batches and forwards none. Are all transactions still committed? Expected: yes, but
-  later. A gateway that meets such a relay waits for a timeout, sends the batch to another relay,
-  and avoids the first from then on.
+  Are all transactions still committed when some relays withhold batches? Each batch enters a region
+  through one relay, and one validator in each of four regions accepts batches but never forwards
+  them. Expected: all transactions are committed, but later. A gateway that picks such a relay times
+  out, resends the batch through another relay, and avoids the first one from then on.
 seed: 7
 duration: 8 s
 

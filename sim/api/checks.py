@@ -43,17 +43,17 @@ _TIMES = {"attack": "attack_s", "alert": "alerted_s", "proof": "detected_s", "le
 _TIMES |= {"punished": "punished_s", "out": "excluded_s"}
 _TIMES |= {"worst gap": "longest_gap_s", "recovered": "recovered_s"}
 _LEGEND = (
-    "attack: the second of the run at which it began; worst gap: the longest time without a commit",
-    "The other columns count the seconds from then until the first alert that does not fire",
-    "without it, the first proof of an offence, a higher quorum level, a punishment, the loss of",
-    "the offenders' votes (out), and the end of the last stall or outage for the users (0 if there",
+    "attack: its start time in seconds; worst gap: the longest time without a commit.",
+    "The other columns are seconds from that start to: the first alert that it caused, the first",
+    "proof of an offence, a higher quorum level, slashing or jailing (punished), the offenders'",
+    "exclusion from voting (out), and the end of the last stall or service outage (0 if there",
     "was none). A dash means never.",
 )
-_SHARED = "*: another attack or fault was under way too, and may have caused it"
+_SHARED = "*: may have been caused by a concurrent attack or fault"
 _UNKNOWN_RECOVERY = {
-    "victims": "unknown: single victims went unserved, and a run does not record until when",
-    "waiting": "unknown: the requests that still wait at the end may be late; run for longer",
-    "offline": "unknown: service may have come back while the agents were offline",
+    "victims": "unknown: individual victims went unserved, and their recovery is not recorded",
+    "waiting": "unknown: requests still pending at the end may miss their deadline; run for longer",
+    "offline": "unknown: service may have recovered while the agents were offline",
 }
 _OF_THE_NETWORK = ("level_s", "longest_gap_s", "recovered_s")
 _RUN = ("scenario", "point", "replicate")
@@ -103,17 +103,17 @@ class Verified(Answer):
         rows = self.frame()["rows"]
         files = f"the files match the manifest ({len(rows)} tables with {rows.sum():,} rows)"
         lines = [
-            f"made with other versions: {name} {then[:16]}, here {now[:16]}"
+            f"version mismatch: {name} was {then[:16]}, is now {now[:16]}"
             for name, (then, now) in found.other_versions.items()
         ]
         lines += [f"file and manifest differ: {each}" for each in found.damaged] or [files]
         lines += [f"runs differ: {each}" for each in found.different]
         if self.exit_code == INCONCLUSIVE:
             lines += [
-                "only equal versions are sure to give equal digests: see sim/docs/upgrading.md"
+                "digests are only guaranteed to match for equal versions; see sim/docs/upgrading.md"
             ]
         elif self.exit_code == MET:
-            lines += [f"a repetition in a fresh process gave the same digest, {self.run.digest}"]
+            lines += [f"rerunning in a fresh process gave the same digest, {self.run.digest}"]
         verdict = {MET: "met", FAILED: "violated"}.get(self.exit_code, "inconclusive")
         return Card(title=f"verify {self.run.path}", verdict=verdict, footer="\n".join(lines))
 
@@ -176,7 +176,7 @@ class Replayed(Answer):
         from sim.plots.spacetime import draw
 
         if self.scene is None:
-            return note("A space-time diagram needs the detail `messages`.")
+            return note("A space-time diagram requires `detail='messages'`.")
         return draw(self.scene, int(self.run.manifest["seed"]), self.validators or None)
 
     def card(self) -> Card:
@@ -190,10 +190,10 @@ class Replayed(Answer):
         if same.different:
             ending = [f"runs differ: {line}" for line in same.different]
             changed = changed_versions(self.run.manifest["versions"])
-            ending += [f"made with another version of {name}" for name in changed]
+            ending += [f"recorded with a different version of {name}" for name in changed]
         elif same.left_out:
             ending.insert(
-                0, f"not compared, because their rows have no time: {', '.join(same.left_out)}"
+                0, f"not compared, because their rows have no timestamp: {', '.join(same.left_out)}"
             )
         return Card(
             title=f"replay of {start} to {end} of {self.run.path}{place}",
@@ -324,7 +324,7 @@ def _window(
     if start is not None and end is not None:
         return Stretch(point or 0, replicate or 0, DURATION.parse(start), DURATION.parse(end))
     if (first := replaying.first_violation(run, point=point, replicate=replicate)) is None:
-        raise Unworkable("no violation is recorded, so give the start and the end of a window")
+        raise Unworkable("the run has no violation to replay; specify a window's start and end")
     return first
 
 
@@ -334,7 +334,7 @@ def _problems(
     if detail not in ("blocks", "messages"):
         yield "detail", f"{detail}: expected blocks or messages"
     if (start is None) != (end is None):
-        yield "give both the start and the end of the window, or neither"
+        yield "specify both the start and the end of the window, or neither"
     for name, text in (("start", start), ("end", end)):
         try:
             DURATION.parse("0 s" if text is None else text)
@@ -348,7 +348,7 @@ def _parse_validators(named: str, count: int) -> tuple[int, ...]:
     """Return the validators that a text such as `0,3,10-14` names, in that order."""
     ranges = [range(int(low), int(high or low) + 1) for low, high in re.findall(_RANGE, named)]
     if not all(each and each[-1] < count for each in ranges):
-        raise Unworkable(("validators", f"{named}: the validators are 0 to {count - 1}"))
+        raise Unworkable(("validators", f"{named}: validator ids range from 0 to {count - 1}"))
     return tuple(dict.fromkeys(number for each in ranges for number in each))
 
 
@@ -418,7 +418,7 @@ class Timeline(Answer):
             yield f"Not counted{rows}, since they also fire without that attack or fault: {others}."
         for obstacle in filter(None, self.data["no_control"].unique(maintain_order=True)):
             why = OBSTACLES[obstacle]
-            yield f"?: the alert may have another cause. There is no control run, because {why}."
+            yield f"?: the alert may have another cause. No control run was made because {why}."
 
     def _time(self, row: dict[str, Any], column: str) -> str:
         if column == "recovered_s" and row["recovery_unknown"]:

@@ -137,9 +137,9 @@ def _open_run_to_bill(path: Path) -> Run:
     path = user_path(path)
     if path.is_file() and path.suffix.lower() in (".yaml", ".yml"):
         raise RunError(
-            f"{path}: a bill needs a run, not a scenario; use `creto-sim run` first, and give the "
+            f"{path}: expected a run, not a scenario; use `creto-sim run` first and pass the "
             "folder that it prints"
         )
     if billed := ", ".join(map(str, sorted(path.glob("runs/bill*/latest")))):
-        raise RunError(f"{path}: this is a plan; give the run for one of its demands: {billed}")
+        raise RunError(f"{path}: this is a plan; pass the run for one of its load levels: {billed}")
     return open_run(path)

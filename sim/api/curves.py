@@ -80,11 +80,11 @@ def curve(
     """
     problems = _problems(replicates)
     if not _LEAST_POINTS <= points <= MOST_POINTS:
-        problems.append(f"a curve has {_LEAST_POINTS} to {MOST_POINTS} points, not {points}")
+        problems.append(f"a curve needs {_LEAST_POINTS} to {MOST_POINTS} points, not {points}")
     if statistic is not None and statistic not in STATISTICS:
-        problems.append(f"the statistic is one of {', '.join(STATISTICS)}, not `{statistic}`")
+        problems.append(f"the statistic must be one of {', '.join(STATISTICS)}, not `{statistic}`")
     if where and beside is None:
-        problems.append("`where` chooses rows of the table `beside`, and there is none")
+        problems.append("`where` requires `beside`, the table whose rows it selects")
     with Work(workers, progress, budget, problems) as work, suppress(OutOfTime):
         loaded = [load_scenario(each) for each in scenarios]
         measured = [] if beside is None else read_points(beside, where)
@@ -100,7 +100,7 @@ def curve(
         table = None if beside is None else _stored_table(beside)
         work.begin("curve", folder, *loaded, vary=axes, beside=table, where=where, **asked)
         return make_curves(curves, colours, points, statistic, replicates, work)
-    return work.give_up("Latency against throughput")
+    return work.give_up("Latency vs. throughput")
 
 
 @plain_arguments
@@ -151,7 +151,7 @@ def fit(
     """
     problems = _problems(replicates)
     if crashed not in ("first", "last"):
-        problems.append(f"`crashed` is first or last, not `{crashed}`")
+        problems.append(f"`crashed` must be first or last, not `{crashed}`")
     with Work(workers, progress, budget, problems) as work, suppress(OutOfTime):
         loaded = load_scenario(scenario)
         measured = read_points(points, where)

@@ -132,7 +132,7 @@ def dht(
     plan = plan_of(study, nodes, lookups, replicates, seed, settings)
     problems = _below(seed=(seed, 0))
     if study == "cost" and (budget or workers not in (None, 0, WorkerPool(), WorkerPool(count=0))):
-        problems.append("the study 'cost' times this machine, so it takes no workers or budget")
+        problems.append("study 'cost' benchmarks this machine, so omit workers and budget")
     with ExperimentWork(workers, progress, budget, problems) as work:
         size = {"nodes": nodes, "lookups": lookups, "replicates": replicates, "seed": seed}
         work.begin_below("dht", out, study=study, **size, **settings)
@@ -159,7 +159,7 @@ def recovery(
     """
     loaded = [load_scenario(each) for each in scenarios]
     problems = _below(draws=(draws, 1), runs=(runs, 0))
-    problems += [] if loaded else ["name at least one scenario"]
+    problems += [] if loaded else ["at least one scenario is required"]
     with ExperimentWork(workers, progress, budget, problems) as work:
         work.begin_below("recovery", out, *loaded, draws=draws, runs=runs)
         named = by_name(loaded)
@@ -172,7 +172,7 @@ def recovery(
             rows = recoveries(scenario, draws, survivals[name])
             drawn.append(rows.with_columns(scenario=pl.lit(name)))
         data = pl.concat(drawn)
-        work.say(f"{len(data):,} losses drawn")
+        work.say(f"sampled {len(data):,} outages")
         asked = [(name, number) for name in named for number in range(runs)]
         checks = [(named[name], number) for name, number in asked]
         found = work.starmap(lose_region, checks) if checks else []
@@ -207,7 +207,7 @@ def published(
     chosen = select(names, quirks=quirks)
     problems = _below(seed=(seed, 0))
     if quirks and overrides:
-        problems.append(("quirks", "takes no --set: its model reads few of the settings"))
+        problems.append(("quirks", "cannot be used with --set: this model ignores most settings"))
     with ExperimentWork(workers, progress, budget, problems) as work:
         asked: dict[str, Any] = {"quirks": quirks, "overrides": overrides, "seed": seed}
         work.begin_below("published", out, deployments=names, causes=causes, **asked)
@@ -279,11 +279,11 @@ def run_live(
     if links not in ("emulated", "none", "real"):
         problems.append(("links", f"{links}: choose emulated, none or real"))
     if links == "real" and not hosts:
-        problems.append(("links", "real: name the machines with --hosts"))
+        problems.append(("links", "real: requires --hosts"))
     if save and (user_path(save).exists() or not user_path(save).parent.is_dir()):
-        problems.append(("save", f"{save}: name a new file in a folder that exists"))
+        problems.append(("save", f"{save}: must be a new file in an existing folder"))
     if RESUMED.get() and (hosts or save):
-        problems.append("a stored request may not name hosts or a file to save; repeat its command")
+        problems.append("cannot resume a request with --hosts or --save; repeat its command")
     with ExperimentWork(0, progress, None, problems) as work:
         loaded = without_simulated_defaults(_scenario(scenario))
         footer = ""
@@ -294,7 +294,7 @@ def run_live(
         if save and both.conflict is None:
             text = yaml_text(seen_from(user_path(save).parent, to_plain(both.twin)))
             user_path(save).write_text(text, encoding="utf-8")
-            footer = f"`creto-sim run` repeats the column `simulated` with the scenario {save}"
+            footer = f"to reproduce the `simulated` column: creto-sim run {save}"
         folder = folder_for(out, loaded, "live", links, machines)
         # A measurement cannot be repeated exactly, so each gets a new folder.
         folder = RESUMED.get() or fresh_folder(folder.parent, folder.name)
@@ -305,7 +305,7 @@ def run_live(
 def _scenario(source: ScenarioLike | None) -> Scenario:
     """Load a scenario. A stored request may name only those whose code its user has allowed."""
     if source is None or (RESUMED.get() and not isinstance(source, Scenario)):
-        raise Unworkable(f"{source}: the stored request names neither a run nor a stored scenario")
+        raise Unworkable(f"{source}: the stored request must refer to a run or a stored scenario")
     return load_scenario(source)
 
 

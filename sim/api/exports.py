@@ -32,8 +32,8 @@ from sim.settings.values import plain_arguments
 from sim.study.progress import RunStatus
 from sim.world.cloud.deployment import CloudDeployment
 
-_QUOTA = "Each region needs a quota for its vCPUs. The plans' README.md says how to ask for it."
-_SMALLEST = "They have the smallest size. Name a run with --run to get those of its bill."
+_QUOTA = "Each region needs enough vCPU quota. See the exported README.md to request it."
+_SMALLEST = "These tunnels have the minimum size. Use --run to size them from a run's traffic."
 
 
 def evidence(
@@ -64,7 +64,7 @@ def evidence(
     table = TextTable((*names[:-1], "not in this run"), rows, 1, [controls.DISCLAIMER])
     card = Card(title="Compliance evidence", lines=texts, table=table, footer=f"wrote {file}")
     shown = {row["framework"]: row["shown"] for row in counts}
-    draw = partial(bars, card.title, "controls that this run shows", shown)
+    draw = partial(bars, card.title, "controls demonstrated by this run", shown)
     return PlainAnswer("evidence", card, {"controls": controls.frame(lines)}, draw, {"file": file})
 
 

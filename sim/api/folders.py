@@ -94,7 +94,7 @@ def resume(
         return resume_study(found, workers=workers, progress=None if progress else False)
     if not isinstance(found, StoredAnswer) or not has_work_left(found, budget):
         if budget is not None:
-            log.warning("the budget is not used: this answer is final, so nothing is left to run")
+            log.warning("ignoring the budget: this result is final, so nothing is left to run")
         return found
     if (stored := read_search(found.path)) is None or found.kind not in _RESUMABLE:
         raise RunError(f"{found.path}: this search cannot be resumed; repeat its command")

@@ -52,7 +52,7 @@ def _located(source: ScenarioLike | Run) -> Scenario | Run:
     places = [path, ".." / path] if Path.cwd().name == "notebooks" else [path]
     found = sorted({each.resolve() for each in map(resolve_latest, places) if each.exists()})
     if len(found) > 1:
-        raise ValueError(f"`{source}` may mean {found[0]} or {found[1]}: give the full path")
+        raise ValueError(f"`{source}` is ambiguous ({found[0]} or {found[1]}); use the full path")
     if found and found[0].is_file():
         return load_scenario(found[0])
     # A shipped name, such as "smoke", wins over a folder of that name that holds no run.

@@ -74,7 +74,7 @@ def _has_one_way_delays(network: NetworkSettings) -> bool:
 def _network(scenario: Any, edition: int | None) -> tuple[NetworkSettings, Sequence[str]]:
     """Return the network that is asked about, and its regions."""
     if edition not in (None, FIRST_EDITION, LATEST_EDITION):
-        raise ValueError(f"there is no edition {edition}; use {FIRST_EDITION} or {LATEST_EDITION}")
+        raise ValueError(f"unknown edition {edition}; use {FIRST_EDITION} or {LATEST_EDITION}")
     network = NetworkSettings()
     listed = list(region_names(NetworkSettings()))
     if scenario is not None:
@@ -97,7 +97,7 @@ def _resolve_region(network: NetworkSettings, text: str, listed: Sequence[str]) 
         name = next(filter(point_of, in_city), name)
     if name is None or is_stray(network, name):
         near = hint(text, region_names(network), "`creto-sim regions` lists the regions")
-        raise ValueError(f"region `{text}` is not known; {near}")
+        raise ValueError(f"unknown region `{text}`; {near}")
     return name
 
 

@@ -65,7 +65,7 @@ def resilience(
         Interrupted: After Ctrl-C or Stop.
         RunError: If a simulation fails.
     """
-    problems = [("largest", f"is {largest}; it must be at least 1")] if largest < 1 else []
+    problems = [("largest", f"must be at least 1, got {largest}")] if largest < 1 else []
     if callable(progress) and not RESUMED.get():
         progress = Callbacks(progress=progress)
     left_out = ("faults", "adversaries", "sweep", "until", "shortened_from")
@@ -90,23 +90,23 @@ def resilience(
             study = open_run(work.own_study(swept, below, begin, **asked))
         except OutOfTime:
             _report_ended_runs(work, swept)
-            return work.give_up(f"{baseline.name}: not all losses have been simulated")
+            return work.give_up(f"{baseline.name}: not all outages have been simulated")
         except SearchInterrupted:
             raise Interrupted(open_run(work.path)) from None
         _check_complete(study)
         followed = work.starmap(lose_groups, found.jobs())
         if not work.is_complete:
-            return work.give_up(f"{baseline.name}: not all losses have been followed to their end")
+            return work.give_up(f"{baseline.name}: some long-term outage runs have not finished")
         return work.finish(found.with_results(study.results, work.path).with_survivals(followed))
 
 
 def _report_ended_runs(work: ExperimentWork, study: Scenario) -> None:
     ended = sum(each.state == "complete" for each in open_run(work.path).results)
-    work.say(f"{ended} of {len(study.points()) * study.replicates} runs have ended")
+    work.say(f"{ended} of {len(study.points()) * study.replicates} runs finished")
 
 
 def _check_complete(study: Result) -> None:
     if study.state != "complete":
         causes = (t for each in study.results if each.state == "failed" for t in each.evidence)
         cause = next((f": {text}" for text in causes), "")
-        raise RunError(f"the study of the losses in {study.path} did not finish{cause}")
+        raise RunError(f"the outage study in {study.path} did not finish{cause}")

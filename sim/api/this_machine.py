@@ -47,7 +47,7 @@ def bench(
     table = TextTable(
         ("figure", "unit", "value"), [(f.what, f.unit, f"{f.value:,}") for f in figures], 2
     )
-    card = Card(title="The speed of this machine", lines=[("validators", core())], table=table)
+    card = Card(title="Speed on this machine", lines=[("validators", core())], table=table)
     return PlainAnswer("bench", card, {"figures": pl.DataFrame(map(asdict, figures))})
 
 
@@ -70,7 +70,7 @@ def calibrate(file: str | os.PathLike[str] = "costs.json", samples: int = 200) -
     heads = ("verify", "sign: fixed part", "sign: each attempt", "generate keys")
     rows = [(suite, *(f"{ns / 1000:,.1f}" for ns in each)) for suite, *each in times]
     card = Card(
-        title="CPU time of one signature on this machine",
+        title="CPU time per signature on this machine",
         table=TextTable(("suite", *(f"{head} (us)" for head in heads)), rows),
         footer=f"wrote {path}; use it with --set crypto.costs={path}",
     )

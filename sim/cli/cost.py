@@ -81,7 +81,7 @@ def cost(
     if plot is not None and plot.suffix.lower() not in _PICTURES:
         raise UsageError(f"--plot {plot}: the name must end in {', '.join(_PICTURES)}")
     if save_prices is not None and other is not None:
-        raise UsageError("--save-prices takes the prices of one run: leave out the second")
+        raise UsageError("--save-prices accepts only one run; omit the second")
     if save_prices is not None and save_prices.exists():
         raise UsageError(f"--save-prices {save_prices}: the file exists; choose another name")
     if plot is not None:

@@ -105,7 +105,7 @@ def export(
     from sim.export.deploy.plans import PlanRefused
 
     if (to := out or to) is None:
-        raise UsageError("name the folder for the plans with --out")
+        raise UsageError("--out is required: the folder for the deployment files")
     loaded = load(scenario, overrides)
     try:
         return answer(sim.export_plans, loaded, to, run=run, names=[scenario], csv=csv, json=json)

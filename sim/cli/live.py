@@ -118,7 +118,7 @@ def live(
     from sim.scenario.loading.load import load_scenario
 
     if os.name != "posix":
-        raise UsageError("real processes need Linux or macOS")
+        raise UsageError("real processes require Linux or macOS")
     mode = "--validator" if validator is not None else collect and "--collect"
     by_mode: dict[str | None, dict[str, object]] = {
         None: {"--links": links is not LinkMode.EMULATED or None, "--hosts": hosts, "--save": save},
@@ -129,7 +129,8 @@ def live(
     by_mode[None if mode is None else "--collect"]["--out"] = out
     for needed, given in by_mode.items():
         if needed != mode and (names := ", ".join(name for name in given if given[name])):
-            raise UsageError(f"{names}: " + (f"not with {mode}" if mode else f"only with {needed}"))
+            rule = f"not allowed with {mode}" if mode else f"only allowed with {needed}"
+            raise UsageError(f"{names}: {rule}")
     # `load` also estimates a simulation's memory, which a single validator does not need.
     loaded = load_scenario(find(scenario), set_ or (), seed) if mode else load(scenario, set_, seed)
     try:
@@ -178,7 +179,7 @@ def _collect(scenario: Scenario, folder: Path, out: Path) -> int:
     for line in outcome.verdict.lines:
         screen.print(str(line), style=None if line.outcome == "met" else "bold red")
     screen.out(f"wrote {outcome.path}")
-    screen.out("to set it beside a simulation of the same scenario and length:")
+    screen.out("to compare it with a simulation of the same scenario and duration:")
     again = ("--set", f"name={scenario.name[:50]}-simulated", "--out", out)
     screen.out(f"  {command_line('run', outcome.path / 'scenario.yaml', *again)}")
     simulated = out / f"{scenario.name[:50]}-simulated" / "latest"

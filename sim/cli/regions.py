@@ -16,15 +16,15 @@ app = typer.Typer()
 _MEANINGS = {
     "given": "from the scenario's table",
     "mirrored": "from the opposite direction in the table",
-    "nearby": "from nearby places in the table",
-    "relayed": "the shortest path through a third place in the table",
+    "nearby": "from nearby locations in the table",
+    "relayed": "the shortest path through a third location in the table",
     "measured": "from published measurements",
-    "proxy": "measured between other regions nearby",
+    "proxy": "measured between nearby regions",
     "estimated": "the sum of two measured legs",
     "assumed": "not measured",
-    "fitted": "computed from distance, and off by 15 % or more for half the pairs",
+    "fitted": "estimated from distance, with a median error of 15 %",
     "derived": "computed from the lengths of the graph's edges",
-    "unknown": "the table has no path, and a place has no coordinates",
+    "unknown": "no path in the table, and no coordinates to estimate one",
 }
 _ROOM_FOR_CITIES = 92
 _HEADS = {"rtt_p50_ms": "RTT p50 (ms)", "rtt_p99_ms": "RTT p99 (ms)"}
@@ -73,10 +73,10 @@ def regions(
         shown.add_row(*(f"{c:.1f}" if isinstance(c, float) else str(c or "") for c in row))
     screen.print(shown)
     if not names:
-        screen.print("Each number counts the other regions to which the round-trip time is:")
+        screen.print("The columns count each region's RTTs to other regions, by data source:")
     for kind, meaning in _MEANINGS.items():
         if kind in (frame["kind"] if names else frame.columns):
             print_hanging(screen, f"  {kind:<11}", meaning, "dim")
     if edition is None and scenario is None:
-        screen.print("These are the latencies of 2024. --edition 2025 has more measured pairs.")
+        screen.print("These latencies are from 2024. --edition 2025 has more measured pairs.")
     return MET

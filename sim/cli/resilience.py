@@ -56,7 +56,7 @@ def resilience(
     """
     if Path(scenario.removesuffix(".gz")).suffix.lower() in _TABLES:
         first = command_line("new", "mine.yaml", "--validators", scenario)
-        raise UsageError(f"{scenario}: is a table, not a scenario; write one with: {first}")
+        raise UsageError(f"{scenario} is a table, not a scenario; create one with: {first}")
     loaded = load(scenario, set_, seed, replicates)
     pool = options.workers_of(workers, scheduler)
     asked = {"by": by or (), "largest": largest, "simulate": simulate, "budget": budget, "out": out}

@@ -1,6 +1,6 @@
-# A small network to start from. Times, rates and sizes are written with their unit.
-# creto-sim check FILE finds every mistake at once, creto-sim show FILE prints all settings with
-# their defaults, and creto-sim explain KEY describes one.
+# A small starter network. Write times, rates and sizes with their units.
+# `creto-sim check FILE` validates this file, `creto-sim show FILE` prints all settings including
+# defaults, and `creto-sim explain KEY` describes one setting.
 schema: creto-sim/2           # realistic defaults
 title: My first network
 question: Do seven validators keep committing while one of them is down?
@@ -29,7 +29,7 @@ expect:
 
 # To try next:
 #   --set duration='1 min' --seed 2      change settings without editing this file
-#   --replicates 5                       repeat with other random numbers, for confidence intervals
+#   --replicates 5                       run independent replicates, for confidence intervals
 #   creto-sim report RUN                 write an HTML report with figures
 #   creto-sim run threats/double_voting  run an attack; creto-sim list threats has more
 #

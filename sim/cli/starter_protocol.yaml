@@ -10,7 +10,7 @@ protocol:
 validators:
   count: 7
   placement: [aws:us-gov-west-1, aws:us-gov-east-1, aws:eu-central-1]
-network: {bandwidth: 1 Gbit/s}  # consensus has half of it, unless consensus_share says more
+network: {bandwidth: 1 Gbit/s}  # consensus gets half by default; see consensus_share
 consensus: {timer_base: 1 s, leader: round_robin, max_block_transactions: 2000}
 signatures: {kind: ed25519}  # or ml-dsa-87, bls, custom
 clients: {rate: 1000 /s, size: 512 B}

@@ -35,7 +35,7 @@ _AS_DOCUMENTED = "phase7"
 _LONGEST_TITLE = 100
 """A stored scenario with a longer title could not be read again."""
 _Named = Annotated[
-    str | None, scenario_argument(f"A scenario file or a shipped name. Default: {_AS_DOCUMENTED}.")
+    str | None, scenario_argument(f"A scenario file or a built-in name. Default: {_AS_DOCUMENTED}.")
 ]
 _Limits = Annotated[
     list[str] | None,
@@ -126,11 +126,11 @@ def _only_one(options: dict[str, object]) -> None:
     """Raise UsageError if several of some options are given."""
     given = [name for name, value in options.items() if value is not None]
     if given[1:]:
-        raise UsageError(f"{given[0]} and {given[1]}: give only one of them")
+        raise UsageError(f"{given[0]} cannot be combined with {given[1]}")
 
 
 def _limits_of(texts: list[str]) -> dict[str, str]:
     if wrong := [text for text in texts if "=" not in text]:
-        raise UsageError(f"--limit {', '.join(wrong)}: write TARGET=LIMIT, such as agents=50k")
+        raise UsageError(f"--limit {', '.join(wrong)}: expected TARGET=LIMIT, such as agents=50k")
     pairs = (text.partition("=") for text in texts)
     return {key.strip().lower().replace("-", "_"): value.strip() for key, _, value in pairs}

@@ -58,7 +58,7 @@ def build(tell: Callable[[str], None] = print, *, optimise: int = 2) -> Path:
     maker = made_by()
     known = cache.found()
     if known is not None and cache.record_of(known)["made_by"] == maker:
-        tell(f"nothing to do: these sources are compiled already, by {maker}")
+        tell(f"nothing to do: these sources were already compiled by {maker}")
         return known
     root = _writable()
     start = time.perf_counter()
@@ -82,9 +82,7 @@ def _writable() -> Path:
             root.mkdir(parents=True, exist_ok=True)
             tempfile.TemporaryFile(dir=root).close()
             return root
-    raise BuildError(
-        f"no folder for machine code can be written: {', '.join(map(str, cache.roots()))}"
-    )
+    raise BuildError(f"no writable folder for compiled code: {', '.join(map(str, cache.roots()))}")
 
 
 def _copy(scratch: Path) -> Path:
@@ -112,7 +110,7 @@ def _generate(scratch: Path) -> list[Path]:
         check=False,
     )
     if ended.returncode != 0:
-        raise BuildError(f"mypyc refused the sources:\n{ended.stdout}{ended.stderr}")
+        raise BuildError(f"mypyc failed:\n{ended.stdout}{ended.stderr}")
     for module in (scratch / "c").glob("__native_sim*.c"):
         module.write_text(with_shortcuts(module.read_text(encoding="utf-8")), encoding="utf-8")
     (scratch / _ENTRIES_FILE).write_text(_entry_points(), encoding="utf-8")
@@ -242,12 +240,12 @@ def _call(command: list[str]) -> None:
         ended = subprocess.run(command, capture_output=True, text=True, check=False)
     except FileNotFoundError:
         raise MissingTool(
-            f"there is no C compiler {command[0]!r}; install one, and Python's headers, or name "
-            "it in the environment variable CC"
+            f"C compiler {command[0]!r} not found; install one with the Python headers, or set the "
+            "CC environment variable"
         ) from None
     if ended.returncode != 0:
         text = "\n".join(ended.stderr.splitlines()[:_LINES_SHOWN])
-        raise BuildError(f"the C compiler failed, {shlex.join(command[:1])}:\n{text}")
+        raise BuildError(f"the C compiler {shlex.join(command[:1])} failed:\n{text}")
 
 
 def _install(library: Path, where: Path, facts: dict[str, str]) -> None:

@@ -65,7 +65,7 @@ class CompiledModuleFinder:
         try:
             CDLL(library)
         except OSError as error:
-            log.warning("the compiled validators cannot be loaded (%s); interpreting them", error)
+            log.warning("cannot load the compiled validators (%s); using pure Python", error)
             return
         self._file = library
         self.core = f"compiled by {cache.record_of(where)['made_by']}"

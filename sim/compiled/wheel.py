@@ -29,7 +29,7 @@ def build_wheel(folder: Path, tell: Callable[[str], None] = print) -> Path:
     checkout = cache.PACKAGE.parent
     if not (checkout / "pyproject.toml").exists():
         raise MissingTool(
-            "a wheel is built from a clone of the repository: run pip install -e '.[compile]' there"
+            "building a wheel requires a git clone; run pip install -e '.[compile]' there"
         )
     made_by()
     require("building a wheel", "hatchling", "wheel")

@@ -61,8 +61,8 @@ def read_earlier_run(scenario: Scenario, replicate: int) -> EarlierRun | None:
         more = 0 if candidates is None else sum(candidates.placement.amounts or ())
         if len(accounts) != scenario.validators.count + more:
             raise StoreError(
-                f"{scenario.start_from}: has accounts of {len(accounts)} validators, the scenario "
-                f"has {scenario.validators.count + more}"
+                f"{scenario.start_from}: has accounts for {len(accounts)} validators, but the "
+                f"scenario has {scenario.validators.count + more}"
             )
         return EarlierRun(accounts, *verify_log(store, scenario.start_from))
 
@@ -75,12 +75,12 @@ def verify_log(store: RocksStore, name: str) -> tuple[int, bytes]:
     good = 0
     for size, root in store.heads():
         if size > len(tree):
-            raise StoreError(f"{name}: audit record {len(tree)} is missing, a head covers {size}")
+            raise StoreError(f"{name}: audit record {len(tree)} is missing ({size} were signed)")
         if tree.root(size) != root:
             raise StoreError(
-                f"{name}: audit records {good} to {size - 1} do not hash to their head"
+                f"{name}: audit records {good} to {size - 1} do not match their tree head"
             )
         good = size
     if good < len(tree):
-        raise StoreError(f"{name}: no head covers audit record {good} and those after it")
+        raise StoreError(f"{name}: no tree head covers the audit records from {good} onwards")
     return len(tree), tree.root()

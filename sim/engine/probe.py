@@ -47,7 +47,7 @@ class Probe:
         variation: Variation = UNVARIED,
     ) -> None:
         if scenario.sweep is not None:
-            raise ValueError("a probe runs one point of a sweep: scenario.points()[n].scenario")
+            raise ValueError("a probe cannot run a sweep; pass scenario.points()[n].scenario")
         refuse_broken_fork()
         self._replicate_number = replicate
         self._recorder: MemoryRecorder | None = None
@@ -84,7 +84,7 @@ class Probe:
         of simulated time. Another call continues. Raises RuntimeError once a result was read.
         """
         if self._has_ended:
-            raise RuntimeError("this probe has ended: one of its results was read")
+            raise RuntimeError("cannot continue a probe after reading its results")
         replicate = self.world
         end_ns = replicate.scenario.duration_ns if to_ns is None else to_ns
         if until is None and self._recorder is not None:
@@ -107,7 +107,7 @@ class Probe:
     def violations(self) -> tuple[Violation, ...]:
         """The invariants that were broken, as the monitors state them at the end."""
         if not self._has_started:
-            raise RuntimeError("this probe has not run: call its `run` first")
+            raise RuntimeError("this probe has not run: call `run` first")
         self._has_ended = True
         with self._kernels():
             return self.world.close(self.world.now_ns)
@@ -116,7 +116,7 @@ class Probe:
     def table_digests(self) -> Mapping[str, TableDigest]:
         """The number of rows and the digest of each table."""
         if self._recorder is None:
-            raise RuntimeError("this probe has no tables: they went to its `rows`")
+            raise RuntimeError("this probe has no tables: its output went to `rows`")
         violations = self.end()
         end_step(self.world.rows.recorder)
         for violation in violations:

@@ -46,7 +46,7 @@ def measure_attacks(scenarios: Iterable[Scenario | str | Path]) -> pl.DataFrame:
     loaded = [scenario_of(each) for each in scenarios]
     for each in loaded:
         if each.sweep is not None or not each.adversaries:
-            raise ValueError(f"{each.name}: give a scenario that has `adversaries` and no `sweep`")
+            raise ValueError(f"{each.name}: expected a scenario with `adversaries` and no `sweep`")
     return pl.concat([_measure(each) for each in loaded])
 
 

@@ -463,18 +463,18 @@ def plan_of(
 ) -> StudySize:
     """Return the plan for the arguments of `measure_dht`. Raises Unworkable with all errors."""
     if study not in STUDIES:
-        raise Unworkable(f"there is no study {study!r}; choose one of {', '.join(STUDIES)}")
+        raise Unworkable(f"unknown study {study!r}; choose one of {', '.join(STUDIES)}")
     usual = PLANS[study]
     problems = []
     size = nodes or usual.nodes, lookups or usual.lookups, replicates or usual.replicates
     if size[0] < (least := {"depth": 1 << min(BITS)}.get(study, min(SIZES))):
-        problems.append(f"the study {study!r} needs at least {least:,} nodes")
+        problems.append(f"study {study!r} needs at least {least:,} nodes")
     if min(size[1:]) < 1:
         problems.append("lookups and replicates must be at least 1")
     stated = {name: value for name, value in settings.items() if value is not None}
     if unused := ", ".join(name for name in stated if name not in USED[study]):
         takes = ", ".join(USED[study])
-        problems.append(f"the study {study!r} does not use {unused}; it takes {takes}")
+        problems.append(f"study {study!r} does not use {unused}; its options are {takes}")
     for name, value in stated.items():
         try:
             _routing({name: value}), _sessions({name: value})
@@ -511,7 +511,7 @@ def _routing(stated: Mapping[str, Any]) -> dict[str, int]:
     if "replicas" in stated:
         found["holders"] = stated["replicas"]
         if not 1 <= stated["replicas"] <= routing.MAX_REPLICAS:
-            raise ValueError(f"replicas {stated['replicas']}: need 1 to {routing.MAX_REPLICAS}")
+            raise ValueError(f"replicas {stated['replicas']}: must be 1 to {routing.MAX_REPLICAS}")
     for name, key in (("timeout", "rpc_timeout_ns"), ("deadline", "deadline_ns")):
         if name in stated:
             found[key] = _duration_ns(name, stated[name], "1 ms", "1 h")
@@ -522,7 +522,7 @@ def _routing(stated: Mapping[str, Any]) -> dict[str, int]:
 def _sessions(stated: Mapping[str, Any]) -> WeibullSessions:
     """Return Kad's sessions with the stated means and shape. A new shape keeps the means."""
     if not 0.4 <= stated.get("shape", 1) <= 10:
-        raise ValueError(f"shape {stated['shape']}: need 0.4 to 10")
+        raise ValueError(f"shape {stated['shape']}: must be 0.4 to 10")
     changes: dict[str, Any] = {}
     for name, state in (("online", "on"), ("offline", "off")):
         if name not in stated and "shape" not in stated:

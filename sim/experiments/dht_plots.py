@@ -84,12 +84,12 @@ def draw_cost(data: pl.DataFrame) -> Figure:
         us = rows["cpu_ns"].to_numpy() / rows["lookups"].to_numpy() / 1e3
         left.plot(n, us, "o-", ms=3, color=colour, label=STYLES[way])
         line = us[0] * np.log2(n) / log2(n[0])
-        left.plot(n, line, ":", color=colour, lw=1, label=f"{STYLES[way]}: growth with log n")
+        left.plot(n, line, ":", color=colour, lw=1, label=f"{STYLES[way]}: O(log n)")
     left.set(ylabel="CPU time (µs per lookup)", title="Cost of a lookup")
     rows = data.filter(style=RECURSIVE).sort("nodes")
     for column, label, colour in (
         ("peak_memory_bytes", "process, libraries included", COLOURS[2]),
-        ("bundle_bytes", "arrays of the DHT", COLOURS[3]),
+        ("bundle_bytes", "DHT arrays", COLOURS[3]),
     ):
         mib = rows[column].to_numpy() / 2**20
         right.plot(rows["nodes"].to_numpy(), mib, "o-", ms=3, color=colour, label=label)
@@ -124,7 +124,7 @@ def show_cost(data: pl.DataFrame) -> TextTable:
 
 def draw_depth(data: pl.DataFrame) -> Figure:
     """Draw the mean hops of a lookup against the network's size, with the exact expectation."""
-    caption = f"{_caption(data)}; on the right, the points of one size stand side by side"
+    caption = f"{_caption(data)}; points on the right are offset horizontally for readability"
     figure, (left, right) = new_figure(caption, 1, 2, (8.0, 3.4))
     by_k = data.sort("k", "bits").partition_by("k")
     error = per_lookup("depth") * 1e8 / pl.col("expected_micro") - 100
@@ -163,7 +163,7 @@ def show_depth(data: pl.DataFrame) -> TextTable:
 
 _RING_FIGURES = (
     ("crossings", "region crossings per lookup", per_lookup("crossings")),
-    ("delay", "delay to the owner (ms)", DELAY_MS),
+    ("delay", "latency to key owner (ms)", DELAY_MS),
     ("depth", "depth (hops)", per_lookup("depth")),
 )
 
@@ -175,7 +175,7 @@ def draw_hierarchy(data: pl.DataFrame) -> Figure:
         for kind, name in ((KADEMLIA, "flat table"), (HIERARCHICAL, "one ring per region")):
             points = means(data.filter(kind=kind), "own_percent", value)
             draw_curve(axes, points, COLOURS[kind], name)
-        axes.set(xlabel="lookups aimed at the own region (%)", title=label.capitalize())
+        axes.set(xlabel="same-region lookups (%)", title=label.capitalize())
         axes.set_ylim(bottom=0)
     figure.legend(*panels[0].get_legend_handles_labels(), loc="outside upper center", ncols=2)
     return figure
@@ -208,9 +208,9 @@ def draw_churn(data: pl.DataFrame) -> Figure:
             rows = data.filter(style=way, paths=paths)
             draw_curve(found, means(rows, "refresh_min", SUCCESS), colour, label)
             draw_curve(delay, means(rows, "refresh_min", DELAY_MS / 1e3), colour, label)
-        found.set(ylabel="found (% of lookups)", title=f"{STYLES[way].capitalize()} lookups")
+        found.set(ylabel="success rate (%)", title=f"{STYLES[way].capitalize()} lookups")
         found.set_ylim(top=101)
-        delay.set_ylabel("delay to the owner (s)")
+        delay.set_ylabel("latency to key owner (s)")
         delay.set_ylim(bottom=0)
     for axes in panels:
         axes.set(xscale="log", xlabel="refresh interval (min)")
@@ -261,9 +261,9 @@ def draw_attack(data: pl.DataFrame) -> Figure:
             theory = means(part.filter(paths=1), "malicious_percent", pl.col("expected_ppm") / 1e4)
             x, y = [x for x, _ in theory], [i.estimate for _, i in theory]
             found.plot(x, y, "--", color=INK, lw=1, label="1 path, theory")
-        found.set(ylim=(0, 102), ylabel="found (% of lookups)")
+        found.set(ylim=(0, 102), ylabel="success rate (%)")
         found.set_title(f"{STYLES[way]}, {BEHAVIOURS[behaviour]}")
-        delay.set(xlabel="malicious nodes (%)", ylabel="delay of successful lookups (s)")
+        delay.set(xlabel="malicious nodes (%)", ylabel="latency of successful lookups (s)")
         delay.set_ylim(bottom=0)
     figure.legend(*panels[0].get_legend_handles_labels(), loc="outside upper center", ncols=5)
     return figure
@@ -302,11 +302,11 @@ SHORT_TABLES = {
 
 
 _TITLES = {
-    "cost": "the CPU time and memory that a simulated lookup takes",
-    "depth": "the mean number of hops of a lookup, with k contacts per bucket",
+    "cost": "CPU time and memory per simulated lookup",
+    "depth": "mean hops per lookup, with k contacts per bucket",
     "hierarchy": "one ring per region, compared with a flat table",
-    "churn": "lookups while nodes come and go",
-    "attack": "the percentage of lookups that succeed among malicious nodes",
+    "churn": "lookups under churn",
+    "attack": "lookup success rate (%) with malicious nodes",
 }
 
 
@@ -321,5 +321,5 @@ def dht_answer(study: str, data: pl.DataFrame) -> PlainAnswer:
 def plot_dht(name: str, data: pl.DataFrame) -> Figure:
     """Plot the result of `measure_dht` for the study `name`."""
     if name not in FIGURES:
-        raise ValueError(f"there is no study {name!r}; choose one of {', '.join(FIGURES)}")
+        raise ValueError(f"unknown study {name!r}; choose one of {', '.join(FIGURES)}")
     return FIGURES[name](data)

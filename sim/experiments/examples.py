@@ -28,5 +28,5 @@ def example(name: str) -> Path:
     current = {path.name: path for path in sorted(DATA.iterdir()) if path != EARLIER_DATA}
     known = {path.name: path for path in EARLIER_DATA.iterdir()} | current
     if name not in known:
-        raise ValueError(f"there is no example {name!r}; choose one of {', '.join(current)}")
+        raise ValueError(f"unknown example {name!r}; choose one of {', '.join(current)}")
     return known[name]

@@ -19,8 +19,8 @@ from sim.settings.quantities import AtLeast
 _BUSY = 0.15
 """Other programs may take this share of the CPU without a warning."""
 _RATIOS = (
-    "Each ratio is the real value divided by the one on its left. The column `paced` is a second "
-    "simulation, whose cores follow the varying speed of the real ones."
+    "Each ratio is the real value divided by the simulated value to its left. `paced` is a second "
+    "simulation that tracks how the speed of the real cores varied."
 )
 
 
@@ -73,11 +73,11 @@ def _warnings(both: SideBySide) -> Iterator[str]:
     if lost := sorted(name for path, name in both.twin.late_items().items() if path[0] != "expect"):
         yield f"the run ended too early for {', '.join(lost)}"
     if both.others > _BUSY:
-        yield f"other programs took {both.others:.0%} of the CPU, which may distort the real run"
+        yield f"other programs used {both.others:.0%} of the CPU, which may distort the real run"
     for reason, count in both.refused.items():
-        remedy = "; a frame holds at most 32 MiB, so lower consensus.max_block_transactions"
+        remedy = "; frames are limited to 32 MiB, so lower consensus.max_block_transactions"
         lost_messages = plural(count, "message")
-        text = f"the processes lost {lost_messages} ({reason}), which the simulation does not lose"
+        text = f"the processes dropped {lost_messages} ({reason}), unlike the simulation"
         yield text + remedy if reason == "too_large" else text
 
 

@@ -151,8 +151,8 @@ def _scenario(length_ns: int, down: tuple[int, ...], seed: int) -> Scenario:
 
 
 LOOKS = (
-    ("growing", "timeouts repeated with backoff, up to 60 s", COLOURS[1]),
-    ("steady", "timeouts repeated at a steady pace (Creto)", COLOURS[0]),
+    ("growing", "timeouts resent with backoff, up to 60 s", COLOURS[1]),
+    ("steady", "timeouts resent at a fixed interval (Creto)", COLOURS[0]),
 )
 
 
@@ -174,13 +174,13 @@ def plot_healing(data: pl.DataFrame, seed: int = 1) -> Figure:
             x, y = (part[name].to_numpy() / NS for name in ("cut_ns", "waited_ns"))
             axes.plot(x, y, "o", ms=3.2, color=colour, label=label)
         axes.axhline(
-            rows["bound_ns"][0] / NS, color=COLOURS[0], ls="--", label="bound at a steady pace"
+            rows["bound_ns"][0] / NS, color=COLOURS[0], ls="--", label="bound for a fixed interval"
         )
         axes.set_xscale("log")
         axes.xaxis.set_major_formatter(thousands)
-        axes.set(xlabel="length of the partition (s)", ylim=(0, 1.08 * highest_ns / NS))
+        axes.set(xlabel="partition duration (s)", ylim=(0, 1.08 * highest_ns / NS))
         axes.set_title(f"{down} validators down" if down else "All validators up")
-    panels[0].set_ylabel("time to the first commit after it (s)")
+    panels[0].set_ylabel("first commit after healing (s)")
     handles, labels = panels[0].get_legend_handles_labels()
     figure.legend(handles, labels, loc="outside upper center", ncols=3)
     return figure

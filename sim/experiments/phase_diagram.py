@@ -146,7 +146,7 @@ def phase_diagram(
     """
     counts = tuple(range(validators - 1)) if byzantine is None else tuple(byzantine)
     if validators < 4 or not all(0 <= count <= validators - 2 for count in counts):
-        raise ValueError(f"{counts} of {validators} are Byzantine: need two honest and four in all")
+        raise ValueError(f"{counts} of {validators} Byzantine: need 4 validators, 2 of them honest")
     places = [(level, count) for level in levels for count in counts]
     units = [
         (DiagramTask(outcome, level, validators, count, replicate, seed),)
@@ -164,7 +164,7 @@ def phase_diagram(
 def phase_problems(validators: int, runs: int) -> Iterator[Problem]:
     """Yield what is wrong with the size of a diagram."""
     if not 4 <= validators <= 200:
-        yield "validators", f"{validators}: the diagram takes from 4 to 200 validators"
+        yield "validators", f"{validators}: must be from 4 to 200"
     if runs < 1:
         yield "runs", f"{runs}: each cell needs at least one run"
 

@@ -27,8 +27,8 @@ _STRATEGY: dict[Outcome, str] = {"safety_violated": "Twins across a partition", 
 QUORUMS = ("67 %", "75 %", "82 %")
 _PROPERTY: dict[Outcome, str] = {"safety_violated": "safety", "halted": "liveness"}
 _LEGEND = (
-    "The limit is the share of the weight that theory gives. The next two columns are the fewest "
-    "Byzantine validators that always cause the outcome."
+    "`limit` is the theoretical threshold, as a share of the voting weight. `predicted` and "
+    "`observed` are the fewest Byzantine validators that always cause the outcome."
 )
 _LABELLED = 16
 """A row of up to this many cells has room to print their counts."""
@@ -43,13 +43,13 @@ def phase_answer(data: pl.DataFrame) -> PlainAnswer:
     for cells in data.partition_by("outcome"):
         meaning = OUTCOMES[cells["outcome"][0]]
         count = len(cells.filter(agrees))
-        text = f"{count} of {len(cells)} cases end as counting the votes predicts"
+        text = f"{count} of {len(cells)} cases match the prediction"
         lines.append((_PROPERTY[cells["outcome"][0]], text))
         levels = (part for part in cells.partition_by("level") if len(part) == validators - 1)
         rows += [[meaning, *_level_cells(part.to_dict(as_series=False))] for part in levels]
     heads = ("outcome", "quorum", "limit", "predicted", "observed")
     notes = [_LEGEND, *_certainty(data)]
-    title = f"Phase diagram of {validators} validators"
+    title = f"Phase diagram for {validators} validators"
     card = Card(title=title, lines=lines, table=TextTable(heads, rows, notes=notes))
     values = {"cells": len(data), "cells_agreeing": len(data.filter(agrees))}
     code = MET if values["cells"] == values["cells_agreeing"] else FAILED
@@ -74,14 +74,12 @@ def _certainty(data: pl.DataFrame) -> Iterator[str]:
     runs = data["runs"][0]
     if never := data.filter(hits=0)["high_ppm"].to_list():
         yield (
-            f"With {plural(runs, 'run')} of each case, an outcome that was never seen has a "
+            f"With {plural(runs, 'run')} per case, an outcome that never occurred has a "
             f"probability of at most {never[0] / 1e4:.1f} % (95 % confidence interval)."
         )
     if always := data.filter(hits=runs)["low_ppm"].to_list():
-        yield (
-            "An outcome that was always seen has a probability of at least "
-            f"{always[0] / 1e4:.1f} %."
-        )
+        least = f"{always[0] / 1e4:.1f} %"
+        yield f"An outcome that always occurred has a probability of at least {least}."
 
 
 def plot_phase(data: pl.DataFrame) -> Figure:
@@ -98,12 +96,12 @@ def draw(data: pl.DataFrame, seed: int) -> Figure:
     """
     validators, runs = data.select("validators", "runs").row(0)
     caption = (
-        f"{validators} validators, seed {seed}; a cell counts the runs with the outcome, of {runs}"
+        f"{validators} validators, seed {seed}; cells count the outcomes in {plural(runs, 'run')}"
     )
     if (data["expected"] != data["expected_by_line"]).any():
-        caption += "; a cell beyond a limit can be safe, since a quorum takes whole validators"
+        caption += "; cells beyond a limit can be safe because quorums count whole validators"
     if (data["hits"] != data["runs"] * data["expected"]).any():
-        caption += "; hatched: not as the count of votes predicts"
+        caption += "; hatched: contradicts the prediction"
     figure, panels = new_figure(caption, 1, 2, (9.5, 3.0), sharey=True)
     for axis, (outcome, label) in zip(panels, OUTCOMES.items(), strict=True):
         limit = "1 - q" if outcome == "halted" else "2q - 1"

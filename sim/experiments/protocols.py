@@ -246,9 +246,9 @@ def baselines_answer(data: pl.DataFrame) -> PlainAnswer:
     """Return the answer for a frame of `measure_protocols`."""
     setting = (
         f"Blocks are empty, the one-way delay is {data['delay_ns'][0] / MS:g} ms, signatures are "
-        "ML-DSA-87, and nothing fails."
+        "ML-DSA-87, and there are no faults."
     )
-    card = Card(title="The cost of a block in each protocol", answer=setting, table=summary(data))
+    card = Card(title="Cost per block, by protocol", answer=setting, table=summary(data))
     return PlainAnswer("baselines", card, {"baselines": data}, partial(plot_protocols, data))
 
 

@@ -37,8 +37,8 @@ from sim.scenario.sections.dissemination import Star
 
 TOLERANCE = 0.25
 _LEGEND = (
-    "The column `before` is simulated without the causes of latency that `--causes` lists, and "
-    "`after` with all of them. The ratio is `after` divided by `published`."
+    "`before` is simulated without the latency sources that `--causes` lists, and `after` with all "
+    "of them. `ratio` is `after` divided by `published`."
 )
 _MS = 1_000_000
 _WARM_UP_PARTS = 4
@@ -208,7 +208,7 @@ def model(
 ) -> dict[str, float]:
     """Run a deployment's scenario in the small model of its authors' implementation."""
     if deployment.chain is None:
-        raise ValueError(f"{deployment.name} has no model of its quirks")
+        raise ValueError(f"{deployment.name} has no implementation quirks model")
     dead = [each for crash in scenario.faults for each in cast("Any", crash).nodes.ids]
     nodes = Model(scenario, deployment.chain, dead, quirks, stretch)
     return nodes.run(scenario.duration_ns // _WARM_UP_PARTS, scenario.duration_ns)
@@ -265,8 +265,8 @@ def select(names: Sequence[str] = (), *, quirks: bool = False) -> list[Published
     known = {one.name: one for one in deployments() if one.chain or not quirks}
     found = {name: [n for n in known if name in (n, n.split("/")[0])] for name in names or known}
     if unknown := " or ".join(name for name in found if not found[name]):
-        what = "model of the quirks of" if quirks else "deployment"
-        raise Unworkable(f"no {what} {unknown}; there are {', '.join(known)}")
+        what = "quirks model for" if quirks else "deployment"
+        raise Unworkable(f"no {what} {unknown}; choose from {', '.join(known)}")
     return [known[name] for name in dict.fromkeys(itertools.chain(*found.values()))]
 
 
@@ -312,15 +312,15 @@ def published_answer(rows: Sequence[PublishedRow], *, stepwise: bool) -> PlainAn
             tables.append(TextTable(["added, ms", "", *causes, "left"], [*map(_deltas, alike)], 2))
     ratios = {f"{row.deployment} {row.figure}": row.ratio for row in rows}
     draw = partial(bars, "Published deployments", "simulated / published", ratios, "{:.2f}")
-    title = "Published deployments beside their simulation"
+    title = "Published vs. simulated latency"
     card = Card(title=title, lines=[("agreement", score)], more_tables=tables)
     return PlainAnswer("published", card, frames, draw, {"rows": len(rows), "within": within})
 
 
 def _cells(row: PublishedRow) -> list[str]:
     def mean_and_range(values: Sequence[float]) -> tuple[str, str]:
-        spread = f"{min(values):.0f}-{max(values):.0f}" if len(values) > 1 else ""
-        return f"{fmean(values):.0f}", spread
+        low, high = f"{min(values):.0f}", f"{max(values):.0f}"
+        return f"{fmean(values):.0f}", f"{low}-{high}" if low != high else ""
 
     times = *mean_and_range(row.runs), f"{row.steps['before']:.0f}", *mean_and_range(row.seeds)
     return [row.deployment, row.figure, *times, f"{row.ratio:.2f}", "" if row.within else "miss"]

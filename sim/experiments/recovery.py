@@ -125,7 +125,7 @@ def recoveries(scenario: Scenario, draws: int, survivals: Survivals | None = Non
     draw.
     """
     if draws < 1:
-        raise ValueError(f"{draws} draws: need 1 or more")
+        raise ValueError(f"draws must be at least 1, got {draws}")
     survivals = survivals or simulate_losses(scenario)
     trials = Trials(scenario)
     agents = None if scenario.agents is None else AgentExposure(scenario)

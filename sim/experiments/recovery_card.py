@@ -44,19 +44,17 @@ from sim.world.cloud.recovery import BY_ITSELF, BY_STANDBY
 
 _MINUTE_NS = 60 * SECOND_NS
 _MEANING = (
-    "The RTO is the time until the network works again, and the RPO is the age of the newest data "
-    'that survives. "by itself" is the share of losses after which the chain needs no help. '
-    "If the chain needs no help, its time counts only the views that time out before the first "
-    "commit, and leaves out the usual latency of a block. Longer pauses can follow as long as lost "
-    "validators take turns as leaders; a run with the outage shows them as `longest_commit_gap`. "
-    "The times are for a place that is down, and a chain that may halt is counted as halting. "
-    '"in 30 min" and "in 15 min" give the exact 95 % interval of the share of losses that meet '
-    "the target. Incidents last as long as those of 2024 at AWS and Azure, and the stages of "
-    "recovery are the scenario's. A standby site at the lost provider cannot take over. Without "
-    "`clouds.recovery.sites`, a standby is assumed to be at another provider if the network has "
-    "one. "
-    '"no copy" means that the off-chain records of the lost place have no replica, which misses '
-    "the target however the chain recovers."
+    "RTO: the time until service is restored. RPO: the age of the newest surviving data. "
+    "`unaided`: the share of outages that the chain survives without intervention. Its RTO then "
+    "counts only the view timeouts before the first commit, without normal block latency. Longer "
+    "stalls can follow while failed validators keep their turns as leader; to measure them, run "
+    "the outage and read `longest_commit_gap`. `in 30 min`, `in 15 min`: the share of outages "
+    "that meet the target, as an exact 95 % confidence interval. `no replica`: the failed "
+    "location's off-chain records are not replicated, which always misses the RPO target.",
+    "Assumptions: the location is down rather than partitioned, and `may halt` counts as a halt. "
+    "Outage durations follow AWS and Azure incidents in 2024, and failover delays come from the "
+    "scenario. A standby site at a failed provider cannot take over. Without "
+    "`clouds.recovery.sites`, standbys are at another provider if the network uses one.",
 )
 _NAMED = 4
 """The most places that a sentence names."""
@@ -75,23 +73,23 @@ def recovery_answer(
     tables = list[TextTable]()
     for name, scenario in scenarios.items():
         tables += _tables(scenario, survivals[name], data.filter(scenario=name))
-    tables.append(TextTable((), (), notes=[_MEANING]))
+    tables.append(TextTable((), (), notes=_MEANING))
     ranked = rankings(data)
     frames = {"recovery": data, "survival": _survival_frame(survivals)}
     if len(scenarios) > 1:
-        heads = ["topology", *(f"a {each.scope} is lost" for each in ranked)]
+        heads = ["topology", *(f"{each.scope} outage" for each in ranked)]
         rows = [[n, *(_share(dict(r.shares)[n]) for r in ranked)] for n, _ in ranked[0].shares]
-        tables.append(TextTable(heads, rows, title="share of the losses that meet both targets"))
+        tables.append(TextTable(heads, rows, title="share of outages that meet both targets"))
     if simulated:
         frames["simulated"] = pl.DataFrame(simulated, ["scenario", "place", "rto_ns"], orient="row")
         rows = [_beside_model(scenarios[run[0]], data, *run) for run in simulated]
-        heads = ["topology", "lost", "back after", "the model of stages predicts (99 %)"]
-        tables.append(TextTable(heads, rows, 2, title="simulated losses of a region"))
+        heads = ["topology", "outage", "recovered after", "failover model (99 % interval)"]
+        tables.append(TextTable(heads, rows, 2, title="simulated region outages"))
     first, *others = survivals.values()
     advice = _choice(ranked) + _doubts(survivals) if others else _headline(first)
-    card = Card(title="Recovery from the loss of a place", answer=advice, more_tables=tables)
+    card = Card(title="Outage recovery", answer=advice, more_tables=tables)
     shares = {f"{n}, {r.scope}": 100 * share.estimate for r in ranked for n, share in r.shares}
-    draw = partial(bars, "Losses that meet both targets", "share (%)", shares, "{:.1f}")
+    draw = partial(bars, "Outages that meet both targets", "share (%)", shares, "{:.1f}")
     return PlainAnswer("recovery", card, frames, draw, {"chosen": list(best_topologies(ranked))})
 
 
@@ -121,29 +119,27 @@ def _tables(scenario: Scenario, survivals: Survivals, data: pl.DataFrame) -> Ite
             _span(best.rto_p95_ns, found.rto_p95_ns),
             _share(found.meets_rto, best.meets_rto),
         ]
-        rpo = "no copy" if found.rpo_p95_ns is None else _minutes(found.rpo_p95_ns)
+        rpo = "no replica" if found.rpo_p95_ns is None else _minutes(found.rpo_p95_ns)
         rows.append([scope, f"{found.unaided * 100:.0f} %", *rto, rpo, _share(found.meets_rpo)])
         chain = _quantiles(lost["rto_ns"], 0.5, 0.95)
         times_ns = [each["agents_rto_ns"].to_list() for each in (at_best, lost)]
         agents = [_span(*(quantile(each, level) for each in times_ns)) for level in (0.5, 0.95)]
         parts.append([scope, *chain, f"{max(lost['agents_cut_off']):,}", *agents])
-    heads = ["lost", "by itself", "RTO p50", "p95", "in 30 min", "RPO p95", "in 15 min"]
+    heads = ["outage", "unaided", "RTO p50", "p95", "in 30 min", "RPO p95", "in 15 min"]
     notes = [note for scope, *_ in rows for note in notes_on(survivals, scope)]
-    notes += [
-        f"a standby falls behind, and counts as none: {e}" for e in slow_streams(scenario)[:1]
-    ]
+    notes += [f"a standby cannot keep up and is ignored: {e}" for e in slow_streams(scenario)[:1]]
     if scenario.clients is not None:
         notes.append(
-            "clients do not fail over, so those of a lost validator wait until it runs again; the "
-            "RTO is the chain's alone"
+            "the RTO covers only the chain: clients do not fail over, so they wait until their "
+            "validator is back"
         )
     yield TextTable(heads, rows, 1, _sentences(notes), f"{data['scenario'][0]}: {scenario.title}")
     if scenario.agents is not None:
-        heads = ["lost", "chain p50", "p95", "most agents cut off", "agents p50", "p95"]
+        heads = ["outage", "chain p50", "p95", "max agents cut off", "agents p50", "p95"]
         notes = [
             note for scope, *_ in rows for note in _of_the_agents(scenario, survivals, data, scope)
         ]
-        title = "The RTO is the longer of the chain's time and the agents' time"
+        title = "Recovery times of the chain and the agents (the RTO is the longer one)"
         yield TextTable(heads, parts, 1, _sentences(notes), title)
 
 
@@ -176,8 +172,8 @@ def _verdict(survivals: Survivals, scope: str) -> str:
     name, worst = next(iter(found.items()))
     why = f"without {name}, {worst.reason()}"
     if worst.chain != GOES_ON:
-        return f"the chain {worst.verb} if one {scope} is lost: {why}"
-    text = f"the chain continues if any one {scope} is lost: {why}"
+        return f"the chain {worst.verb} if one {scope} fails: {why}"
+    text = f"the chain continues if any one {scope} fails: {why}"
     unrun = sum(not each.is_confirmed for each in found.values())
     is_partial = unrun and worst.is_confirmed
     return f"{text} ({UNCONFIRMED} for {unrun} of {len(found)})" if is_partial else text
@@ -188,29 +184,29 @@ def _headline(survivals: Survivals) -> str:
     found = _in_scope(survivals, "region")
     name, worst = next(iter(found.items()))
     if worst.chain == GOES_ON:
-        text = "The chain continues if any one region is lost"
+        text = "The chain continues if any one region fails"
         is_confirmed = all(each.is_confirmed for each in found.values())
     else:
         alike = [place for place, each in found.items() if each.chain == worst.chain]
-        which = f"the region {name}"
+        which = f"region {name}"
         if len(alike) == len(found) > 1:
             which = "any one region"
         elif alike[1:]:
             which = f"one of {len(alike)} regions, such as {name},"
-        text = f"The chain {worst.verb} if {which} is lost"
+        text = f"The chain {worst.verb} if {which} fails"
         is_confirmed = worst.is_confirmed
     text += "." if is_confirmed else f" ({UNCONFIRMED})."
     if any(each.load == FALLS_BEHIND for each in found.values()):
         place = next(name for name, each in found.items() if each.load == FALLS_BEHIND)
-        text += f" Without {place}, the load is not carried{_why(found[place])}."
+        text += f" Without {place}, the load is not sustained{_why(found[place])}."
     elif any(each.load == UNSETTLED for each in found.values()):
-        text += " It is unclear whether the load is then carried."
+        text += " It is unclear whether the load is then sustained."
     elif late := _served_late(found):
         text += f" Without {late[0]}, {_lateness(found[late[0]])}."
     if any(each.is_recovery_open for each in found.values()):
-        text += " The runs cannot tell when the agents recover."
+        text += " The agents' recovery time is inconclusive."
     if _with_unknown_load(found):
-        text += " The load was not tested for every region."
+        text += " Some region outages were not simulated under load."
     if slowest := _slowest_agents(found):
         place, each = slowest
         text += f" Without {place}, {_failover(each)}."
@@ -224,25 +220,25 @@ def notes_on(survivals: Survivals, scope: str) -> Iterator[str]:
     worst = next(iter(found.values())).chain
     spared = [name for name, each in found.items() if each.chain == GOES_ON]
     if spared and worst != GOES_ON:
-        yield f"  it continues without {_names(spared)}"
+        yield f"  the chain continues without {_names(spared)}"
     apart = [
         n
         for n, each in found.items()
         if each.cut_off in (HALTS, STALLS) and each.down != each.cut_off
     ]
     if apart:
-        yield f"  if {_names(apart)} is cut off and not down, the chain halts for that time"
+        yield f"  if {_names(apart)} is only partitioned, the chain stalls until it reconnects"
     if behind := [name for name, each in found.items() if each.load == FALLS_BEHIND]:
-        yield f"  without {_names(behind)}, the load is not carried{_why(found[behind[0]])}"
+        yield f"  without {_names(behind)}, the load is not sustained{_why(found[behind[0]])}"
     if unsettled := [name for name, each in found.items() if each.load == UNSETTLED]:
         why = found[unsettled[0]].load_reason
-        yield f"  without {_names(unsettled)}, it is unclear whether the load is carried: {why}"
+        yield f"  without {_names(unsettled)}, it is unclear whether the load is sustained: {why}"
     if late := _served_late(found):
         yield f"  without {_names(late)}, {_lateness(found[late[0]])}"
     if open_ones := [name for name, each in found.items() if each.is_recovery_open]:
         yield f"  without {_names(open_ones)}, {_open_recovery(found[open_ones[0]])}"
     if unknown := _with_unknown_load(found):
-        yield f"  without {_names(unknown)}, no run tested whether the load is carried"
+        yield f"  an outage of {_names(unknown)} was not simulated under load"
 
 
 def _why(found: LossSurvival) -> str:
@@ -257,16 +253,16 @@ def _served_late(found: Mapping[str, LossSurvival]) -> list[str]:
 
 def _lateness(found: LossSurvival) -> str:
     return (
-        f"the load is carried, but up to {found.unserved_ppm / 10_000:.0f} % of a region's "
+        f"the load is sustained, but up to {found.unserved_ppm / 10_000:.0f} % of a region's "
         "requests keep missing `request_deadline`, so the agents do not count as recovered"
     )
 
 
 def _open_recovery(found: LossSurvival) -> str:
-    when = "now and then" if found.is_intermittent else "at the end"
+    when = "intermittently" if found.is_intermittent else "at the end"
     return (
-        f"requests still failed or were late {when}, so the run cannot tell whether the agents "
-        "recover before the lost validators are back; the RTO's range covers both cases"
+        f"requests still failed or missed their deadline {when}, so it is unclear whether the "
+        "agents recover before the failed validators return; the RTO range covers both cases"
     )
 
 
@@ -286,11 +282,11 @@ def _of_the_agents(
     in_scope = _in_scope(survivals, scope).values()
     keeps_a_gateway = any(each.is_served_late and not each.agents_cut_off for each in in_scope)
     if keeps_a_gateway and agents.failover is None:
-        yield f"requests are late after the loss of a {scope}; see `agents.failover`"
+        yield f"requests miss their deadline after a {scope} outage; see `agents.failover`"
     slowest = _slowest_agents(_in_scope(survivals, scope))
     if slowest is None:
         if data.filter(scope=scope)["agents_cut_off"].sum():
-            yield f"the agents' time after the loss of a {scope} is an estimate, {UNCONFIRMED}"
+            yield f"the agents' recovery time after a {scope} outage is an estimate, {UNCONFIRMED}"
         return
     place, found = slowest
     text = f"without {place}, {_failover(found)}"
@@ -303,7 +299,7 @@ def _of_the_agents(
     for name, each in _in_scope(survivals, scope).items():
         if each.cut_off_agents:
             apart = _moving(each.cut_off_agents, each.cut_off_agents_back_ns)
-            yield f"if {name} is cut off and not down, {apart}"
+            yield f"if {name} is partitioned rather than down, {apart}"
 
 
 def _after_failover(found: LossSurvival, cache_ttl_ns: int) -> Iterator[str]:
@@ -312,8 +308,8 @@ def _after_failover(found: LossSurvival, cache_ttl_ns: int) -> Iterator[str]:
         return
     later_ns = found.served_again_ns - found.agents_back_ns
     if later_ns > SECOND_NS:
-        text = f"their time is {_minutes(found.served_again_ns)}, as requests still fail afterwards"
-        caches = "; caches may keep their old gateways for `agents.directory.cache_ttl`"
+        text = f"recovery takes {_minutes(found.served_again_ns)}, as requests fail after failover"
+        caches = "; caches can return the old gateways for `agents.directory.cache_ttl`"
         yield text + (caches if later_ns <= cache_ttl_ns else "")
 
 
@@ -330,13 +326,13 @@ def _failover(found: LossSurvival) -> str:
 
 def _moving(agents: int, back_ns: int | None) -> str:
     if back_ns is None:
-        return f"{agents:,} agents lose their gateways, and had found no others when the run ended"
+        return f"{agents:,} agents lost their gateways and had not failed over when the run ended"
     return f"{agents:,} agents need {_minutes(back_ns)} to fail over"
 
 
 def _names(places: Sequence[str]) -> str:
-    more = f" or {len(places) - _NAMED} more" if len(places) > _NAMED else ""
-    return " or ".join(places[:_NAMED]) + more
+    *first, last = [*places[:_NAMED], f"{len(places) - _NAMED} more"][: len(places)]
+    return f"{', '.join(first)} or {last}" if first else last
 
 
 def _doubts(survivals: Mapping[str, Survivals]) -> str:
@@ -344,12 +340,10 @@ def _doubts(survivals: Mapping[str, Survivals]) -> str:
     text = ""
     answers = {name: found.values() for name, found in survivals.items()}
     if names := [n for n, found in answers.items() if any(e.chain == MAY_HALT for e in found)]:
-        text += f" A loss may halt {' or '.join(names)}, which is counted as a halt."
+        text += f" An outage may halt {' or '.join(names)}; the ranking assumes that it does."
     if names := [n for n, found in answers.items() if any(e.is_recovery_open for e in found)]:
-        text += (
-            f" The runs cannot tell when the agents of {' or '.join(names)} recover, so the "
-            "ranking takes the longer time."
-        )
+        text += f" Agent recovery is inconclusive for {' and '.join(names)};"
+        text += " the ranking uses the longer time."
     return text
 
 
@@ -357,18 +351,16 @@ def _choice(ranked: Sequence[Ranking]) -> str:
     """Return which topology to choose."""
     best = best_topologies(ranked)
     if not best:
-        first = ", ".join(f"{' or '.join(each.best)} for a {each.scope}" for each in ranked)
-        return f"No topology is best for every loss. Choose {first}."
+        first = ", ".join(f"{' or '.join(each.best)} for a {each.scope} outage" for each in ranked)
+        return f"No topology is best for every outage. Choose {first}."
     text = f"Choose {' or '.join(best)}."
     if len(best) > 1:
         if any(name in each.unresolved for each in ranked for name in best):
-            return f"{text} To tell them apart, raise --draws."
-        return f"{text} They meet the targets about equally often, so compare their times."
-    text += " Whichever place is lost, no other meets both targets more often."
+            return f"{text} To distinguish them, increase --draws."
+        return f"{text} They meet the targets about equally often, so compare their RTO and RPO."
+    text += " No other topology meets both targets more often in any kind of outage."
     if tied := [each for each in ranked if each.decided_by != BOTH_TARGETS]:
-        text += (
-            f" Among equals, it meets {tied[0].decided_by} most often if a {tied[0].scope} is lost."
-        )
+        text += f" It ties for {tied[0].scope} outages, but meets {tied[0].decided_by} more often."
     return text
 
 
@@ -378,13 +370,9 @@ def _beside_model(
     """Format a simulated recovery time beside the range of the drawn ones."""
     how = BY_STANDBY if region in standing(scenario) else BY_ITSELF
     drawn = data.filter(scenario=name, scope="region", how=how, place=region)["rto_ns"]
-    predicted = " to ".join(_quantiles(drawn, 0.005, 0.995)) if len(drawn) else "no recovery"
-    return [
-        name,
-        place_text(region),
-        "not back" if waited_ns < 0 else _minutes(waited_ns),
-        predicted,
-    ]
+    ends = dict.fromkeys(_quantiles(drawn, 0.005, 0.995)) if len(drawn) else ["no recovery"]
+    waited = "not recovered" if waited_ns < 0 else _minutes(waited_ns)
+    return [name, place_text(region), waited, " to ".join(ends)]
 
 
 def _quantiles(times_ns: pl.Series, *levels: float) -> list[str]:
@@ -405,4 +393,4 @@ def _span(least_ns: int, most_ns: int) -> str:
 
 def _share(interval: Interval, at_best: Interval | None = None) -> str:
     upper = max(interval.upper, (at_best or interval).upper)
-    return f"{100 * interval.lower:.1f}-{100 * upper:.1f} %"
+    return "-".join(dict.fromkeys(f"{100 * end:.1f}" for end in (interval.lower, upper))) + " %"

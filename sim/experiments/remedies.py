@@ -51,7 +51,7 @@ def measure_remedies(
     """
     loaded = scenario_of(scenario)
     if loaded.agents is None or loaded.sweep is not None:
-        raise ValueError("remedies are tried on a scenario with agents and without a sweep")
+        raise ValueError("expected a scenario with agents and no sweep")
     loaded = replace(loaded, record=replace(loaded.record, window=None, step_ns=None))
     variants = {
         name: from_values(to_plain(loaded), keys) for name, keys in (remedies or REMEDIES).items()
@@ -78,12 +78,12 @@ def plot_remedies(data: pl.DataFrame) -> Figure:
     lines = (
         ("offered", "new requests", FAINT),
         ("retried", "retries", COLOURS[1]),
-        ("served", "served in time", COLOURS[0]),
+        ("served", "served within deadline", COLOURS[0]),
     )
     for axis, part in zip(axes, parts, strict=False):
         for column, label, colour in lines:
             axis.plot(part["second"] + 0.5, part[column] / 1000, color=colour, label=label)
-        axis.set_title(literal(part["remedy"][0]))
+        axis.set_title(literal(part["remedy"][0].replace("no remedy", "no mitigation")))
     for axis in axes[::columns]:
         axis.set_ylabel("thousands per second")
     for axis in axes[-columns:]:

@@ -117,7 +117,7 @@ class Resilience(Answer):
         except ValueError as error:
             raise Unworkable(str(error)) from None
         if empty := [each.by for each in found if not each.groups]:
-            raise Unworkable(f"the file of validators gives no {empty[0]} by which to group them")
+            raise Unworkable(f"cannot group by {empty[0]}: the validator file specifies none")
         if (graph := Trials(scenario).graph) is not None:
             found = list(map(SplittingSearch(graph, quorum).examined, found))
         found += () if by else cut_groupings(scenario, census, quorum)
@@ -199,7 +199,7 @@ class Resilience(Answer):
                     else [g.name for g in grouping.halting]
                 )
         known = ", ".join(grouping.by for grouping in self.groupings)
-        raise ValueError(f"the validators were not grouped by `{by}`, but by {known}")
+        raise ValueError(f"no grouping by `{by}`; available: {known}")
 
     def values(self) -> dict[str, Any]:
         """Return the fewest groups whose outage halts the chain, for each grouping.
@@ -270,12 +270,12 @@ class Resilience(Answer):
                 f"; if the adaptive quorum rises, more than {self._share(self._safe)} is enough"
             )
         if self._trials.graph or any(isinstance(g.groups[0], CutOff) for g in self.groupings):
-            limit += "; less is enough if its loss splits the graph"
+            limit += "; less is enough if the outage partitions the graph"
         warnings = [*stake_warnings(self.scenario), *self._raised_by_stability()]
         warnings += latency_warnings(self.scenario) if self.measured else []
         return Card(
-            title=f"{title_of(self.scenario)}: the fewest losses that halt the chain",
-            answer="" if self.measured else f"This is arithmetic on the weights, {UNCONFIRMED}.",
+            title=f"{title_of(self.scenario)}: the fewest failures that halt the chain",
+            answer="" if self.measured else "Computed from voting weights, without simulation.",
             warnings=[("warning", text) for text in warnings],
             lines=[("halts", limit), *((each.by, self._answer(each)) for each in self.groupings)],
             table=self._table(),
@@ -355,13 +355,13 @@ class Resilience(Answer):
             size = len(cut.members)
             more = len(cut.members) - _NAMED
             text = f"a cut of {size:,}"
-            text += f" (the smallest has {cut.at_least:,} or more)" if cut.at_least < size else ""
+            text += f" (lower bound: {cut.at_least:,})" if cut.at_least < size else ""
             run = self._survival(grouping, [cut])
             text += ", confirmed by a run" if run.stops and run.is_confirmed else f", {UNCONFIRMED}"
-            text += f": {'; '.join(cut.members[:_NAMED])}" if size else ": the graph is split"
+            text += f": {'; '.join(cut.members[:_NAMED])}" if size else ": already partitioned"
             return text + (f"; and {more:,} more" if more > 0 else "")
         if self._is_split:
-            return f"0 of {count:,}: the graph is split"
+            return f"0 of {count:,}: the graph is already partitioned"
         if halting:
             share = self._share(sum(group.weight for group in halting))
             text = "" if grouping.at_least is None else "at most "
@@ -370,9 +370,9 @@ class Resilience(Answer):
                 text += f": {'; '.join(self._name(grouping, g) for g in halting[:_NAMED])}"
                 text += f"; and {len(halting) - _NAMED:,} more" if len(halting) > _NAMED else ""
         else:
-            text = f"not even all {count:,}"
+            text = f"the chain survives losing all {count:,}"
         if grouping.unknown_weight:
-            text += f" (not known for {self._share(grouping.unknown_weight)} of the weight)"
+            text += f" (unknown for {self._share(grouping.unknown_weight)} of the weight)"
         return "; ".join([text, *self._doubts(grouping)])
 
     def _doubts(self, grouping: Grouping) -> Iterator[str]:
@@ -381,17 +381,17 @@ class Resilience(Answer):
         if halting:
             found = self._survival(grouping, halting)
             if self._splits(halting):
-                yield "that loss splits the graph"
+                yield "their failure partitions the graph"
             if found.chain in (MAY_HALT, STALLS, RECOVERS):
                 yield f"the chain {found.verb}"
             elif found.has_risen:
                 yield "the chain halts once the quorum has risen"
             if found.chain == GOES_ON:
-                yield "but a run went on without them"
+                yield "but the chain survived their failure in simulation"
             elif not found.is_confirmed and self.measured:
                 yield UNCONFIRMED
         if grouping.at_least is not None:
-            yield f"this is an upper bound, and the fewest are {grouping.at_least:,} or more"
+            yield f"the true minimum is at least {grouping.at_least:,}"
         enough = 0
         for count in reversed(range(1, len(halting) or len(grouping.groups) + 1)):
             if self._survival(grouping, grouping.worst(count)).chain != MAY_HALT:
@@ -435,92 +435,91 @@ class Resilience(Answer):
         if not self.measured:
             return f"{self.scenario.name}: voting weight at genesis"
         runs = plural(self.scenario.replicates, "run")
-        return (
-            f"{self.scenario.name}: {runs} of {DURATION.format(self.scenario.duration_ns)} per loss"
-        )
+        duration = DURATION.format(self.scenario.duration_ns)
+        return f"{self.scenario.name}: {runs} of {duration} per outage"
 
     def _notes(self) -> Iterator[str]:
         if self.measured:
-            what = "submission of a transaction" if self._is_loaded else "proposal of a block"
+            what = "transaction submission" if self._is_loaded else "block proposal"
             yield (
                 f"{self._caption()}, without the scenario's own faults and attacks. p50 and p99 "
-                f"are times from the {what} to its commit."
+                f"are latencies from {what} to commit."
             )
             fewest = min((each.blocks for each in self.measured.values() if each.blocks), default=0)
             if 0 < fewest * self.scenario.replicates < _FEW_BLOCKS:
                 yield (
-                    f"The simulated values rest on as few as {plural(round(fewest), 'block')} per "
-                    "run, and depend on how often a lost validator is drawn as leader. Before you "
-                    "quote them, raise `duration` or `replicates`."
+                    f"With as few as {plural(round(fewest), 'block')} per run, the results depend "
+                    "on how often a failed validator was chosen as leader. Increase `duration` or "
+                    "`replicates` before quoting them."
                 )
         yield from self._at_two_thirds()
         yield from self._coverage_notes()
         if any(each.by == AREA and each.label is None for each in self.groupings):
-            yield f"area: the validators within {NEARBY_KM} km of one place."
+            yield f"area: the validators within {NEARBY_KM} km of one location."
         placement = self.scenario.validators.placement
         shown = {g.by for g in self.groupings}
         dealt = placement.unplaced if isinstance(placement, RosterPlacement) else ()
         if dealt and self.scenario.validators.unplaced and shown & {AREA, REGION, PROVIDER}:
             yield (
-                f"The file gives no place to {plural(len(dealt), 'validator')}, so the groups by "
-                "place rest on `validators.unplaced`, which deals out regions in turn."
+                f"The file has no location for {plural(len(dealt), 'validator')}, so the location "
+                "groups depend on the round-robin assignment in `validators.unplaced`."
             )
         if any(isinstance(each.groups[0], CutOff) for each in self.groupings):
             yield (
-                "A cut is the smallest for the quorum at genesis, unless a lower bound follows it. "
-                "In the table, its nodes and weight are those outside the heaviest part left."
+                "Each cut is a minimum cut for the genesis quorum, unless a lower bound is shown. "
+                "Its row counts the nodes and weight outside the heaviest remaining component."
             )
         if isinstance(self.scenario.validators.stake, DEALT_STAKES):
-            yield "Stakes are dealt at random; the shares are those of the first replicate."
+            yield "Stakes are assigned randomly; the shares shown are from the first replicate."
 
     def _coverage_notes(self) -> Iterator[str]:
         """Note the combinations of groups and the columns that were not examined."""
         if any(each.at_least is not None for each in self.groupings):
             yield (
-                f"at most: with more than {MOST_GROUPS} groups, not every combination of them is "
-                "examined on the graph."
+                "at most: an upper bound, because the graph search is not exhaustive for more than "
+                f"{MOST_GROUPS} groups."
             )
         reasons = [each for each in self.left_out.values() if each in bookkeeping.KINDS]
         if reasons:
             yield (
-                f"Left out as bookkeeping: {plural(len(reasons), 'column')} with "
-                f"{', '.join(dict.fromkeys(reasons))}. `--json` names every column that was left "
-                "out, and `--by` groups by any of them."
+                f"Not used for grouping: {plural(len(reasons), 'column')} containing "
+                f"{', '.join(dict.fromkeys(reasons))}. Use `--json` to list all skipped columns, "
+                "and `--by` to group by one."
             )
 
     def _of_outcomes(self, shown: Mapping[str, LossSurvival]) -> Iterator[str]:
         """Explain the column `chain`, and name the losses after which the service suffers."""
         outcomes = {each.chain for each in shown.values()}
         if self.followed:
-            yield "The column `chain` comes from further runs, which last until the quorum settles."
+            yield "The `chain` column comes from separate runs that last until the quorum settles."
         if self.measured and not all(each.is_confirmed for each in shown.values()):
-            yield f"*: by arithmetic, {UNCONFIRMED}."
+            yield f"*: computed from voting weights, {UNCONFIRMED}."
         if any(each.has_risen and each.chain == HALTS for each in shown.values()):
-            yield "A chain may commit for a while before it halts, until the adaptive quorum rises."
+            yield "halts: the chain may keep committing until the adaptive quorum rises."
         if MAY_HALT in outcomes and self.scenario.quorum.rule is not None:
-            yield "may halt: cannot tell whether `quorum.rule` will ever choose too high a level."
+            yield "may halt: `quorum.rule` might choose a level that the survivors cannot reach."
         elif MAY_HALT in outcomes:
             yield (
-                "may halt: the adaptive quorum can rise beyond the weight that is left, depending "
-                "on the time of the loss and on the leaders; see `quorum.adaptive`."
+                "may halt: the adaptive quorum can rise above the remaining weight, depending on "
+                "the outage's timing and the leader schedule; see `quorum.adaptive`."
             )
         if STALLS in outcomes:
-            yield "stalls: a quorum is left, but it commits no block."
+            yield "stalls: a quorum remains, but no block is committed."
         if RECOVERS in outcomes:
             yield (
-                "recovers: the chain stops until a standby site takes over. None does if the "
-                "place is cut off and not down."
+                "recovers: the chain stalls until a standby site takes over. There is no failover "
+                "if the location is partitioned rather than down."
             )
         troubles: dict[str, Callable[[LossSurvival], bool]] = {
-            "The load is not carried": lambda e: e.load == FALLS_BEHIND,
-            "It is unclear whether the load is carried": lambda e: e.load == UNSETTLED,
-            "The load is carried, but requests keep being late": lambda e: e.is_served_late,
-            "Requests still fail or are late now and then": lambda e: e.is_intermittent,
-            "Agents had no gateway yet when the run ended": lambda e: e.are_agents_waiting,
+            "The load is not sustained": lambda e: e.load == FALLS_BEHIND,
+            "It is unclear whether the load is sustained": lambda e: e.load == UNSETTLED,
+            "The load is sustained, but requests miss deadlines": lambda e: e.is_served_late,
+            "Requests intermittently fail or miss their deadline": lambda e: e.is_intermittent,
+            "Agents still had no gateway at the end of the run": lambda e: e.are_agents_waiting,
         }
         for text, applies in troubles.items():
             if names := [name for name, each in shown.items() if applies(each)]:
-                yield f"{text}, after each of these losses: {'; '.join(names)}."
+                yield f"{text} after an outage of any of these: {'; '.join(names)}."
 
     def _raised_by_stability(self) -> Iterator[str]:
         """Warn that the score of stability leaves the first quorum without any real loss."""
@@ -529,8 +528,8 @@ class Resilience(Answer):
             spare = self._spare_at(level)
             when = "the first epoch" if baseline == level else "a single missed vote"
             yield (
-                f"quorum.stability: the answer is for the quorum at genesis. After {when}, the "
-                f"quorum rises, and a loss of more than {self._share(spare)} halts the chain"
+                f"quorum.stability: these results use the genesis quorum. It rises after {when}, "
+                f"and losing more than {self._share(spare)} of the weight then halts the chain"
             )
 
     def _at_two_thirds(self) -> Iterator[str]:
@@ -543,8 +542,8 @@ class Resilience(Answer):
             leaves_no_quorum = sum(group.weight for group in each.halting) > self._spare
             if leaves_no_quorum and len(each.halting) < fewest <= len(each.groups):
                 yield (
-                    f"{each.by}: the quorum is 67 %. A chain whose quorum is just over two thirds "
-                    f"halts only after the loss of {fewest:,}."
+                    f"{each.by}: the quorum is 67 %. With a quorum of just over two thirds, it "
+                    f"would take {fewest:,} failures to halt the chain."
                 )
 
 

@@ -56,7 +56,7 @@ def check_targets(
     first, while the machine is still quiet.
     """
     subject = _scenario(sources[0]) if sources else topology
-    work.status("timing the code on this machine")
+    work.status("running benchmarks")
     figures = list(timed_figures(subject, limits.by_key))
     needs_losses = any(key in limits.by_key for key in _OF_LOSSES)
     peaks = _peaks(sources[0]) if sources else []
@@ -128,7 +128,7 @@ def _figures_of(
     `stated` is the scenario whose load those runs hold at its busiest times, if they do.
     """
     own = [each for run in judged for each in run_figures(run, stated)]
-    own = own or list(without_a_run("no run with agents was made"))
+    own = own or list(without_a_run("no agents were simulated"))
     worst = {row.figure.key: row.figure for row in best_first(own, limits) if row.figure.is_main}
     figures = [*own, *(each for run in others for each in run_figures(run))]
     return [replace(each, is_main=each is worst.get(each.key)) for each in figures]

@@ -34,7 +34,7 @@ def _result_of(run: Callable[..., Any], job: tuple[Any, ...]) -> _JobResult:
 
 
 def _fail(_: object, reason: str) -> NoReturn:
-    raise RunError(f"a run of the experiment failed: {reason}")
+    raise RunError(f"an experiment run failed: {reason}")
 
 
 class ExperimentWork(Work):
@@ -87,7 +87,7 @@ class ExperimentWork(Work):
             return f"{count():,} of {plural(len(journal.asked), 'run')}"
 
         if count():
-            self.say(f"{progress()} were stored earlier")
+            self.say(f"reusing stored results: {progress()}")
         else:
             self.advise(*scenarios)
         try:

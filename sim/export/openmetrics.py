@@ -78,16 +78,16 @@ def figures(
     points = scenario.points()
     if run.state != "complete" or run.replay_of is not None:
         raise RunError(
-            f"{run.path.name}: metrics can be exported only from a complete run, not from a part "
-            "or a replay"
+            f"{run.path.name}: metrics can be exported only from a complete run, not from a "
+            "partial run or a replay"
         )
     if (point, number) not in run.replicates():
         raise RunError(f"{run.path.name}: no replicate {number} of point {point}")
     one = points[point].scenario
     if not one.alert_rules():
         raise RunError(
-            f"{run.path.name}: its scenario switches alert rules off, so nothing is measured each "
-            "second: run it with `--set alerts.enabled=true`"
+            f"{run.path.name}: per-second metrics require alert rules, which this scenario "
+            "disables; rerun it with `--set alerts.enabled=true`"
         )
     shown: list[tuple[int, dict[str, dict[str, int]]]] = []
 
@@ -112,8 +112,8 @@ def figures(
     other = [name for name in kept if result.tables.get(name) != kept[name]]
     if other:
         raise RunError(
-            f"{run.path.name}: simulating it again gives other results "
-            f"({', '.join(sorted(other))}), so its metrics cannot be exported here: see creto-sim "
+            f"{run.path.name}: repeating the run gave different results "
+            f"({', '.join(sorted(other))}), so its metrics cannot be exported here; see creto-sim "
             "verify"
         )
     return _to_series(one, shown)

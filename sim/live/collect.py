@@ -83,15 +83,15 @@ class _Network:
         if report is not None and line["kind"] != "identity":
             return report
         if line["schema"] != SCHEMA:
-            raise LiveError(f"this version reads {SCHEMA}, not {line['schema']}")
+            raise LiveError(f"unsupported record format {line['schema']}; expected {SCHEMA}")
         if line["network"] != self.network:
-            raise LiveError("this validator ran another scenario, seed or --set")
+            raise LiveError("this validator ran a different scenario, seed or --set")
         self.start_ns = self.start_ns or line["start_ns"]
         if line["start_ns"] != self.start_ns:
-            raise LiveError("this validator belongs to another start of the network")
+            raise LiveError("this record is from a different launch of the network")
         me = int(line["validator"])
         if report is None and me in self.reports:
-            raise LiveError(f"another file has the record of validator {me} too")
+            raise LiveError(f"another file also contains the record of validator {me}")
         return self.reports.setdefault(me, ProcessReport(me))
 
     def _add(self, report: ProcessReport, kind: str, time_ns: int, line: dict[str, Any]) -> None:
@@ -125,7 +125,7 @@ def _read(scenario: Scenario, folder: Path) -> _Network:
     errors = []
     files = sorted(folder.rglob("*.jsonl"))
     if not files:
-        raise LiveError(f"{folder}: no *.jsonl there; copy each validator's {FILE} into it")
+        raise LiveError(f"{folder}: no *.jsonl files found; copy each validator's {FILE} into it")
     for file in files:
         try:
             found.read(file)
@@ -165,7 +165,7 @@ def _verdict(found: _Network) -> Verdict:
         consistency = ("violated", found.contradictions[0])
     lines = (
         VerdictLine("real validators commit the same blocks", *agreement),
-        VerdictLine("no real validator contradicts itself", *consistency),
+        VerdictLine("no real validator equivocates", *consistency),
     )
     return Verdict("violated" if found.contradictions else agreement[0], lines)
 

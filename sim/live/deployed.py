@@ -27,8 +27,8 @@ from sim.text import TextError, read_text
 from sim.world.cloud.settings import Clouds
 
 TEST_BED = (
-    "This validator is a test bed: all keys follow from the scenario's seed, and nothing is "
-    "encrypted. Whoever has the scenario and can reach its port can sign as any validator."
+    "Use this validator only as a testbed: all keys derive from the scenario's seed, and nothing "
+    "is encrypted. Anyone who has the scenario and can reach its port can sign as any validator."
 )
 _ABSENT: dict[str, Any] = {
     **dict.fromkeys(("agents", "compliance", "lockstep", "monitors", "start_from", "sweep")),
@@ -163,6 +163,6 @@ def number_of(name: str, peers: Sequence[Address]) -> int:
     if len(numbers) != 1:
         raise LiveError(
             f"--validator {name}: expected a number from 0 to {len(peers) - 1}, or a host that "
-            "exactly one line of --peers has"
+            "appears exactly once in --peers"
         )
     return numbers[0]

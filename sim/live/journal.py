@@ -43,7 +43,7 @@ _ENTRY = struct.Struct(">IIqB")
 _KINDS = (MessageReceived, BlocksReceived, PayloadReady, Restarted, Started, TimerFired)
 _DIFFERENT = {
     "validator": "another validator",
-    "network": "a network with other settings",
+    "network": "a network with different settings",
     "code": "another version of creto-sim's protocol code",
 }
 
@@ -60,7 +60,7 @@ class Journal:
             self._lock = os.open(folder / "lock", os.O_CREAT | os.O_RDWR, 0o600)
         except OSError as error:
             why = "this is a file" if folder.is_file() else error.strerror
-            raise LiveError(f"{folder}: {why}; name a writable folder with --data") from None
+            raise LiveError(f"{folder}: {why}; choose a writable folder with --data") from None
         self._folder = folder
         self._identity = dict(identity)
         self._log = -1
@@ -92,8 +92,8 @@ class Journal:
         for key, what in _DIFFERENT.items():
             if stored.get(key) != self._identity[key]:
                 raise LiveError(
-                    f"{self._folder} holds the state of {what}; name another folder with --data, "
-                    "or delete the folders of all validators to start a new network"
+                    f"{self._folder} contains the state of {what}; choose another folder with "
+                    "--data, or delete the folders of all validators to start a new network"
                 )
         return int(stored["start_ns"])
 

@@ -79,12 +79,12 @@ def _read_responses(hosts: list[_RemoteHost], more_s: float = 0) -> list[Any]:
     while silent := [host for host in hosts if host not in received]:
         ready = wait([host.answers for host in silent], PATIENCE_S + more_s)
         if not ready:
-            raise LiveError(f"{silent[0].name} does not answer, or cannot reach the others")
+            raise LiveError(f"{silent[0].name} is not responding, or cannot reach the other hosts")
         host = next(each for each in silent if each.answers in ready)
         try:
             received[host] = host.answers.recv()
         except (EOFError, OSError):
-            raise LiveError(f"{host.name} ended unexpectedly") from None
+            raise LiveError(f"{host.name} exited unexpectedly") from None
         if isinstance(received[host], Exception):
             raise received[host]
     return [received[host] for host in hosts]
@@ -98,7 +98,7 @@ def run_live(
     Raises LiveError, or the AuthorError of a user's protocol.
     """
     if not hasattr(os, "fork"):
-        raise LiveError("real processes need Linux or macOS")
+        raise LiveError("real processes require Linux or macOS")
     with ExitStack() as ends:
         hosts = []
         for machine in plan.machines:

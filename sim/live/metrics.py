@@ -40,12 +40,12 @@ SERVED = {
     "view_timeouts": "views that this validator has left after a timeout",
     "forks": "forks that this validator has observed",
     "reconciliations": "reconciliations after a finality fork",
-    "offences_proved": "offences of which this validator has found or received proof",
-    "offences_punished": "offences punished in the blocks that this validator has committed",
+    "offences_proved": "offences for which this validator has found or received evidence",
+    "offences_punished": "offences penalised in the blocks that this validator has committed",
     "stake_slashed": "all stake units burned in those blocks",
     "operations_refused": "validator operations in those blocks that had no effect",
-    "invalid_messages": "messages refused for a signature that does not verify",
-    "peers_shut_out": "times that this validator shut a peer out",
+    "invalid_messages": "messages rejected for an invalid signature",
+    "peers_shut_out": "times that this validator blocked a peer",
     "operations_evicted": "stake operations that a full pool evicted, by their signer",
     "proposals_refused": "proposals refused for breaking a rule",
     "old_epoch_timeouts": "timeouts received for an epoch that has ended",
@@ -66,7 +66,7 @@ SERVED = {
     "weight_down": "weight of those members",
     "validators_behind": "members that are more than one epoch of blocks behind the others",
     "silent_region_pairs": "other regions from which this validator has had no heartbeat for 3 s",
-    "cpu_utilisation": "share of the last second in which this validator's thread computed",
+    "cpu_utilisation": "share of the last second in which this validator's thread was busy",
 }
 """The metrics that a validator serves, with their meaning there. Only simulations have the rest."""
 _NOT_THE_LEADERS = ("wrong_epoch", "invalid_signature")

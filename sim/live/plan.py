@@ -97,7 +97,7 @@ def obstacles(scenario: Scenario) -> Iterator[str]:
     if scenario.signatures and scenario.signatures.kind not in ("ml-dsa-87", "ed25519"):
         yield "signatures: real processes sign with ml-dsa-87 or ed25519"
     if scenario.consensus.dissemination.kind != "star":
-        yield "consensus.dissemination: real processes send to each other directly (star)"
+        yield "consensus.dissemination: real processes support only `star` (direct sends)"
     for index, fault in enumerate(with_own_classes(scenario.faults)):
         if not _can_be_carried_out(fault):
             yield f"faults.{index}: {fault.kind} can only be simulated"
@@ -105,9 +105,9 @@ def obstacles(scenario: Scenario) -> Iterator[str]:
         if rule.kind not in ("drop", "delay"):
             yield f"network.rules.{index}: {rule.kind} can only be simulated"
     if scenario.validators.count > MAX_PROCESSES:
-        yield f"validators.count: a live run has at most {MAX_PROCESSES} validators"
+        yield f"validators.count: a live run supports at most {MAX_PROCESSES} validators"
     if scenario.duration_ns > MAX_LIMIT_NS:
-        yield "duration: a live run lasts at most 10 min; try --set duration=20s"
+        yield "duration: a live run is limited to 10 min; try --set duration=20s"
 
 
 def _can_be_carried_out(fault: Fault) -> bool:

@@ -341,7 +341,7 @@ class ValidatorService(NodeEnvironment):
         elif type(seen) is ViewChanged and seen.reason == "timeout":
             self.records.write("timeout", now_ns, epoch=seen.epoch, view=seen.view)
         elif type(seen) is SnapshotInstalled:
-            log.info("installed a peer's snapshot of height %d", seen.height)
+            log.info("installed a peer's snapshot at height %d", seen.height)
         elif type(seen) is Forked and seen.kind not in ("view_change", "partition"):
             log.warning("observed a fork (%s) after block %s", seen.kind, seen.parent.hex())
 
@@ -404,13 +404,13 @@ class ValidatorService(NodeEnvironment):
         silent = ", ".join(map(str, self._awaited_peers()))
         peers = f"; no heartbeat from validator {silent}" if silent else ""
         if self._refusals().keys() & {"wrong_greeting", "other_start"} and silent:
-            peers += "; a peer has another scenario, list of peers, or start of the network"
+            peers += "; a peer has a different scenario, peer list or network start time"
         if not self.has_started:
             return False, f"waiting for validator 0 to start the network{peers}"
         if self.state.core.halted:
             return False, f"halted at height {height}, because it has seen conflicting commits"
         if self._committed_s is None or self._is_behind(height):
-            return False, f"at height {height}, and not yet in step with the network{peers}"
+            return False, f"at height {height}, not yet in sync with the network{peers}"
         return True, f"at height {height}{peers}"
 
     # -- life -----------------------------------------------------------------------------------
@@ -497,7 +497,7 @@ def _explain_bind_error(host: str, port: int, key: str) -> Iterator[None]:
         yield
     except OSError as error:
         if error.errno == errno.EADDRINUSE:
-            why = f"it is in use; free it, or give all validators another clouds.ports.{key}"
+            why = f"already in use; free it, or change clouds.ports.{key} for all validators"
         else:
             why = error.strerror or str(error)
         raise LiveError(f"cannot listen on port {port} of {host}: {why}") from None
@@ -522,7 +522,7 @@ def serve(
     except ValueError:
         raise LiveError(f"--listen {listen}: expected an IP address, such as 0.0.0.0") from None
     if keys := only_simulated(scenario):
-        remedy = "`creto-sim export` writes a copy without that as helm/chart/files/scenario.yaml"
+        remedy = "`creto-sim export` writes a deployable copy to helm/chart/files/scenario.yaml"
         if keys == ["faults"]:
             remedy = "add --set 'faults=[]', and kill the processes yourself"
         raise LiveError(f"{', '.join(keys)}: can only be simulated; {remedy}")

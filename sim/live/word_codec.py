@@ -102,7 +102,7 @@ def codec_of(phases: tuple[Phase, ...]) -> Codec:
         if get_origin(holds) is UnionType:
             return _either(kinds, shape_of)
         if get_origin(holds) is not tuple:
-            raise TypeError(f"a Word whose value has the type {holds} cannot be sent")
+            raise TypeError(f"cannot send a Word with a value of type {holds}")
         return many(shape_of(kinds[0])) if kinds[-1] is Ellipsis else _tuple(*map(shape_of, kinds))
 
     proof = many(_either((Certificate, *phases), shape_of))

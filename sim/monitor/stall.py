@@ -73,7 +73,7 @@ def _group(facts: Iterable[tuple[int, str]], singular: str, plural: str, cite: C
         f"{_list_ids(ids, cite)} {plural if ids[1:] else singular} {text}" for text, ids in largest
     ]
     rest = len(found) - _MOST_GROUPS
-    return [*found[:_MOST_GROUPS], f"{rest} smaller groups differ"] if rest > 1 else found
+    return [*found[:_MOST_GROUPS], f"{rest} smaller groups are omitted"] if rest > 1 else found
 
 
 def _place(view: int, height: int) -> str:

@@ -187,10 +187,10 @@ def judge(
                 lines[index] = VerdictLine(line.expectation, NOT_TESTED, f"{line.found}, but {why}")
         lines += [VerdictLine(name, NOT_TESTED, why) for name, why in coverage.absent.items()]
         for name, why in coverage.without_effect.items():
-            lines.append(VerdictLine(name, NOT_TESTED, f"it had no effect, since {why}"))
+            lines.append(VerdictLine(name, NOT_TESTED, f"it had no effect because {why}"))
     if (since_ns := metrics.get("machine_overloaded_since_ns")) is not None:
         began = DURATION.approximate(since_ns, 3) if since_ns else "the start"
-        why = f"a machine is overloaded from {began} on"
+        why = f"a machine was overloaded from {began} onwards"
         for index, (check, (text, outcome, found)) in enumerate(zip(checks, lines, strict=False)):
             if outcome == "met" and _needs_speed(check):
                 lines[index] = VerdictLine(text, NOT_TESTED, f"{found}, but {why}")
@@ -242,7 +242,7 @@ def _explain(line: VerdictLine, explanation: Explanation, *, is_live: bool) -> V
     """Add an explanation to a line about safety or liveness."""
     text, outcome, found = line
     if outcome == "violated" and explanation.excuse:
-        found = f"outside the protocol's fault model, since {explanation.excuse}; {found}"
+        found = f"outside the protocol's fault model because {explanation.excuse}; {found}"
         return VerdictLine(text, NOT_TESTED, found)
     if is_live and outcome != "met" and explanation.stall:
         found += f". At the end, {explanation.stall}"
@@ -259,7 +259,7 @@ def _why_untested(
     if outcome == "violated" or _is_settled(check, outcome, metrics, coverage.shortened):
         return ""
     if coverage.absent:
-        return f"without {_first_of(coverage.absent)}"
+        return f"the run did not exercise {_first_of(coverage.absent)}"
     if coverage.without_effect:
         return f"{_first_of(coverage.without_effect)} had no effect"
     if not isinstance(check, LivenessCheck):
@@ -276,7 +276,7 @@ def _why_untested(
     for what, since_ns in waits.items():
         if since_ns is not None and coverage.end_ns - since_ns < needed_ns:
             left = DURATION.approximate(max(0, coverage.end_ns - since_ns), 3)
-            return f"only {left} were left after {what}"
+            return f"the run ended only {left} after {what}"
     return ""
 
 
@@ -321,7 +321,7 @@ def _judge_safety(check: Safety, violations: Sequence[Violation], complete: bool
         if broken:
             return VerdictLine(text, "violated", found)
         # Violations of other invariants have their own lines, which this one must not contradict.
-        found = "no consensus safety invariant broke" if violations else "no invariant broke"
+        found = f"no {'consensus safety ' if violations else ''}invariant was violated"
         if complete:
             return VerdictLine(text, "met", found)
         return VerdictLine(text, "inconclusive", f"{found} so far")
@@ -372,8 +372,8 @@ def _judge_liveness(
     if halt:
         return VerdictLine(text, "violated", halt)
     if complete:
-        return VerdictLine(text, "met", "no gap was longer")
-    return VerdictLine(text, "inconclusive", "no gap was longer so far")
+        return VerdictLine(text, "met", "no commit gap exceeded the limit")
+    return VerdictLine(text, "inconclusive", "no commit gap exceeded the limit so far")
 
 
 def _stall_text(since_ns: int) -> str:
@@ -432,10 +432,12 @@ def _judge_metric(
     high = at_most is not None and value > at_most
     if complete and isinstance(value, Approximate) and is_too_close(check, value):
         least, most = (_text(check, end, digits=6) for end in (value.least, value.most))
-        found = f"between {least} and {most}, and the recorded data cannot tell more exactly"
+        found = f"between {least} and {most}; the recorded data is too coarse to decide"
         return VerdictLine(text, NOT_TESTED, found)
     if isinstance(value, Between):
-        found = f"between {figure} and {_text(check, value.most, digits=6)}"
+        is_wide = _text(check, value, digits=3) != _text(check, value.most, digits=3)
+        is_wide |= any(value <= (bound or -1) <= value.most for bound in (at_least, at_most))
+        found = f"between {figure} and {_text(check, value.most, digits=6)}" if is_wide else figure
         if complete and at_least is not None and value.most < at_least:
             return VerdictLine(text, "missed", found)
     halt = _halt_text(metrics)
@@ -527,7 +529,7 @@ def combine(verdicts: Sequence[Verdict], wanted: int = 0) -> Verdict:
         [verdict.outcome for verdict in verdicts] + (["inconclusive"] if is_short else [])
     )
     found = f"only {len(verdicts):,} of {wanted:,} replicates ran; " if is_short else ""
-    lines = [VerdictLine("every replicate meets it", outcome, found + bound_line(verdicts))]
+    lines = [VerdictLine("all replicates pass", outcome, found + bound_line(verdicts))]
     alike: dict[tuple[str, str], list[tuple[int, str]]] = {}
     for number, verdict in enumerate(verdicts):
         for line in verdict.lines:
@@ -557,11 +559,11 @@ def bound_line(verdicts: Sequence[Verdict]) -> str:
         return f"none of {len(verdicts)} runs was conclusive"
     failures = sum(verdict.outcome != "met" for verdict in conclusive)
     rest = f"; {tally(left)}" if left else ""
-    counts = f"{len(conclusive) - failures} of {len(conclusive)} runs met it"
+    counts = f"{len(conclusive) - failures} of {len(conclusive)} runs passed"
     if failures == len(conclusive):  # The bound would be 100 %, which says nothing.
         return counts + rest
     bound = upper_bound_ppm(failures, len(conclusive))
     return (
-        f"{counts}: a run fails with a chance of at most "
+        f"{counts}: the failure probability is at most "
         f"{bound // 10_000}.{bound % 10_000 // 100:02d} % (95 % confidence, exact binomial){rest}"
     )

@@ -165,7 +165,7 @@ class MonthlyCosts(Displayed):
         """The monthly total and the cost per million transactions, as text."""
         least = "" if self.is_complete else "at least "
         if all(line.usd is None for line in self.lines):
-            return "unknown, because no line has a price"
+            return "unknown, because no item has a price"
         text = f"{least}{dollars(self.total_usd)} per month"
         if (each := self.per_million_transactions_usd) is not None:
             rate = number_text(self.usage.transactions_per_s, 3)
@@ -178,7 +178,7 @@ class MonthlyCosts(Displayed):
         if not (self.is_complete and self.total_usd):
             return self.headline
         text = f"{cost_range(self.total_usd, self.assumed_usd)} per month"
-        text += f", if assumed prices are within {_PRICE_ERROR:.0%}" if self.assumed_usd else ""
+        text += f", allowing {_PRICE_ERROR:.0%} error in assumed prices" if self.assumed_usd else ""
         largest = sorted(self.by_item().items(), key=lambda item: -item[1])[:3]
         drivers = ", ".join(f"{item} ({usd / self.total_usd:.0%})" for item, usd in largest)
         return f"{text}; mainly {drivers}".replace("%", " %")
@@ -196,20 +196,20 @@ class MonthlyCosts(Displayed):
             notes.append(sizing.EDGES_ASSUMED)
         if peak := next(demand.peak_texts(self.scenario), ""):
             notes.append(
-                "The load changes with time, and the bill is for its mean. The machines must carry "
+                "The load varies over time and is priced at its mean. The machines must sustain "
                 f"the peak of {peak}."
             )
         if spikes := "; ".join(spike_texts(self.scenario)).replace(" %", "%"):
-            notes.append(f"The month of this bill has {spikes}.")
+            notes.append(f"The month includes {spikes}.")
         if self.disk.growth_bytes_per_day:
-            kept = f"The bill is for keeping only {self.disk.retention} of the chain."
+            kept = f"The estimate assumes retention of only {self.disk.retention}."
             notes.append(f"{kept} {self.disk.price_of_a_day}".strip())
         if dates:
             span = " to ".join(dict.fromkeys((dates[0], dates[-1])))
-            notes.append(f"The sources of the prices are dated {span}.")
+            notes.append(f"Price sources are dated {span}.")
         if self.assumed_usd > _NOTABLE_SHARE * self.total_usd:
             share = self.assumed_usd / self.total_usd
-            notes.append(f"Assumed prices, which have no source, make up {share:.0%} of the total.")
+            notes.append(f"Assumed (unsourced) prices make up {share:.0%} of the total.")
         return [note.replace("%", " %") for note in notes] + [f"Not included: {_LEFT_OUT}."]
 
     @property
@@ -252,7 +252,7 @@ class MonthlyCosts(Displayed):
     def card(self) -> Card:
         """Return a card with the total, the machines, the disk and the cost per item."""
         return Card(
-            title=f"Monthly bill of {title_of(self.scenario)}",
+            title=f"Monthly cost of {title_of(self.scenario)}",
             warnings=[("warning", text) for text in self.warnings],
             lines=[
                 ("total", self.headline),
@@ -301,20 +301,20 @@ def price_usage(scenario: Scenario, usage: Usage, prices: PriceSource = None) ->
         *(f"{text}." for text in sizing.shortfalls(scenario)),
         *too_few_cores(scenario, groups, usage.busy_cores),
         *_beyond_limits(scenario, usage),
-        *(f"A standby falls behind: {stream}." for stream in slow_streams(scenario)[:1]),
+        *(f"A standby cannot keep up: {stream}." for stream in slow_streams(scenario)[:1]),
         *disk.warnings(),
     ]
     if usage.is_too_quiet:
         warnings.append(
-            "The run had next to none of the mean load in some region, so its traffic cannot be "
-            "scaled to a month, and the bill may be far too low. Run a busier time of the profile."
+            "A region had almost no load in this run, so its traffic cannot be scaled to a month "
+            "and the estimate may be far too low. Simulate a busier part of the load profile."
         )
     if usage.estimated:
         warnings.append(
-            "An earlier release stored this run without the bytes that gateways send each other. "
-            f"Those of {' and '.join(TRAFFIC[lane].split(' and')[0] for lane in usage.estimated)} "
-            "are estimated from what was committed and delivered; directory and service traffic "
-            "is left out. Run the scenario again for recorded figures."
+            "This run is from an earlier release that did not record inter-gateway traffic, so "
+            f"{' and '.join(TRAFFIC[lane].split(' and')[0] for lane in usage.estimated)} are "
+            "estimated from commits and deliveries, and directory and service traffic is excluded. "
+            "Rerun the scenario for measured values."
         )
     found = scenario, usage, tuple(groups), tuple(lines), disk, tuple(warnings)
     return MonthlyCosts(*found, table.account)
@@ -327,12 +327,12 @@ def _missing(lines: Sequence[BillLine], groups: Sequence[MachineGroup]) -> Itera
         regions = list(place_texts(line.region for line in lacking).values())
         more = f" and {plural(len(regions) - 3, 'other region')}" if len(regions) > 3 else ""
         yield (
-            f"The total lacks {plural(len(lacking), 'line')} without a price: {what} in "
-            f"{', '.join(regions[:3])}{more}. Add the prices in a table of your own."
+            f"The total excludes {plural(len(lacking), 'unpriced item')}: {what} in "
+            f"{', '.join(regions[:3])}{more}. Supply the missing prices with --prices."
         )
     if any(group.machine is None for group in groups):
         yield (
-            "No machine type is known for some regions. Name one with `validators.machine` and "
+            "Some regions have no known instance type. Specify one with `validators.machine` and "
             "`validators.machine_types`."
         )
 
@@ -340,19 +340,17 @@ def _missing(lines: Sequence[BillLine], groups: Sequence[MachineGroup]) -> Itera
 def _unused_prices(prices: Prices, scenario: Scenario, lines: Sequence[BillLine]) -> Iterator[str]:
     """Report the rows of a user's table with unknown names, and a table that changes nothing."""
     if unknown := unknown_names(prices, scenario):
-        yield (
-            "Rows of your price table are ignored, because these places or machine types are not "
-            f"known: {', '.join(unknown)}."
-        )
+        names = ", ".join(unknown)
+        yield f"Ignored rows of your price table with unknown locations or instance types: {names}."
     own = {tiers[0] for table in prices.tables[:-1] for tiers in table.values()}
     if len(prices.tables) > 1 and not any(line.tiers[0] in own for line in lines if line.tiers):
-        yield "The bill uses no row of your price table. Check its places and machine types."
+        yield "No row of your price table was used. Check its locations and instance types."
 
 
 def _beyond_limits(scenario: Scenario, usage: Usage) -> list[str]:
     """Report the busiest region that exceeds each of its provider's limits."""
     uses = sizing.provider_uses(scenario, usage.connections, usage.peak_rates())
-    found = [f"This deployment cannot be bought: {each}." for each in sizing.exceeded_limits(uses)]
+    found = [f"A provider limit is exceeded: {each}." for each in sizing.exceeded_limits(uses)]
     if scenario.clouds is None or scenario.clouds.tunnels is None:
         found += beyond_quota(tunnel_units(usage.tunnel_rates()))
     return found
@@ -388,8 +386,8 @@ def _small_samples(scenario: Scenario, results: Sequence[ReplicateResult]) -> It
         if count < _FEW_REQUESTS:
             error = min(1.0, 2 / math.sqrt(max(1, count)))
             yield (
-                f"The bill rests on only {plural(count, kind)}, so chance alone can move their "
-                f"rate and its costs by about {100 * error:.0f} %. Raise `duration`."
+                f"The estimate is based on only {plural(count, kind)}, so the rate and its costs "
+                f"have a sampling error of about {100 * error:.0f} %. Increase `duration`."
             )
 
 
@@ -401,13 +399,13 @@ def _unserved_load(judgements: list[LoadJudgement]) -> list[str]:
         return [f"This deployment is overloaded: {overload}."]
     load = worst_of(judgements or [LoadJudgement()])
     if load.state == "overloaded":
-        trouble = f"does not carry its load. {capitalise(str(load))}"
+        trouble = f"cannot sustain its load. {capitalise(str(load))}"
     elif load.resource is not None and load.resource.follows_load:
         # A closed loop slows down instead of falling behind, and a short run shows no trend.
         trouble = f"is saturated at the {load.resource.description}"
     else:
         return []
-    return [f"This deployment {trouble}. The bill lacks the traffic that it could not carry."]
+    return [f"This deployment {trouble}. The estimate excludes the unserved traffic."]
 
 
 def bill(
@@ -430,10 +428,10 @@ def bill(
     limits = [RunLimits.of(run, scenario, results[n]) for n in numbers if n in results]
     doubts = _unserved_load([judge_if_readable(each) for each in limits])
     if len(scenario.faults) > len(spikes_of(scenario)):
-        doubts.append("The run has faults. The month is billed as if they recurred all the time.")
+        doubts.append("The run has faults, which are priced as if they recurred all month.")
     if verdicts:
         doubts.append(
-            f"The run's verdict is `{verdicts[0]}`, so this deployment may not carry the load."
+            f"The run's verdict is `{verdicts[0]}`, so this deployment may not sustain the load."
         )
     noise = _small_samples(scenario, [results[n] for n in numbers if n in results])
     return replace(found, warnings=(*doubts, *found.warnings, *noise))

@@ -22,7 +22,7 @@ def machine_frame(region: str | None = None, prices: PriceSource = None) -> pl.D
     rows = []
     if region is not None and region not in known_regions():
         meant = hint(region, known_regions(), "expected a name such as aws:us-east-1")
-        raise LookupError(f"{region}: the region is not known; {meant}")
+        raise LookupError(f"{region}: unknown region; {meant}")
     for machine in machine_types().values():
         row: dict[str, object] = {
             "name": machine.name,
@@ -39,7 +39,7 @@ def machine_frame(region: str | None = None, prices: PriceSource = None) -> pl.D
         elif machine.provider == provider and (price := table.machine_hour(machine.name, region)):
             rows.append(row | {"usd_per_hour": price.usd, "price_is_assumed": price.is_assumed})
     if not rows:
-        raise LookupError(f"{region}: only regions of AWS and Azure have built-in machine types")
+        raise LookupError(f"{region}: only AWS and Azure regions have built-in instance types")
     return pl.DataFrame(rows)
 
 
@@ -55,5 +55,5 @@ def machine_table(frame: pl.DataFrame) -> TextTable:
         heads.append("per month")
         for row, (usd, is_assumed) in zip(rows, frame[:, -2:].iter_rows(), strict=True):
             row.append(dollars(round(usd * HOURS_PER_MONTH, 2)) + (" *" if is_assumed else ""))
-        notes += ["* The price is an assumption."] * frame["price_is_assumed"].any()
+        notes += ["* Assumed price."] * frame["price_is_assumed"].any()
     return TextTable(heads, rows, notes=notes)

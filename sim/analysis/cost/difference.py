@@ -47,9 +47,7 @@ class CostDifference(Displayed):
     def changes(self) -> str:
         """The settings and files in which the two scenarios differ, one on each line."""
         a, b = (input_files(each.scenario) for each in (self.a, self.b))
-        edited = [
-            f"{name} has other content in B" for name in a if name in b and a[name][1] != b[name][1]
-        ]
+        edited = [f"{name} differs in B" for name in a if name in b and a[name][1] != b[name][1]]
         return "\n".join(
             filter(None, [changed_settings(self.a.scenario, self.b.scenario), *edited])
         )
@@ -83,7 +81,7 @@ class CostDifference(Displayed):
         shared = [note for note in self.a.notes if note in self.b.notes]
         own = [f"{side}: {x}" for side, each in sides for x in each.notes if x not in shared]
         return Card(
-            title="Difference between two monthly bills",
+            title="Monthly cost comparison",
             warnings=[(f"warning {side}", text) for side, each in sides for text in each.warnings],
             lines=[("changes", self.changes or "none: the settings are the same"), *totals],
             table=self.table(),

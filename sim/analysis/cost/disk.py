@@ -85,12 +85,12 @@ class DiskUse:
     def sentences(self) -> list[str]:
         """Return the growth, the retention and its price in words."""
         if self.full_unpruned_after_s is None:
-            return [f"Each validator has {size_text(self.size_bytes)}. No block was committed."]
+            return [f"Each disk has {size_text(self.size_bytes)}. No block was committed."]
         return [
             f"The chain grows by {size_text(self.growth_bytes_per_day)} per day. Without pruning, "
-            f"a validator's {size_text(self.size_bytes)} are full after "
+            f"a validator's {size_text(self.size_bytes)} disk fills in "
             f"{span_text(self.full_unpruned_after_s)}.",
-            f"The state and {self.retention} take {size_text(self.kept_bytes)}.",
+            f"Retaining {self.retention} takes {size_text(self.kept_bytes)}, including the state.",
             *self.split,
         ]
 
@@ -102,11 +102,11 @@ class DiskUse:
         backups = self.backups
         whole = _dollars(usd + backups.usd_per_day)
         items = "volumes and backups" if backups.usd_per_day else "volumes"
-        text = f"Each further day of history adds {whole} per month in {items}."
+        text = f"Each extra day of retention adds {whole} per month in {items}."
         if backups.usd_until_interval >= 0.01:
             text += (
-                f" Backups first grow faster, by {_dollars(backups.usd_until_interval)} in all, "
-                f"until the history covers the {span_text(backups.interval_s)} between two of them."
+                f" Backups also rise by {_dollars(backups.usd_until_interval)} in total until the "
+                f"retention reaches the backup interval of {span_text(backups.interval_s)}."
             )
         return text
 
@@ -114,8 +114,8 @@ class DiskUse:
         """Yield a sentence if the disk is too small for the retention."""
         if self.full_after_s is not None:
             yield (
-                f"The disks are full after {span_text(self.full_after_s)}. Raise "
-                "`validators.disk.size`, or shorten `validators.disk.retention`."
+                f"The disks fill up in {span_text(self.full_after_s)}. Increase "
+                "`validators.disk.size` or shorten `validators.disk.retention`."
             )
 
 
@@ -154,7 +154,7 @@ def disk_use(
     is_priced = all(usd is not None for usd, _, _ in each)
     per_day = per_gib * sizing.VOLUME_MARGIN * retained * DAY_S / GIB if is_priced else None
     split = [
-        f"At {name}, that takes {own.number} volumes of {size_text(own.gib * GIB)} ({own.kind})."
+        f"On {name}, this needs {own.number} volumes of {size_text(own.gib * GIB)} ({own.kind})."
         for name, own in bought.items()
         if own.number > 1
     ]

@@ -271,23 +271,24 @@ def _own_prices(source: TableFile) -> tuple[list[Price], tuple[str, ...]]:
         for role, problem in _problems(price):
             table.complain(row, table.find(role) or usd_column, problem)
         if key in found and abs(found[key][1].usd - usd) > 1e-9 * abs(usd):
-            problem = f"an earlier row gives the same thing the price {found[key][1].usd:g}"
+            problem = f"conflicts with an earlier row's price of {found[key][1].usd:g}"
             advice = advice or _filter_advice(table, found[key][0], row)
             table.complain(row, usd_column, problem + advice)
         found[key] = row, price
     for key, (row, _) in found.items():
         if key.above_gib > 0 and replace(key, above_gib=0.0) not in found and above_column:
-            table.complain(row, above_column, "a further row must give the price from 0 GiB on")
+            table.complain(row, above_column, "the tier that starts at 0 GiB is missing; add it")
     for each in () if table.stated_unit(usd_column) else table.others():
         is_factor = re.fullmatch("(?i)qty|quantity|hours|days|months", each)
         if is_factor and set(table.texts(each)) - {None, "1"}:
-            advice = "say what a price is for, as in `units: {usd: USD per PERIOD}`"
+            advice = "specify the billing period, as in `units: {usd: USD per PERIOD}`"
             table.complain_of_file(f"the prices may be for the amounts in `{each}`; {advice}")
     table.check()
     prices = [price for _, price in found.values()]
-    by_item = {item: [each.usd for each in prices if each.item == item] for item in UNITS}
     spans = [
-        f"{it}: ${min(of):,g} to ${max(of):,g} per {UNITS[it]}" for it, of in by_item.items() if of
+        f"{it}: {' to '.join(dict.fromkeys(f'${end(of):,g}' for end in (min, max)))} per {unit}"
+        for it, unit in UNITS.items()
+        if (of := [each.usd for each in prices if each.item == it])
     ]
     table.describe(usd_column, ", ".join(spans))
     if prices:
@@ -322,7 +323,7 @@ def _usd(
     is_clear &= len(kinds) == len(set(kinds)) and set(kinds) <= usual.keys()
     is_clear &= item != "signature" or not terms or bool({"signature", "request"} & set(kinds))
     if stated.currency not in ("", "$", "USD"):
-        advice = f"give its value in dollars, as in `units: {{{stated.currency}: RATE USD}}`"
+        advice = f"add an exchange rate, as in `units: {{{stated.currency}: RATE USD}}`"
         table.complain(row, column, f"the price is in {stated.currency}; {advice}")
     elif (word := stated.unclear or table.heading(column, _AS_BILLED).unclear) in _BITS_OR_BYTES:
         advice = f"`units: {{{word}: {word[0]}iB}}` or `units: {{{word}: 0.125 {word[0]}B}}`"
@@ -330,8 +331,8 @@ def _usd(
     elif not is_clear and item in UNITS:
         advice = f"add `units: {{usd: CURRENCY per UNIT}}`, such as USD per {UNITS[item]}"
         if stated.nouns:
-            advice = f"say what the word means, as in `units: {{{stated.nouns[0]}: RATE USD}}`"
-        table.complain(row, column, f"this may not be dollars for one {item}; {advice}")
+            advice = f"define the unit, as in `units: {{{stated.nouns[0]}: RATE USD}}`"
+        table.complain(row, column, f"ambiguous unit for the price of `{item}`; {advice}")
     else:
         sizes = size_of(tuple((kind, usual.get(kind, Fraction(1))) for kind in kinds))
         return float(Fraction(amount) * sizes / size_of(terms))
@@ -374,12 +375,12 @@ def _problems(price: Price) -> Iterable[tuple[str, str]]:
     """Yield the column and the cause of each mistake in a row."""
     if price.item not in UNITS:
         meant = hint(price.item, UNITS, f"expected one of {', '.join(UNITS)}")
-        yield "item", f"`{price.item}` is not an item; {meant}"
+        yield "item", f"unknown item `{price.item}`; {meant}"
     elif (price.item == "machine") != bool(price.type):
-        yield "type", "a machine needs a `type`, and other items have none"
+        yield "type", "`type` is required for machines and not allowed for other items"
     elif price.destination and price.item != "region":
-        yield "to", "only the item `region` has a destination"
+        yield "to", "only `region` rows can have a destination"
     if price.usd < 0:
         yield "usd", "a price cannot be negative"
     if price.above_gib < 0 or (price.above_gib and price.item != "internet"):
-        yield "above_gib", "only the item `internet` has tiers, and they start at 0 or more"
+        yield "above_gib", "only `internet` rows can have tiers, which must not be negative"

@@ -87,7 +87,7 @@ def usage_of(run: Run, point: int = 0, replicate: int | None = None) -> Usage:
     if run.is_collected:
         raise RunError(
             f"{run.path}: this run was collected from real validators, which do not record their "
-            "traffic between regions; simulate its scenario.yaml, and bill that run"
+            "inter-region traffic; simulate its scenario.yaml and price that run"
         )
     numbers = complete_replicates(run, point) if replicate is None else [replicate]
     each = [_of_replicate(RunData.of(run, point, number)) for number in numbers]
@@ -109,7 +109,7 @@ def complete_replicates(run: Run, point: int) -> list[int]:
     """Return the numbers of a point's replicates that have a result. Raises RunError for none."""
     numbers = list(results_of(run).of_point(point))
     if not numbers:
-        raise RunError(f"{run.path.name}: there is no result to bill; the run {run.standing}")
+        raise RunError(f"{run.path.name}: no result to price; the run {run.standing}")
     return numbers
 
 

@@ -62,7 +62,7 @@ def _missing_letters(table: TextTable) -> list[str]:
         return []
     return [
         "% LaTeX's default fonts lack these characters, so the table shows their codes.",
-        "% To print them, put them back and use LuaLaTeX or XeLaTeX with a font that has them.",
+        "% To print them, restore them and use LuaLaTeX or XeLaTeX with a suitable font.",
         *(f"%   {code_of(letter)} {letter}" for letter in letters),
     ]
 

@@ -60,7 +60,7 @@ class Survival:
         section 4.5.
         """
         if not 0 < q < 1:
-            raise ValueError(f"a quantile lies between 0 and 1: {q}")
+            raise ValueError(f"q must be between 0 and 1, got {q}")
         reach = NormalDist().inv_cdf((1 + checked(confidence)) / 2)
         with np.errstate(divide="ignore", invalid="ignore"):
             scale = np.log(-np.log(self.share))
@@ -109,7 +109,7 @@ def survival(
     total = float(ends_n.sum() + cut_n.sum())
     censored = float(cut_n.sum())
     if total <= 0:
-        raise ValueError("there are no times to estimate from")
+        raise ValueError("at least one observation is required")
     times, place = np.unique(ends, return_inverse=True)
     events = np.bincount(place, weights=ends_n, minlength=times.size)
     # At risk at t: whatever ended at t or later, and whatever was cut off at t or later.

@@ -92,7 +92,7 @@ class Bounded(NamedTuple):
 def checked(confidence: float) -> float:
     """Return a confidence level. Raises ValueError unless it is strictly between 0 and 1."""
     if not 0 < confidence < 1:
-        raise ValueError(f"a confidence lies between 0 and 1: {confidence}")
+        raise ValueError(f"confidence must be between 0 and 1, got {confidence}")
     return confidence
 
 
@@ -106,7 +106,7 @@ def t_quantile(probability: float, degrees: float) -> float:
 def _flat(values: ArrayLike) -> F64:
     flat = np.asarray(values, dtype=np.float64)
     if flat.ndim != 1 or flat.size == 0 or not np.isfinite(flat).all():
-        raise ValueError("an interval takes at least one value, all of them finite, in one row")
+        raise ValueError("values must be a non-empty 1-D array of finite numbers")
     return flat
 
 
@@ -165,7 +165,7 @@ def paired_interval(left: ArrayLike, right: ArrayLike, confidence: float = 0.95)
     ours = _as_bounds(left)
     theirs = _as_bounds(right)
     if len(ours) != len(theirs):
-        raise ValueError(f"{len(ours)} values cannot be paired with {len(theirs)}")
+        raise ValueError(f"paired samples differ in length: {len(ours)} and {len(theirs)}")
     return bounded_interval([b.minus(a) for a, b in zip(ours, theirs, strict=True)], confidence)
 
 
@@ -189,7 +189,7 @@ def _beta_bounds_ppm(successes: int, trials: int, level: float) -> tuple[int, in
     from scipy.special import betaincinv
 
     if not 0 <= successes <= trials:
-        raise ValueError(f"{successes} of {trials}")
+        raise ValueError(f"successes must be between 0 and {trials}, got {successes}")
     side = (1 - level) / 2
     failures = trials - successes
     lower = float(betaincinv(successes, failures + 1, side)) if successes else 0.0
@@ -208,7 +208,7 @@ def quantile_ranks(n: int, q: float, confidence: float = 0.95) -> tuple[int, int
     from scipy.special import bdtr
 
     if n < 1 or not 0 < q < 1:
-        raise ValueError(f"a quantile takes n >= 1 and 0 < q < 1: n = {n}, q = {q}")
+        raise ValueError(f"expected n >= 1 and 0 < q < 1, got n = {n}, q = {q}")
     side = (1 - checked(confidence)) / 2
     # P(B <= k) for k = 0..n-1. Lower rank l fails when B < l, i.e. B <= l - 1; upper rank u when
     # B >= u.

@@ -62,7 +62,7 @@ def quorum_shortfall(
     masses, chances = _check_inputs(weights, late)
     checked(confidence)
     if draws < 2:
-        raise ValueError(f"an interval takes at least two draws: {draws}")
+        raise ValueError(f"draws must be at least 2, got {draws}")
     if more_than >= int(masses.sum()) or float(masses[chances > 0].sum()) <= more_than:
         return RareEstimate(Interval(0.0, 0.0, 0.0, confidence, draws), 0.0, 0)
     scale = float(masses.max())
@@ -117,7 +117,7 @@ def _check_inputs(weights: ArrayLike, late: ArrayLike) -> tuple[F64, F64]:
     if masses.ndim != 1 or masses.shape != chances.shape or masses.size == 0:
         raise ValueError("each validator needs one weight and one probability")
     if (masses < 1).any() or (masses != np.floor(masses)).any() or masses.sum() > 2**53:
-        raise ValueError("weights are positive integers with a sum of at most 2^53")
+        raise ValueError("weights must be positive integers with a sum of at most 2^53")
     if not ((chances >= 0) & (chances <= 1)).all():
         raise ValueError("a probability must lie between 0 and 1")
     return masses, chances

@@ -66,7 +66,7 @@ def sobol_indices(
         )
     error = float(np.sqrt(np.mean(np.square(errors))))
     if np.ptp(flat) == 0 and error:
-        raise ValueError("the metric is not known finely enough to tell the points apart")
+        raise ValueError("the metric's resolution is too coarse to distinguish the points")
     if np.ptp(flat) == 0:
         raise ValueError("the metric is the same at every point: no setting matters")
     blocks = flat.reshape(count + 2, base)
@@ -131,7 +131,7 @@ def sobol_of(run: Run, metric: str, confidence: float = 0.95) -> list[Sensitivit
     name = metric_of(metric).name
     swept = stored_scenario(run).sweep
     if not isinstance(swept, Sobol):
-        raise RunError(f"{run.path.name}: no `sweep: {{sobol: ...}}`, so it has no indices")
+        raise RunError(f"{run.path.name}: Sobol indices require `sweep: {{sobol: ...}}`")
     results = results_of(run, [name])
     settings: Sequence[Mapping[str, str]] = [dict(point) for point in run.settings]
     means = []
@@ -139,7 +139,7 @@ def sobol_of(run: Run, metric: str, confidence: float = 0.95) -> list[Sensitivit
     for point in range(len(settings)):
         values = [value for value in results.values(point, name) if value is not None]
         if not values:
-            raise RunError(f"point {point} has no value of {name}: the indices need every point")
+            raise RunError(f"point {point} has no {name}; Sobol indices need every point")
         mean, least, most = np.mean([Bounded.of(value) for value in values], axis=0)
         means.append(mean)
         errors.append(max(mean - least, most - mean))

@@ -105,14 +105,14 @@ def split(
     in rare event simulation" (2000), section 2.3.
     """
     if steps < 1 or effort < 2 or repetitions < 2:
-        raise ValueError("splitting takes steps, two paths and two repetitions at least")
+        raise ValueError("splitting requires steps >= 1, effort >= 2 and repetitions >= 2")
     checked(confidence)
     if levels is None:
         pilot = chance.stream("study/splitting/pilot")
         levels = pilot_levels(process, target, steps, effort, pilot)
     rising = [float(level) for level in levels if level < target]
     if rising != sorted(rising):
-        raise ValueError(f"levels must rise: {list(levels)}")
+        raise ValueError(f"levels must be in ascending order, got {list(levels)}")
     stages = (*rising, float(target))
     estimates = [
         _once(process, stages, steps, effort, chance.stream(f"study/splitting/{number}"))

@@ -43,7 +43,7 @@ def mser5(values: ArrayLike) -> int:
     """
     series = np.asarray(values, dtype=np.float64)
     if series.ndim != 1 or series.size < LEAST_VALUES:
-        raise NoSteadyState(f"{series.size} values are too few: truncation needs {LEAST_VALUES}")
+        raise NoSteadyState(f"truncation needs at least {LEAST_VALUES} values, got {series.size}")
     batches = series[: series.size // BATCH * BATCH].reshape(-1, BATCH).mean(axis=1)
     # From the back: count, sum and sum of squares of all batches from d on. Shifted by the mean,
     # so that the squares lose no precision.
@@ -56,8 +56,8 @@ def mser5(values: ArrayLike) -> int:
     best = int(np.argmin(np.maximum(error[:-5], 0.0)))
     if best >= batches.size // 2:
         raise NoSteadyState(
-            f"the best truncation takes {best * BATCH} of {series.size} values: the series had not "
-            "settled; run it longer"
+            f"no steady state: the warm-up covers {best * BATCH} of {series.size} values; simulate "
+            "for longer"
         )
     return best * BATCH
 
@@ -77,10 +77,10 @@ def overlapping_batch_means(
     checked(confidence)
     n = series.size
     if series.ndim != 1 or n < LEAST_VALUES:
-        raise NoSteadyState(f"{n} values are too few: batch means need {LEAST_VALUES}")
+        raise NoSteadyState(f"batch means need at least {LEAST_VALUES} values, got {n}")
     size = isqrt(n) if batch is None else batch
     if not 1 <= size <= n // 2:
-        raise ValueError(f"with {n} values, a batch must have 1 to {n // 2} of them, not {size}")
+        raise ValueError(f"batch must be between 1 and {n // 2} for {n} values, got {size}")
     mean = float(series.mean())
     sums = np.concatenate(([0.0], np.cumsum(series - mean)))
     means = (sums[size:] - sums[:-size]) / size

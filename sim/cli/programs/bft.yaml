@@ -6,7 +6,7 @@ duration: 12 s
 protocol:
   kind: program
   command: COMMAND
-  files: FILES  # relative to this file; the command runs beside copies of them
+  files: FILES  # relative to this file; copied into the command's working directory
   resilience: 3  # n >= 3f + 1
   # settings: {timeout_ms: 500, quorum: 3}  # a fixed quorum needs `explore --nodes 4`
 

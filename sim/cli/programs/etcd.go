@@ -15,7 +15,7 @@ import (
 )
 
 // The library seeds its election timeouts from the real clock, and offers no way to change that.
-// From Go 1.23 on, reaching its variable needs the flag -ldflags=-checklinkname=0.
+// From Go 1.23 on, accessing its variable requires -ldflags=-checklinkname=0.
 //
 //go:linkname globalRand go.etcd.io/etcd/raft.globalRand
 var globalRand unsafe.Pointer
@@ -60,7 +60,7 @@ func start(e Event) Node {
 		v.random = rand.New(rand.NewSource(e.Seed))
 	}
 	(*lockedRand)(globalRand).rand = v.random
-	// The log begins after a snapshot of index 1, which names the members.
+	// The log begins after a snapshot at index 1, which lists the members.
 	first := pb.SnapshotMetadata{Index: 1, Term: 1}
 	for id := range e.Weights {
 		first.ConfState.Voters = append(first.ConfState.Voters, uint64(id+1))
@@ -89,7 +89,7 @@ func (v *validator) Handle(e Event) {
 	case "start", "timer":
 		v.raw.Tick()
 		emit("timer", Effect{"name": "tick", "after": 100_000_000})
-	case "submit": // Without a leader the library drops it, and the client does not try again.
+	case "submit": // Without a leader the library drops it, and the client does not retry.
 		v.raw.Propose([]byte(fmt.Sprint(e.Data, " ", e.Size)))
 	case "message":
 		var m pb.Message
@@ -129,7 +129,7 @@ func (v *validator) Handle(e Event) {
 	}
 }
 
-// batchOf returns the name and the size of an entry's transactions. A leader's first has none.
+// batchOf returns the name and the size of an entry's transactions. A leader's first entry is empty.
 func batchOf(entry pb.Entry) (names []string, size int) {
 	var name string
 	if _, err := fmt.Sscan(string(entry.Data), &name, &size); err != nil {

@@ -1,4 +1,4 @@
-// A small BFT protocol after Tendermint: a proposal and two rounds of votes for each height.
+// A small BFT protocol based on Tendermint: a proposal and two voting rounds per height.
 //
 // A message is the text "KIND HEIGHT ROUND LOCK_ROUND VALUE", and a block "PROPOSER/BYTES/TX,TX".
 // Messages declare the signatures that a real validator would attach and verify, but contain none.
@@ -76,7 +76,7 @@ func (v *validator) receive(sender int, at slot, lockRound int, value string) {
 	case at.height >= v.height():
 		v.note(sender, at, value)
 		if at.height == v.height() && (at.kind == "Propose" || at.kind == "Timeout") {
-			// These two prove their sender's round and lock.
+			// These two kinds reveal the sender's round and lock.
 			if at.round > v.round {
 				v.enter(at.round)
 			}
@@ -84,7 +84,7 @@ func (v *validator) receive(sender int, at slot, lockRound int, value string) {
 				v.lockRound, v.lock = lockRound, value
 			}
 		}
-	case at.kind == "Timeout": // The sender is behind, and gets the blocks that it lacks.
+	case at.kind == "Timeout": // The sender is behind: send it the missing blocks.
 		blocks, size := v.log[at.height-1:], 0
 		for _, block := range blocks {
 			size += sizeOf(block)
@@ -126,7 +126,7 @@ func (v *validator) advance() bool {
 	return true
 }
 
-// agreed returns the value for which a quorum has sent a kind of message in this round.
+// agreed returns the value that has a quorum of this message kind in the current round.
 func (v *validator) agreed(kind string) string {
 	weights := map[string]int{}
 	for sender, value := range v.heard[slot{v.height(), v.round, kind}] {
@@ -149,7 +149,7 @@ func (v *validator) note(sender int, at slot, value string) {
 	}
 }
 
-// say broadcasts a kind of message once in a round, even across a restart.
+// say broadcasts each message kind at most once per round, even across restarts.
 func (v *validator) say(kind, value string) {
 	if !strings.Contains(v.said, kind) {
 		v.said += kind

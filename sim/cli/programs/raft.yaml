@@ -1,12 +1,12 @@
 schema: creto-sim/2
 title: A Raft library under partitions and restarts
-question: Do the servers agree, and do they go on after the faults?
+question: Do the servers agree, and do they recover after the faults?
 duration: 20 s
 
 protocol:
   kind: program
   command: COMMAND
-  files: FILES  # relative to this file; the command runs beside copies of them
+  files: FILES  # relative to this file; copied into the command's working directory
   resilience: 2  # n >= 2f + 1, and faulty validators only crash
   ordered: true  # the library was written for TCP
 

@@ -1,4 +1,4 @@
-//! A small BFT protocol after Tendermint: a proposal and two rounds of votes for each height.
+//! A small BFT protocol based on Tendermint: a proposal and two voting rounds per height.
 //!
 //! A message is the text "KIND HEIGHT ROUND LOCK_ROUND VALUE", and a block "PROPOSER/BYTES/TX,TX".
 //! Messages declare the signatures that a real validator would attach and verify, but contain none.
@@ -87,7 +87,7 @@ impl Validator {
         } else if height >= self.height() {
             self.note(sender, kind, height, round, value);
             if height == self.height() && (kind == "Propose" || kind == "Timeout") {
-                // These two prove their sender's round and lock.
+                // These two kinds reveal the sender's round and lock.
                 if round > self.round {
                     self.enter(round);
                 }
@@ -96,7 +96,7 @@ impl Validator {
                 }
             }
         } else if kind == "Timeout" {
-            // The sender is behind, and gets the blocks that it lacks.
+            // The sender is behind: send it the missing blocks.
             let blocks = &self.log[height - 1..];
             let size: usize = blocks.iter().map(|block| bytes_of(block)).sum();
             let data = format!("Decided {height} 0 0 {}", blocks.join(";"));
@@ -137,7 +137,7 @@ impl Validator {
         self.heard.get(&(self.height(), self.round, kind.into()))
     }
 
-    /// Returns the value for which a quorum has sent a kind of message in this round.
+    /// Returns the value that has a quorum of this message kind in the current round.
     fn agreed(&self, kind: &str) -> Option<String> {
         let mut weights = BTreeMap::new();
         for (sender, value) in self.votes(kind)? {
@@ -151,7 +151,7 @@ impl Validator {
         votes.entry(sender).or_insert(if kind == "Timeout" { "-" } else { value }.into());
     }
 
-    /// Broadcasts a kind of message once in a round, even across a restart.
+    /// Broadcasts each message kind at most once per round, even across restarts.
     fn say(&mut self, kind: &str, value: &str) {
         if !self.said.contains(kind) {
             self.said += kind;

@@ -1,4 +1,4 @@
-// The program's side of creto-sim's wire protocol. It knows no consensus protocol.
+// The program's side of creto-sim's wire protocol. It contains no consensus logic.
 package main
 
 import (
@@ -32,7 +32,7 @@ func emit(do string, effect Effect) {
 	effects = append(effects, effect)
 }
 
-// number returns a setting of the event "start", or else a default.
+// number returns a setting from the "start" event, or a default.
 func (e Event) number(name string, otherwise int) int {
 	if value, ok := e.Settings[name].(float64); ok {
 		return int(value)
@@ -40,7 +40,7 @@ func (e Event) number(name string, otherwise int) int {
 	return otherwise
 }
 
-// serve answers events for ever. It makes a validator with start, which then gets each event.
+// serve handles events forever. start creates a validator, which then receives each event.
 func serve(start func(Event) Node) {
 	in, out := json.NewDecoder(bufio.NewReader(os.Stdin)), json.NewEncoder(os.Stdout)
 	nodes := map[int]Node{}
@@ -50,7 +50,7 @@ func serve(start func(Event) Node) {
 		if in.Decode(&event) != nil {
 			return
 		}
-		if event.Event == "start" { // A restart too: only Disk survives it.
+		if event.Event == "start" { // Also sent on restart: only Disk survives.
 			nodes[event.Node] = start(event)
 		}
 		if event.Event == "reset" {

@@ -1,5 +1,5 @@
-//! The program's side of creto-sim's wire protocol. It knows no consensus protocol.
-//! It reads just enough JSON to need no crate. In a project of your own, use serde_json.
+//! The program's side of creto-sim's wire protocol. It contains no consensus logic.
+//! It parses just enough JSON to avoid dependencies. In a real project, use serde_json.
 
 use std::collections::BTreeMap;
 use std::iter::Peekable;
@@ -39,7 +39,7 @@ impl Json {
             }
             '"' => {
                 while let Some(c) = rest.next().filter(|c| *c != '"') {
-                    assert!(c != '\\', "this reader knows no escapes");
+                    assert!(c != '\\', "this parser does not support escapes");
                     json.text.push(c);
                 }
             }
@@ -60,7 +60,7 @@ pub trait Node {
     fn handle(&mut self, event: &Json) -> Vec<String>;
 }
 
-/// Answers events for ever.
+/// Handles events forever.
 pub fn serve<N: Node>() {
     let mut nodes = BTreeMap::new();
     println!(r#"{{"version":1,"reset":{}}}"#, N::CAN_BE_RESET);
@@ -73,7 +73,7 @@ pub fn serve<N: Node>() {
         }
         let node = event.number("node", 0);
         if event.get("event") == "start" {
-            nodes.insert(node, N::start(&event)); // A restart too: only `disk` survives it.
+            nodes.insert(node, N::start(&event)); // Also sent on restart: only `disk` survives.
         }
         let effects = nodes.get_mut(&node).unwrap().handle(&event);
         let effects: Vec<_> = effects.iter().map(|members| format!("{{{members}}}")).collect();

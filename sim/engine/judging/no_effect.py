@@ -61,15 +61,15 @@ def _why_no_op(replicate: Replicate, first: Injection) -> str:
         return ""  # It also takes away the services of the cloud.
     if (change := first.changes[0]) is not None:
         is_neutral = isinstance(change, Surge) and change.factor_ppm == PPM
-        return "it left the traffic as it was" if is_neutral else ""
+        return "it did not change the traffic" if is_neutral else ""
     paths = replicate.transport.paths
     prefix = f"{fault_key(scenario, first.index)}/"
     if any(rule.cause.startswith(prefix) for rule in paths.rules):
         has_met = any(cause.startswith(prefix) for cause in paths.causes_applied())
-        return "" if has_met or has_bulk_traffic(scenario) else "it met no message"
+        return "" if has_met or has_bulk_traffic(scenario) else "it matched no message"
     if first.index in impact.calling:
         return "its validators were already down"
-    return "it left its validators as they were"
+    return "it did not change its validators' state"
 
 
 def _no_op_attack_parts(
@@ -80,7 +80,7 @@ def _no_op_attack_parts(
     why = _why_unobservable(replicate, timed, tables)
     if isinstance(attack, MessageRules):
         for name in idle_rules(timed.place, attack, attack.effective):
-            yield name, "it never dropped, delayed or copied anything"
+            yield name, "it never dropped, delayed or duplicated anything"
     elif not timed.impact.has_effect and not getattr(attack, "has_acted", False):
         why = why or _UNCHANGED
     if why:
@@ -96,7 +96,7 @@ def _why_unobservable(replicate: Replicate, timed: TimedAttack, tables: Tables) 
     if isinstance(attack, Twins) and attack.sides and not all(attack.sides_at(timed.start_ns)):
         return "one of its sides had no honest validator"
     if attack.signs_twice and _was_cut_off(replicate, timed):
-        return "none of its messages could leave its validators"
+        return "all messages from its validators were dropped"
     return ""
 
 
@@ -150,5 +150,5 @@ def _why_agents_unaffected(scenario: Scenario, timed: TimedAgentAttack, tables: 
             return "" if has_read else "nothing was read from the registry"
         case Lies(nodes=hosts):
             has_lied = has_rows("registry", pl.col("event") == "stale", pl.col("node").is_in(hosts))
-            return "" if has_lied else "its hosts gave no false answer"
+            return "" if has_lied else "its hosts sent no false response"
     return "" if has_rows("traffic", pl.col("lane") == "batches") else "no batch was sent"

@@ -64,7 +64,7 @@ class _Drift(NamedTuple):
     def __str__(self) -> str:
         unit_ns = 60 * SECOND_NS if self.needed_ns > 120 * SECOND_NS else SECOND_NS
         needed = DURATION.format(ceil(self.needed_ns / unit_ns) * unit_ns)
-        return f"{self.what} have not reached their steady state, which needs a run of {needed}"
+        return f"{self.what} need a run of {needed} to reach a steady state"
 
 
 def why_unsettled(scenario: Scenario, ended_ns: int, check: MetricCheck, measure: Measure) -> str:

@@ -44,11 +44,11 @@ def absent_entries(resolved: ResolvedScenario) -> dict[str, str]:
         if place not in triggers:
             found[name] = "it never occurred"
         elif triggers[place] is not None and not triggers[place].has_held:
-            found[name] = "it never met its trigger"
+            found[name] = "its trigger never fired"
     for timed in timed_attacks(resolved):
         if isinstance(timed.attack, MessageRules):
             rules = idle_rules(timed.place, timed.attack, timed.attack.applied)
-            found |= dict.fromkeys(rules, "it never selected a message")
+            found |= dict.fromkeys(rules, "it never matched a message")
     items = scenario.late_items().items()
     late = sorted(name for path, name in items if path[0] not in ("expect", "record"))
     return found | dict.fromkeys(late, "the run was shortened")
@@ -112,14 +112,14 @@ def untested_warnings(scenario: Scenario) -> list[str]:
 def _replicate_warnings(scenario: Scenario, replicate: int) -> Iterator[str]:
     late = scenario.fallen_away()
     if late:
-        yield f"the shortened run ends too early for {', '.join(late)}"
+        yield f"the shortened run ends too early to test {', '.join(late)}"
     yield from unsettled_warnings(scenario)
     if any(getattr(fault, "every", None) for fault in scenario.faults):
         idle = _idle_faults(scenario, census_of(scenario, Chance(scenario.seed, replicate)))
         yield from (f"{name} never occurs with this seed" for name in idle if name not in late)
     for place, attack in enumerate(scenario.adversaries):
         if _is_out_of_reach(attack.when, scenario):
-            yield f"adversaries.{place} ({attack.kind}) cannot meet its trigger"
+            yield f"adversaries.{place} ({attack.kind}) has a trigger that can never fire"
 
 
 def _idle_faults(scenario: Scenario, census: Census) -> Iterator[str]:

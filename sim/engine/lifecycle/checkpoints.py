@@ -79,7 +79,7 @@ def why_unsupported(scenario: Scenario) -> str | None:
         "storage: rocksdb": scenario.storage == "rocksdb",
         "signatures: real": scenario.crypto.signatures == "real",
     }
-    return next((f"`{name}` rules it out" for name, on in settings.items() if on), None)
+    return next((f"not supported with `{name}`" for name, on in settings.items() if on), None)
 
 
 class CheckpointKeeper:
@@ -126,11 +126,11 @@ class CheckpointKeeper:
                     raise pickle.PicklingError(why)
                 self._write_checkpoint(self._folder, replicate)
             except OSError as error:
-                log.warning("no checkpoint at %g s: %s", replicate.now_ns / 1e9, error)
+                log.warning("cannot save a checkpoint at %g s: %s", replicate.now_ns / 1e9, error)
                 early_s = max(0.0, EVERY_S - _RETRY_S)
             except Exception as error:  # A user-defined class may hold or raise anything.
                 self._possible = False
-                log.warning("no checkpoint, so `resume` will repeat what was run: %s", error)
+                log.warning("cannot save checkpoints, so `resume` will repeat this work: %s", error)
         self._saved_s = time.monotonic() - early_s
 
     def _write_checkpoint(self, folder: Path, replicate: Replicate) -> None:
@@ -181,4 +181,4 @@ class CheckpointKeeper:
             raise ValueError("it belongs to another scenario or replicate")
         if (then := made_by.get("validators")) != core():
             how = "set CRETO_SIM_COMPILED=0" if then == "interpreted" else "run `creto-sim compile`"
-            raise ValueError(f"its validators were {then}, these are {core()}: {how} to resume")
+            raise ValueError(f"its validators were {then} but are now {core()}; {how} to resume")

@@ -55,7 +55,7 @@ def graceful_stop() -> Iterator[StopRequest]:
         if is_first and stop.by_sigterm:
             log.warning("received SIGTERM: stopping after the current step")
         elif is_first:
-            log.warning("stopping after the current step; Ctrl-C again stops at once")
+            log.warning("stopping after the current step; press Ctrl-C again to stop immediately")
 
     numbers = [signal.SIGINT]
     if signal.getsignal(signal.SIGTERM) not in (signal.SIG_IGN, None):

@@ -225,7 +225,7 @@ class ProgramValidator:
         height = get("height", 0)
         if label not in kinds:
             if len(kinds) == _MOST_KINDS:
-                raise ProgramFault(f"has more than {_MOST_KINDS} values of the label `kind`")
+                raise ProgramFault(f"uses more than {_MOST_KINDS} distinct `kind` labels")
             kinds[label] = packet_kind(label)
         # JSON can hold half of a surrogate pair, which UTF-8 otherwise refuses.
         size = effect["size"] if "size" in effect else len(data.encode(errors="surrogatepass"))
@@ -244,7 +244,7 @@ class ProgramValidator:
         height = effect["height"]
         chain = self._chain
         if not 0 < height <= len(chain):
-            expected = f"the next is {len(chain)}: heights count from 1, without gaps"
+            expected = f"the next height is {len(chain)}; heights must start at 1 and have no gaps"
             raise ProgramFault(f"committed height {height}, but {expected}")
         if self.copy:  # Nobody believes the commits of a twin's second copy.
             chain[height:] = [b""]

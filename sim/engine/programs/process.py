@@ -100,7 +100,7 @@ class ProgramProcess:
             if not line:
                 return
             self._poll.register(self._in, select.POLLOUT)
-            self._wait(began_ns, "has not read its input")
+            self._wait(began_ns, "did not read its input")
             self._poll.unregister(self._in)
 
     def read(self) -> bytes:
@@ -111,7 +111,7 @@ class ProgramProcess:
         searched = 0
         while (end := unread.find(b"\n", searched)) < 0:
             searched = len(unread)
-            self._wait(began_ns, "has not answered with a whole line (did it flush its output?)")
+            self._wait(began_ns, "did not reply with a complete line (did it flush its output?)")
         line = bytes(unread[:end])
         del unread[: end + 1]
         self.is_idle = True
@@ -156,14 +156,14 @@ class ProgramProcess:
                 raise self._exit_error()
             self._unread += chunk
             if len(self._unread) > MOST_LINE_BYTES:
-                raise ProgramFault(f"has written more than {MOST_LINE_BYTES >> 20} MiB at once")
+                raise ProgramFault(f"wrote more than {MOST_LINE_BYTES >> 20} MiB at once")
             if b"\n" in chunk:
                 return
         if left_ms <= 0 or not ready:
             if self._child.poll() is not None:
                 raise self._exit_error()
             within = DURATION.format(self._timeout_ns)
-            raise ProgramFault(f"{failure} within {within}, the limit `protocol.reply_within`")
+            raise ProgramFault(f"{failure} within {within}; see `protocol.reply_within`")
 
     def _read_stderr(self) -> None:
         if chunk := os.read(self._err, _CHUNK_BYTES):
@@ -175,7 +175,7 @@ class ProgramProcess:
         try:
             code = self._child.wait(self._timeout_ns / 1e9)
         except subprocess.TimeoutExpired:
-            return ProgramFault("has closed its input or its output")
+            return ProgramFault("closed its standard input or output")
         how = f"exited with code {code}" if code >= 0 else f"was killed by signal {-code}"
         return ProgramFault(how)
 

@@ -120,10 +120,10 @@ class Channel:
                     self._ensure_process(1).write(b"".join(each[0] for each in unchecked))
                 other = self._ensure_process(1).read()
             except ProgramFault as fault:
-                what = f"is not repeatable: only the second of two processes {fault}"
+                what = f"is not deterministic: only the second of two processes {fault}"
                 raise NotRepeatable(self.error(what, json.loads(line), who)) from None
             if other != reply:
-                what = "is not repeatable: two processes answered the same events differently"
+                what = "is not deterministic: two processes replied differently to the same events"
                 error = self.error(what, json.loads(line), who, _diff_lines(reply, other))
                 raise NotRepeatable(error)
 
@@ -159,7 +159,7 @@ class Channel:
         self.close()
         when = DURATION.approximate(event["now"])
         asked = _excerpt(_encode(event).encode())
-        lines = [f"`{shlex.join(self._command)}` {what}", f"{who} at {when}, upon {asked}", *more]
+        lines = [f"`{shlex.join(self._command)}` {what}", f"{who} at {when}, given {asked}", *more]
         return AuthorError(printable("\n  ".join(lines)))
 
     def close(self) -> None:
@@ -207,9 +207,9 @@ def _reset(process: ProgramProcess) -> None:
     try:
         process.write(_RESET)
         if _parse_effects(process.read(), 0):
-            raise ProgramFault("gave effects")
+            raise ProgramFault("returned effects")
     except ProgramFault as fault:
-        raise ProgramFault(f"got the event `reset` before this one, and then {fault}") from None
+        raise ProgramFault(f"received a `reset` event before this one, and then {fault}") from None
 
 
 def _diff_lines(one: bytes, other: bytes) -> list[str]:
@@ -220,7 +220,7 @@ def _diff_lines(one: bytes, other: bytes) -> list[str]:
     return [
         f"one reply: {ellipsis}{_excerpt(one[skipped:])}",
         f"the other: {ellipsis}{_excerpt(other[skipped:])}",
-        "The usual causes are clocks, random numbers, the order of maps and uninitialised memory.",
+        "The usual causes are clocks, randomness, map iteration order and uninitialised memory.",
     ]
 
 
@@ -261,10 +261,10 @@ def _parse_effects(line: bytes, step: int) -> list[Json]:
     effects = reply.get("effects") if type(reply) is dict and reply.get("step") == step else None
     if type(effects) is not list:
         expected = f'one line {{"step": {step}, "effects": [...]}}'
-        raise ProgramFault(f"must answer this event with {expected}, not {_excerpt(line)}")
+        raise ProgramFault(f"must reply to this event with {expected}, not {_excerpt(line)}")
     for effect in effects:
         if flaw := _effect_error(effect):
-            raise ProgramFault(f"gave a wrong effect, {_excerpt(_encode(effect).encode())}: {flaw}")
+            raise ProgramFault(f"sent a bad effect, {_excerpt(_encode(effect).encode())}: {flaw}")
     return effects
 
 
@@ -277,13 +277,13 @@ def _effect_error(effect: Any) -> str:
     for name, value in effect.items():
         kind: Any = known.get(name)
         if kind is None:
-            return f"it has no field `{name}`; {hint(name, list(known))}"
+            return f"unknown field `{name}`; {hint(name, list(known))}"
         if type(value) is not kind or (kind is list and any(type(v) is not str for v in value)):
             return f"`{name}` must be {_TYPES[kind]}"
         if kind is int and not 0 <= value < _LIMITS.get(name, FARTHEST):
             return f"`{name}` must be from 0 to {_LIMITS.get(name, FARTHEST) - 1}"
     if "kind" in effect and not _KIND.fullmatch(effect["kind"]):
-        return "`kind` must be a letter and up to 39 further letters, digits or underscores"
+        return "`kind` must be a letter followed by up to 39 letters, digits or underscores"
     for name in _EFFECTS[does][0]:
         if name not in effect:
             return f"`{name}` is missing"

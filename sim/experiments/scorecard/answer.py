@@ -30,10 +30,7 @@ _BASIS_TEXTS: dict[Basis, str] = {
 }
 _FARTHEST = 10
 """A nearly idle resource says little about what fills first, so no larger headroom is named."""
-_MACHINE_NOTE = (
-    "A benchmarked figure is the CPU time or memory of our Python code on this machine, and not "
-    "that of CretoAI's code."
-)
+_MACHINE_NOTE = "Benchmarks measure our Python code on this machine, not CretoAI's code."
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,8 +75,8 @@ class Scorecard:
         if titles := [row.target.title for row in self.having("open")]:
             sentences.append(f"Unclear: {', '.join(titles)}.")
         if met := self.having("met"):
-            which = "Every target" if len(met) == len(self.main) else "Every other target"
-            whose = "is met, with your own limits" if self.limits.own else "of Phase 7 is met"
+            which = "All" if len(met) == len(self.main) else "All other"
+            whose = "targets meet your limits" if self.limits.own else "Phase 7 targets are met"
             sentences.append(f"{which} {whose}.")
         documented = (each for each in TARGETS.values() if each.is_documented)
         if titles := [each.title for each in documented if each.key not in self.limits.by_key]:
@@ -95,13 +92,13 @@ class Scorecard:
             [*map(self.cells, self.further)],
             labels=2,
             notes=_reasons([row for row in self.further if row.verdict != "met"]),
-            title="Further targets from CretoAI's tests of scale, which do not count",
+            title="Additional targets from CretoAI's scale tests (not counted in the result)",
         )
         bill = [] if self.bill is None else [self.bill.estimate, *self.bill.warnings]
         return Card(
             title=title_of(self.scenario),
             answer=self.headline,
-            lines=[("bill", "\n".join(bill))] if bill else [],
+            lines=[("cost", "\n".join(bill))] if bill else [],
             table=TextTable(_HEADS, [*map(self.cells, self.main)], labels=2, notes=notes),
             more_tables=[further] if further.rows else [],
         )
@@ -170,7 +167,7 @@ class TargetsAnswer(PlainAnswer):
 
         found = self.scorecard
         values = {
-            "heading": f"{self.summary.title}: its targets",
+            "heading": f"{self.summary.title}: target scorecard",
             "title": self.summary.title,
             "headline": found.headline,
             "main": [_page_row(found, row) for row in found.main],
@@ -206,7 +203,7 @@ def _checks_table(rows: Sequence[JudgedFigure]) -> TextTable:
         verdict = verdict_text(row.verdict, is_impossible=row.is_impossible)
         texts = (row.target.title, part, figure.note, verdict)
         cells.append((*texts, figure.basis, figure.statistic, found, covers))
-    heads = ("target", "reading", "measured on", "met", "basis", "statistic", "found", "covers")
+    heads = ("target", "variant", "measured on", "met", "basis", "statistic", "found", "covers")
     return TextTable(heads, cells, labels=6)
 
 

@@ -60,10 +60,10 @@ _TARGETS = (
         group="agent capacity",
         limit=AGENTS,
         unit="agents",
-        reading="A run with that many agents must carry its peak load, and meet its scenario's "
-        "expectations within the providers' limits. The agents count as served in the share in "
-        "which their worst-served kind of request is. That must be 99 %, unless the scenario "
-        "expects less. The document states no workload, so it is the scenario's.",
+        reading="A run with this many agents must sustain its peak load and meet the scenario's "
+        "expectations within the providers' limits. The result is the agent count times the lowest "
+        "success rate of any request type, which must reach 99 % unless the scenario expects less. "
+        "The design specifies no workload, so we use the scenario's.",
     ),
     DesignTarget(
         key="agent_query",
@@ -71,9 +71,9 @@ _TARGETS = (
         group="agent query",
         limit=10 * _MS_NS,
         unit="ns",
-        reading="We take the 99th percentile of the agents' own queries that reach the registry, "
-        "from the gateway to the answer. The lookups that route messages are a separate reading. "
-        "The agent's own link is left out, because the design has no influence on it.",
+        reading="The p99 latency of agents' queries that reach the registry, measured at the "
+        "gateway. Lookups for message routing are reported separately. The agent's access link is "
+        "excluded because the design cannot influence it.",
     ),
     DesignTarget(
         key="recovery_time",
@@ -81,10 +81,10 @@ _TARGETS = (
         group="multi-region recovery",
         limit=RTO_NS,
         unit="ns",
-        reading="We take the 95th percentile over losses of the worst machine, zone or region, "
-        "because nobody chooses which one fails. The time lasts until the chain commits and 99 % "
-        "of each region's requests are served. The scenario's service levels must hold again "
-        "afterwards. Runs show what a loss does, and the times of a manual failover are sampled.",
+        reading="The p95 over outages of the worst-case machine, zone or region, since any of them "
+        "can fail. Recovery ends when the chain commits and 99 % of each region's requests are "
+        "served, and the scenario's SLOs must hold again afterwards. The effect of each outage is "
+        "simulated, while manual failover delays are sampled.",
     ),
     DesignTarget(
         key="recovery_point",
@@ -92,9 +92,9 @@ _TARGETS = (
         group="multi-region recovery",
         limit=RPO_NS,
         unit="ns",
-        reading="We take the 95th percentile of the age of the newest copy, over losses of the "
-        "worst region. The stream to its standby must carry the chain and the region's records at "
-        "their peak. The lag is then sampled from the scenario's assumption, and not simulated.",
+        reading="The p95 age of the newest replica, over outages of the worst-case region. "
+        "Replication to the standby must keep up with the chain and the region's records at peak "
+        "load. The replication lag is sampled from the scenario's assumptions, not simulated.",
     ),
     DesignTarget(
         key="vote_weights",
@@ -102,8 +102,8 @@ _TARGETS = (
         group="weighted vote calculation",
         limit=_MS_NS,
         unit="ns",
-        reading="We take the median time for the weights of all validators, because a weight "
-        "depends on all others.",
+        reading="The median time to compute all validators' weights, because each weight depends "
+        "on the others.",
     ),
     DesignTarget(
         key="aggregation",
@@ -111,9 +111,9 @@ _TARGETS = (
         group="multi-signature, 100",
         limit=10 * _MS_NS,
         unit="ns",
-        reading="We take the median time to verify 100 ML-DSA-87 votes that arrive at once, and to "
-        "form their certificate. Joining unverified signatures would prove nothing. The time to "
-        "verify is divided among a validator's consensus workers, as in a run.",
+        reading="The median time to verify 100 simultaneous ML-DSA-87 votes and form a "
+        "certificate, since aggregating unverified signatures would prove nothing. Verification is "
+        "divided among a validator's consensus workers, as in a simulation.",
     ),
     DesignTarget(
         key="fork_detection",
@@ -121,8 +121,8 @@ _TARGETS = (
         group="fork detection",
         limit=5 * SECOND_NS,
         unit="ns",
-        reading="We take the slowest of three trees of 1,000 blocks, until their forks are "
-        "resolved. Signatures are left out, because a validator checks them when a block arrives.",
+        reading="The time to resolve all forks in the slowest of three 1,000-block trees. "
+        "Signature checks are excluded because a validator performs them when a block arrives.",
     ),
     DesignTarget(
         key="compliance_query",
@@ -130,8 +130,8 @@ _TARGETS = (
         group="compliance query",
         limit=100 * _MS_NS,
         unit="ns",
-        reading="We take the 99th percentile of queries of a million audit records in memory. Each "
-        "returns its first 1,000 matches, as for a dashboard. The document names no size.",
+        reading="The p99 query time over a million in-memory audit records; the design specifies "
+        "no size. Each query returns its first 1,000 matches, as a dashboard would.",
     ),
     DesignTarget(
         key="message_routing",
@@ -139,8 +139,8 @@ _TARGETS = (
         group="latency at scale",
         limit=10 * _MS_NS,
         unit="ns",
-        reading="We take the 99th percentile from the sending agent to the receiving one. The "
-        "published test has no network, so it may mean only the choice of a route.",
+        reading="The p99 latency from the sending agent to the receiving agent. CretoAI's "
+        "published test has no network, so its limit may cover only route selection.",
         is_documented=False,
     ),
     DesignTarget(
@@ -149,7 +149,7 @@ _TARGETS = (
         group="latency at scale",
         limit=5 * SECOND_NS,
         unit="ns",
-        reading="We take the 99th percentile from a block's proposal to its commit.",
+        reading="The p99 latency from a block's proposal to its commit.",
         is_documented=False,
     ),
     DesignTarget(
@@ -158,7 +158,7 @@ _TARGETS = (
         group="agent registry",
         limit=_MS_NS,
         unit="ns",
-        reading="We take the mean read among a million records, without a network.",
+        reading="The mean time to read one of a million records, excluding the network.",
         is_documented=False,
     ),
     DesignTarget(
@@ -167,7 +167,7 @@ _TARGETS = (
         group="agent registry",
         limit=SECOND_NS,
         unit="ns",
-        reading="We time the registry alone, without signatures or rate limits.",
+        reading="The time spent in the registry alone, excluding signatures and rate limits.",
         is_documented=False,
     ),
     DesignTarget(
@@ -176,8 +176,8 @@ _TARGETS = (
         group="agent registry",
         limit=4 * 10**9,
         unit="bytes",
-        reading="We measure the index of a million records. Their keys and signatures are left "
-        "out, because no query reads them.",
+        reading="The size of the index for a million records. Keys and signatures are excluded "
+        "because no query reads them.",
         is_documented=False,
     ),
 )
@@ -206,18 +206,18 @@ def limits_of(stated: Mapping[str, str | int] | None = None) -> TargetLimits:
     problems: list[Problem] = []
     for key, value in (stated or {}).items():
         if key not in known:
-            problems.append(f"no limit is called `{key}`; {spellings.hint(key, known, cutoff=0.7)}")
+            problems.append(f"unknown limit `{key}`; {spellings.hint(key, known, cutoff=0.7)}")
         elif key in TARGETS and str(value).strip().lower() == OFF:
             del limits[key]
         else:
             try:
                 limits[key] = _parse_limit(key, value)
             except QuantityError as error:
-                problems.append(f"the limit `{key}`: {error}")
+                problems.append(f"limit `{key}`: {error}")
     validators = limits.pop("validators")
     found = TargetLimits(limits, validators, frozenset(stated or ()) & {*limits, "validators"})
     if not any(found.counts(TARGETS[key]) for key in limits):
-        problems.append("every target is switched off")
+        problems.append("all targets are disabled; enable at least one")
     if problems:
         raise Unworkable(*problems)
     return found
@@ -229,5 +229,5 @@ def _parse_limit(key: str, value: str | int) -> int:
     else:
         limit = (DURATION if TARGETS[key].unit == "ns" else SIZE).parse(value)
     if limit <= 0:
-        raise QuantityError("it must be above zero")
+        raise QuantityError("must be greater than zero")
     return limit

@@ -42,7 +42,7 @@ def loss_figures(scenario: Scenario, survivals: Survivals) -> Iterator[Figure]:
     If the places are of several scopes, the RTO of each scope follows as a further reading.
     """
     if scenario.sweep is not None:
-        doubt = "places are not lost at each point of a sweep, so judge one point at a time"
+        doubt = "outages are not simulated for a sweep; check one point at a time"
         yield Figure(key="recovery_time", part="RTO", value=None, doubt=doubt)
         yield Figure(key="recovery_point", part="RPO", value=None, doubt=doubt)
         return
@@ -55,7 +55,7 @@ def loss_figures(scenario: Scenario, survivals: Survivals) -> Iterator[Figure]:
 
 
 def _note(scenario: Scenario, scope: str) -> str:
-    return f"the worst {scope} in {LOSSES:,} losses of each, {scenario.name}"
+    return f"worst-case {scope}, {LOSSES:,} sampled outages each, {scenario.name}"
 
 
 def _slowest(times: list[Figure]) -> Figure:
@@ -114,7 +114,7 @@ def _recovery_time(
 def _doubt(scenario: Scenario, survivals: Survivals, notes: str) -> str:
     """Return why the runs do not show that the service is back after every loss."""
     if not any(found.is_confirmed for found in survivals.values()):
-        return f"the outcome of a loss is {UNCONFIRMED}"
+        return f"the effect of an outage is {UNCONFIRMED}"
     if any(found.load not in ("", CARRIED) for found in survivals.values()):
         return notes
     if scenario.agents is None:
@@ -124,7 +124,7 @@ def _doubt(scenario: Scenario, survivals: Survivals, notes: str) -> str:
     followed = [moving[place] for place, found in survivals.items() if found.agents_cut_off]
     crowded = max(moving, key=moving.__getitem__)
     if moving[crowded] > _ALIKE * max(followed, default=0):
-        return f"no run followed the agents of {crowded.name}, which has the most"
+        return f"failover was not simulated for {crowded.name}, which has the most agents"
     return ""
 
 
@@ -140,19 +140,19 @@ def _recovery_point(scenario: Scenario, drawn: list[pl.DataFrame]) -> Figure:
     age_ns = recovery.quantile(ages_ns, _P95)
     figure = Figure(key="recovery_point", part="RPO", value=None, statistic="p95", is_assumed=True)
     if scenario.protocol.kind != "creto":
-        return replace(figure, doubt="only the main protocol can have standbys")
+        return replace(figure, doubt="only the main protocol supports standbys")
     busiest = next(iter(standby_streams(scenario)), None)
     if busiest is not None and busiest.used > 1:
         if closed_loop_kinds(scenario):
-            return replace(figure, doubt=f"{busiest}, but a closed loop may write less")
-        return replace(figure, failure=f"the standby falls behind without bound: {busiest}")
+            return replace(figure, doubt=f"{busiest}, but a closed-loop workload may write less")
+        return replace(figure, failure=f"replication lag grows without bound: {busiest}")
     if age_ns == FOREVER_NS:
         remedy = "see `clouds.recovery.standby` and `clouds.recovery.sites`"
-        return replace(figure, failure=f"a lost region's records have no copy; {remedy}")
+        return replace(figure, failure=f"a failed region's records have no replica; {remedy}")
     known = _interval(ages_ns)
     is_backup = scenario.clouds is not None and scenario.clouds.recovery.standby == "backup"
     setting = "clouds.backups.every" if is_backup else "clouds.recovery.lag"
-    cause = f"it follows from the assumed `{setting}`; {busiest}"
+    cause = f"based on the assumed `{setting}`; {busiest}"
     bounds = known.lower, known.upper
     return replace(figure, value=age_ns, bounds=bounds, cause=cause, reservation=cause)
 

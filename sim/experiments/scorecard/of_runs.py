@@ -65,7 +65,7 @@ def run_figures(run: Run, stated: Scenario | None = None) -> Iterator[Figure]:
         return
     scenario = scenario_of_run(run)
     is_held = any(varying(each.scenario) == varying(scenario) for each in busiest_times(scenario))
-    doubt = "" if is_held else "the load changes with time, and this run is not at its peak"
+    doubt = "" if is_held else "the load varies over time, and this run is not at peak load"
     figures = _figures(run, scenario, stated)
     yield from (replace(each, doubt=each.doubt or doubt) for each in figures)
 
@@ -140,7 +140,7 @@ def _queries(run: Run, scenario: Scenario, routing: str) -> Iterator[Figure]:
 
 def _with_times(figure: Figure, found: LookupTimes | None) -> Figure:
     if found is None:
-        return replace(figure, doubt="the run answered no such lookup")
+        return replace(figure, doubt="no lookup of this kind completed")
     figure = replace(figure, value=found.p99_ns, bounds=range_of(found.p99_ns))
     return replace(figure, share_ppm=found.share_ppm, doubt=_too_few(found.count, "lookup"))
 
@@ -152,15 +152,15 @@ def _with_reason(figure: Figure, found: LookupTimes, near: LookupTimes | None) -
     far_share = 1 - (near.share_ppm if near else 0) / found.share_ppm
     if far_share <= 1 - _P99:
         return figure
-    others = f", and the others within {time_text(near.p99_ns, 2)}" if near else ""
-    cause = f"{percent(far_share)} of the lookups are answered in another region{others}"
-    advice = "that depends on where `agents.directory` places the replicas"
+    others = f" (p99 of the rest: {time_text(near.p99_ns, 2)})" if near else ""
+    cause = f"{percent(far_share)} of lookups are served from another region{others}"
+    advice = "see the replica placement in `agents.directory`"
     return replace(figure, cause=f"{cause}; {advice}")
 
 
 def _too_few(count: int, noun: str) -> str:
     """Return a doubt if a 99th percentile rests on too few values."""
-    return f"the run has only {plural(count, noun)}; raise `duration`" if count < _FEWEST else ""
+    return f"only {plural(count, noun)} measured; increase `duration`" if count < _FEWEST else ""
 
 
 def _percentile(run: Run, key: str, scenario: Scenario) -> Figure:
@@ -171,7 +171,7 @@ def _percentile(run: Run, key: str, scenario: Scenario) -> Figure:
     found = [each.get(metric) for each in metrics]
     values = [each for each in found if each is not None]
     if len(values) < len(found):
-        return replace(figure, doubt="the run has nothing to measure")
+        return replace(figure, doubt="the run produced no samples")
     value = highest(values)
     doubt = _too_few(min(each.get(counted) or 0 for each in metrics), noun)
     return replace(figure, value=value, bounds=range_of(value), doubt=doubt)

@@ -103,12 +103,12 @@ def agents_served(
     needed_ppm = _needed_ppm(scenario)
     failure, doubt = _trouble(run, scenario)
     if not failure and share * PPM < needed_ppm:
-        failure = f"only {percent(share)} of the {group} are served in time"
+        failure = f"only {percent(share)} of the {group} meet their deadline"
         failure += f"; {doubt}" if doubt else ""
     for each in replicates:
         account = each.limits.account
         if not failure and (beyond := beyond_limits(account, stated or account.scenario)):
-            failure = f"the deployment cannot be bought: {beyond[0]}"
+            failure = f"the deployment exceeds a limit: {beyond[0]}"
         doubt = doubt or _why_unsettled(account.scenario, account.ended_ns, share, needed_ppm)
     if failure or doubt:
         return replace(counted, failure=failure, doubt=doubt)
@@ -136,7 +136,7 @@ def _trouble(run: Run, scenario: Scenario) -> tuple[str, str]:
     """Return why a run fails its load or its expectations, or else why it cannot tell."""
     load = judge_study(run, scenario)
     if load.state == "overloaded":
-        return f"the load is not carried because of {in_words(str(load))}", ""
+        return f"the network cannot sustain the load ({in_words(str(load))})", ""
     if run.verdict != "met":
         lines = (line for each in results_of(run).by_place.values() for line in each.lines)
         unmet = (f": “{what}” ({found})" for what, outcome, found in lines if outcome != "met")
@@ -153,8 +153,8 @@ def _headroom(replicate: JudgedReplicate, stated: Scenario | None) -> tuple[floa
         return None
     factor, load = first
     used = SHARE.approximate(load.sustained_ppm, 2)
-    why = f"the first resource to run out is the {load.resource}, with {used} in use"
+    why = f"the bottleneck is the {load.resource}, at {used} utilisation"
     account = replicate.limits.account
     if bought := first_limit(account, stated or account.scenario, factor):
         factor, why = bought[0], f"at a higher load, {bought[1]}"
-    return factor, f"{why}. The margin is extrapolated from that, and `creto-sim capacity` tests it"
+    return factor, f"{why}. The headroom is an extrapolation; measure it with `creto-sim capacity`"

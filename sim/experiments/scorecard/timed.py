@@ -31,7 +31,7 @@ def weight_figures(scenario: Scenario) -> Iterator[Figure]:
             key="vote_weights",
             part=combine,
             value=median_ns(times_ns),
-            note=f"{plural(validators, 'validator')}, {len(times_ns)} times",
+            note=f"{plural(validators, 'validator')}, {len(times_ns)} repetitions",
             is_main=combine == scenario.weights.combine,
             doubt="`weights.rule` was not timed" if scenario.weights.rule else "",
             statistic="p50",
@@ -56,7 +56,7 @@ def signature_figures(scenario: Scenario) -> Iterator[Figure]:
 
 def _why_not_timed(scenario: Scenario) -> str | None:
     if scenario.signatures is not None:
-        return "the scenario names a scheme under `signatures`, but only ML-DSA-87 is timed"
+        return "the scenario sets `signatures`, but only ML-DSA-87 is benchmarked"
     if scenario.crypto.suite not in available_suites():
         return f"the library {scenario.crypto.suite} is not installed"
     return None
@@ -77,10 +77,10 @@ def _on_all_workers(library: str, found: timings.AggregationTimings, workers: in
         key="aggregation",
         part=f"{library}, {plural(workers, 'worker')}",
         value=round(verify_ns * busiest_share) + count_ns,
-        note="the CPU time on one core, divided among the workers",
+        note="single-core CPU time, divided among the workers",
         statistic="p50",
         share_ppm=PPM,
-        cause=f"a validator has only {plural(workers, 'worker')} for consensus",
+        cause=f"a validator has only {plural(workers, 'consensus worker')}",
     )
 
 
@@ -102,7 +102,7 @@ def fork_figures(scenario: Scenario) -> Iterator[Figure]:
     slowest = max(times_ns, key=times_ns.__getitem__)
     for width, time_ns in times_ns.items():
         part = f"{timings.BLOCKS:,} blocks, {width} branches"
-        note = "forks are found, decided and reconciled"
+        note = "fork detection, fork choice and reconciliation"
         yield Figure(
             key="fork_detection",
             part=part,

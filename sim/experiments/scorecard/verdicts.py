@@ -100,7 +100,7 @@ def judge(figure: Figure, limits: TargetLimits) -> JudgedFigure:
     if figure.failure:
         return JudgedFigure(figure, limit, "missed", figure.failure)
     if figure.light_ns > limit:
-        light = f"light itself needs {target.text(figure.light_ns)} between these regions"
+        light = f"even light takes {target.text(figure.light_ns)} between these regions"
         return JudgedFigure(figure, limit, "missed", light)
     if figure.value is None:
         return JudgedFigure(figure, limit, "open", figure.doubt)
@@ -111,8 +111,9 @@ def judge(figure: Figure, limits: TargetLimits) -> JudgedFigure:
     if doubt := figure.doubt or _other_size(figure, limits):
         return JudgedFigure(figure, limit, "open", doubt)
     if is_ceiling and most > limit:
-        upper = "" if most >= FOREVER_NS else f", and at most {target.text(int(most))}"
-        span = f"the figure is at least {target.text(int(least))}{upper}"
+        low, high = target.text(int(least)), most < FOREVER_NS and target.text(int(most))
+        span = f"between {low} and {high}" if high else f"at least {low}"
+        span = f"the result is {'too close to the limit to decide' if low == high else span}"
         return JudgedFigure(figure, limit, "open", "; ".join(filter(None, [span, figure.cause])))
     return JudgedFigure(figure, limit, "met", figure.reservation)
 
@@ -121,12 +122,12 @@ def _other_size(figure: Figure, limits: TargetLimits) -> str:
     """Return why a run's size does not test a target, and the option that judges it as it is."""
     if figure.agents is not None and figure.agents < limits.by_key.get("agents", 0):
         count = figure.agents
-        return f"the run has only {count:,} agents; `--limit agents={count}` judges it at that size"
+        return f"the run has only {count:,} agents; use `--limit agents={count}` to check that size"
     if (count := figure.validators or limits.validators) == limits.validators:
         return ""
     # More validators have it easier to carry the agents, and fewer to agree.
     is_easier = (count > limits.validators) == (figure.key == "agents")
-    advice = f"`--limit validators={count}` judges it at that size"
+    advice = f"use `--limit validators={count}` to check that size"
     return f"the run has {count:,} validators; {advice}" if is_easier else ""
 
 

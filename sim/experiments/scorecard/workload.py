@@ -33,11 +33,11 @@ def workload_lines(run: Run, scenario: Scenario) -> list[tuple[str, str]]:
         "validators": ", ".join(f"{count:,} in {region}" for region, count in regions.items()),
         "agents": f"{scenario.agents.count:,}" if scenario.agents else "",
         "requests per second": ", ".join(rates),
-        "busiest time": ", ".join(peak_texts(scenario)),
+        "peak load": ", ".join(peak_texts(scenario)),
         "expectations": "; ".join(what for what, _, _ in first.lines),
-        "faults and attacks": str(events) if events else "none, apart from the lost regions",
-        "machines need": limits.needs,
-        "not limited": " ".join(limits.unlimited),
-        "runs": f"{runs} with the seed {scenario.seed}",
+        "faults and attacks": str(events) if events else "none, apart from the outage tests",
+        "resources needed": limits.needs,
+        "unlimited resources": " ".join(limits.unlimited),
+        "runs": f"{runs} with seed {scenario.seed}",
     }
     return [(label, text) for label, text in lines.items() if text]

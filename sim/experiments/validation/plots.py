@@ -113,7 +113,7 @@ def draw_growth(data: pl.DataFrame) -> Figure:
         axes.set(xlabel="Byzantine replicas of 32", ylim=(0.4, 1.03))
         axes.set_title(f"Chained HotStuff under {attack}")
         axes.legend()
-    panels[0].set_ylabel("share of the blocks that are committed")
+    panels[0].set_ylabel("share of blocks committed")
     return figure
 
 
@@ -133,7 +133,7 @@ def draw_steps(data: pl.DataFrame, clique: pl.DataFrame) -> Figure:
             axes.plot(part["x"], part["found"], ls="", **look)
         axes.set_xticks(rows["x"].unique().sort())
         axes.set_xlabel("validators")
-    left.set(ylabel="message delays", ylim=(0, 8), title="Time until a block is final")
+    left.set(ylabel="message delays", ylim=(0, 8), title="Time to finality")
     middle.set(yscale="log", ylabel="messages", title="Messages per block")
     plain_numbers(middle.yaxis)
     right.set(ylabel="time to commit (signature checks)", title="HotStuff as a queue")
@@ -148,11 +148,11 @@ def draw_shortfalls(data: pl.DataFrame) -> Figure:
     splitting = data.filter(part="shortfall, splitting").with_row_index("place")
     draws = int(tilting["n"][0])
     runs = int(splitting["n"][0])
-    caption = f"lines: exact; points: estimated; n = {draws:,} draws per point, {runs} repetitions"
+    caption = f"lines: exact; points: estimated; n = {draws:,} samples per point, {runs} runs"
     figure, (left, right) = new_figure(_caption(caption), 1, 2, _WIDE)
     _case(left, tilting, COLOURS[0], "tilting")
     left.set(yscale="log", xlabel="probability that a validator is late")
-    left.set(ylabel="P(more than 50 of 150 are late)", title="At once: exponential tilting")
+    left.set(ylabel="P(more than 50 of 150 are late)", title="Single step: exponential tilting")
     places = splitting["place"].to_numpy()
     _draw_rows(right, splitting.with_columns(x="place"), COLOURS[1])
     right.plot(places, splitting["expected"].to_numpy(), "_", ms=16, color=COLOURS[6])
@@ -165,7 +165,7 @@ def draw_shortfalls(data: pl.DataFrame) -> Figure:
 @style()
 def draw_delays(data: pl.DataFrame) -> Figure:
     """Draw the simulated delays of all pairs of regions against the table of regions."""
-    caption = f"n = {data['n'][0]:,} draws per pair, {data.height // 2} pairs; line: equality"
+    caption = f"n = {data['n'][0]:,} samples per pair, {data.height // 2} pairs; line: equality"
     figure, panels = new_figure(_caption(caption), 1, 2, _WIDE)
     for axes, name, colour in zip(panels, ("p50", "p99"), COLOURS, strict=False):
         part = data.filter(case=name)
@@ -175,7 +175,7 @@ def draw_delays(data: pl.DataFrame) -> Figure:
         _draw_rows(axes, part.filter(part="delays (ms)"), colour, "pair of regions")
         cut = part.filter(part="delays, cut")
         if cut.height:
-            _draw_rows(axes, cut, COLOURS[3], "tail truncated on purpose")
+            _draw_rows(axes, cut, COLOURS[3], "deliberately truncated tail")
         axes.set(xscale="log", yscale="log", xlabel=f"{name} in the table (ms, one way)")
         axes.set_title(f"{name} of the latency model")
         plain_numbers(axes.xaxis)
@@ -191,7 +191,7 @@ def draw_registry(data: pl.DataFrame) -> Figure:
     panels = {
         "registry: refused": {
             "xlabel": "requests per token",
-            "ylabel": "share of the requests refused",
+            "ylabel": "share of requests refused",
             "title": "Token bucket, burst 1",
         },
         "registry: quorum": {
@@ -241,5 +241,5 @@ def draw_all(*frames: pl.DataFrame, ax: Axes | None = None) -> Figure:
     axes.axvline(0, color=FAINT, lw=0.8)
     axes.set_yticks(range(len(parts)), [PART_NAMES.get(part, part) for part in parts])
     axes.set(xlim=(-edge, edge), ylim=(len(parts) - 0.4, -0.6))
-    axes.set(xlabel="found minus expected (standard errors)", title="All statistical comparisons")
+    axes.set(xlabel="result minus theory (standard errors)", title="All statistical comparisons")
     return figure

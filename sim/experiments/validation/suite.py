@@ -28,7 +28,7 @@ _TOPICS: dict[str, tuple[Callable[..., Figure], tuple[Callable[[], pl.DataFrame]
 
 def _check_topic(topic: str) -> str:
     if topic not in _TOPICS:
-        raise ValueError(f"there is no topic {topic!r}; choose one of {', '.join(_TOPICS)}")
+        raise ValueError(f"unknown topic {topic!r}; choose one of {', '.join(_TOPICS)}")
     return topic
 
 
@@ -64,6 +64,6 @@ def plot_validation(
         return plots.draw_all(data, ax=ax)
     rows = data.filter(topic=_check_topic(topic))
     if ax is not None or rows.is_empty():
-        problem = "it has several panels and takes no `ax`" if ax else "it was not measured"
-        raise ValueError(f"cannot draw the topic {topic!r}: {problem}")
+        problem = "it has several panels and does not accept `ax`" if ax else "it was not measured"
+        raise ValueError(f"cannot plot topic {topic!r}: {problem}")
     return _TOPICS[topic][0](*rows.partition_by("series"))

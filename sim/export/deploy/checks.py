@@ -107,9 +107,9 @@ def _network(plan: Plan) -> IPv4Network | None:
 def every_region_planned(deployment: CloudDeployment, plans: Plans) -> Iterator[str]:
     """Each region of the scenario has one template, and there are no other templates."""
     regions = [site.region for site in deployment.sites]
-    yield from (f"{region} has no plan" for region in regions if region not in plans)
+    yield from (f"{region} has no template" for region in regions if region not in plans)
     yield from (
-        f"{region} has a plan but no validators" for region in plans if region not in regions
+        f"{region} has a template but no validators" for region in plans if region not in regions
     )
 
 
@@ -120,7 +120,7 @@ def networks_apart(deployment: CloudDeployment, plans: Plans) -> Iterator[str]:
     blocks = [(region, block) for region in regions if (block := _network(plans[region]))]
     for (region, block), (other, its) in combinations(blocks, 2):
         if block.overlaps(its):
-            yield f"{region} and {other} share addresses of {block} and {its}"
+            yield f"{region} and {other} have overlapping address ranges {block} and {its}"
 
 
 @_check_each
@@ -143,7 +143,7 @@ def administration_closed(_: CloudDeployment, site: Site, plan: Plan) -> Iterato
     """No administrative port is open to the whole Internet."""
     for port in ADMINISTRATIVE_PORTS:
         if "0.0.0.0/0" in _let_in(plan, port):
-            yield f"port {port} is open to the world"
+            yield f"port {port} is open to the internet"
 
 
 @_check_each
@@ -153,8 +153,8 @@ def validators_reached_by_peers_only(
     """The validators' port is open to exactly the other regions that may send in a run."""
     wanted = {peer.block for peer in deployment.peers(site)} - {site.block}
     found = _let_in(plan, deployment.clouds.ports.validators) - {site.block}
-    yield from (f"{block} is not let in" for block in sorted(wanted - found))
-    yield from (f"{block} reaches validators" for block in sorted(found - wanted))
+    yield from (f"{block} is blocked" for block in sorted(wanted - found))
+    yield from (f"{block} must not reach validators" for block in sorted(found - wanted))
 
 
 @_check_each
@@ -165,7 +165,7 @@ def gateways_reached_by_agents(
     found = _let_in(plan, deployment.clouds.ports.agents)
     for block in deployment.networks("agents"):
         if block not in found:
-            yield f"agents of {block} are not let in"
+            yield f"agents from {block} are blocked"
 
 
 @_check_each
@@ -198,7 +198,7 @@ def votes_signed_as_simulated(_: CloudDeployment, site: Site, plan: Plan) -> Ite
         yield f"{len(good)} {KEY_SPEC} keys for {wanted} validators"
     owners = [owner for key in good for owner in _signers(key)]
     if len(dict.fromkeys(owners)) != len(good) or "" in owners:
-        yield "keys can be used by others than their validator"
+        yield "signing keys are not restricted to their own validator"
 
 
 def _signers(key: Mapping[str, Any]) -> Iterator[str]:
@@ -246,7 +246,7 @@ def trail_kept(deployment: CloudDeployment, site: Site, plan: Plan) -> Iterator[
         "immutabilityPeriodSinceCreationInDays",
     )
     if max(map(int, kept), default=0) < days:
-        yield f"records can be deleted before {days} days are over"
+        yield f"records can be deleted within {days} days"
 
 
 @_check_each
@@ -256,7 +256,7 @@ def trail_copied(_: CloudDeployment, site: Site, plan: Plan) -> Iterator[str]:
     kinds = _at(plan, "Microsoft.Storage/storageAccounts sku name")
     copied = copies or any("GRS" in kind or "GZRS" in kind for kind in kinds)
     if site.replica is not None and not copied:
-        yield f"the audit trail has no copy in {site.replica}"
+        yield f"the audit trail has no replica in {site.replica}"
 
 
 @_check_each
@@ -282,4 +282,4 @@ def validators_all_there(_: CloudDeployment, site: Site, plan: Plan) -> Iterator
     if sum(counts) != site.validators:
         yield f"{sum(counts)} machines for {site.validators} validators"
     elif counts and max(counts) - min(counts) > 1:
-        yield f"machines by zone are {counts}, not spread evenly"
+        yield f"machines are spread unevenly across zones: {counts}"

@@ -17,7 +17,7 @@ PANEL_ROWS = 8
 
 SCHEMA_VERSION = 39
 """The dashboard schema of Grafana 11. Later versions migrate it."""
-ONLY_SIMULATED = "Deployed validators do not measure this; `creto-sim metrics` has it for a run."
+ONLY_SIMULATED = "Simulation only: export this metric from a run with `creto-sim metrics`."
 ONLY_ONCE_SEEN = "The panel is empty until the first such event."
 _UNITS = {"count": "short", "duration": "s", "share": "percentunit"}
 _COLOURS = {"info": "blue", "warning": "orange", "critical": "red"}

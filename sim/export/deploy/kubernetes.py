@@ -113,14 +113,14 @@ def _files(scenario: Scenario) -> dict[str, bytes]:
     files["files/scenario.yaml"] = deployed.to_yaml().encode()
     if (size := sum(map(len, files.values()))) > MOST_FILE_BYTES:
         raise ValueError(
-            f"the scenario and its files have {size:,} bytes, but a chart can carry only "
-            f"{MOST_FILE_BYTES:,}: export it without its largest table"
+            f"the scenario and its files total {size:,} bytes, above the chart limit of "
+            f"{MOST_FILE_BYTES:,}; export it without its largest table"
         )
     packed = len(gzip.compress(b"".join(map(base64.b64encode, files.values()))))
     if packed > MOST_PACKED_BYTES:
         raise ValueError(
-            f"the scenario and its files have {packed:,} bytes when Helm compresses them, but a "
-            f"release can carry only {MOST_PACKED_BYTES:,}: export it without its largest table"
+            f"the scenario and its files compress to {packed:,} bytes, above the Helm release "
+            f"limit of {MOST_PACKED_BYTES:,}; export it without its largest table"
         )
     return dict(sorted(files.items()))
 
@@ -191,7 +191,7 @@ def kubernetes_plans(scenario: Scenario, whole: CloudDeployment) -> Iterator[Pla
     chart = {
         "apiVersion": "v2",
         "name": "creto-validators",
-        "description": f"The validators of the scenario {scenario.name}, as a test bed",
+        "description": f"Testbed validators for scenario {scenario.name}",
         "version": _VERSION,
         "appVersion": _VERSION,
     }

@@ -46,7 +46,7 @@ def stored_limits(scenario: Scenario, run: Run) -> RunLimits:
         raise RunError(f"{run.path}: the run {run.standing}, and has no result")
     simulated = stored_scenario(run).points()[stored.result.point].scenario
     if simulated.validators.regions() != scenario.validators.regions():
-        raise RunError(f"{run.path}: this run has other validators than the scenario")
+        raise RunError(f"{run.path}: this run's validators differ from the scenario's")
     return RunLimits.of(run, simulated, stored.result)
 
 
@@ -60,8 +60,8 @@ def stored_rates(run: Run) -> RegionRates | None:
 def measured_use(scenario: Scenario, limits: RunLimits | None) -> dict[str, list[str]]:
     """Return sentences on what the busiest validator used, and on machines that are too small."""
     if limits is None or not limits.needs:
-        advice = "Run the scenario, and name its folder with --run, to check the machines' load."
-        return {"in use": [f"Not measured. {advice}"]}
+        advice = "To check machine utilisation, run the scenario and pass its folder with --run."
+        return {"utilisation": [f"Not measured. {advice}"]}
     cores = {node: use.cores for node, use in limits.account.machines().items()}
     overloaded = [f"Overloaded: {limits.overload}."] if limits.overload else []
     small = overloaded or too_few_cores(scenario, sizing.fleet(scenario), cores)
@@ -76,4 +76,4 @@ def measured_use(scenario: Scenario, limits: RunLimits | None) -> dict[str, list
     if peak.when:
         is_held = (run.agents, run.clients) == (peak.scenario.agents, peak.scenario.clients)
         used += f" Its load {'was' if is_held else 'may be below'} the peak {peak.when}."
-    return {"in use": [used, *limits.unlimited], "warning": small}
+    return {"utilisation": [used, *limits.unlimited], "warning": small}

@@ -67,7 +67,7 @@ def deployment(scenario: Scenario, rates: RegionRates | None = None) -> CloudDep
     for region in regions:
         if region.partition(":")[0] not in PROVIDERS:
             known = ", ".join(PROVIDERS)
-            raise ValueError(f"{region}: plans are written for regions of {known}")
+            raise ValueError(f"{region}: unsupported provider; export supports only {known}")
     blocks = {**default_blocks(list(regions)), **clouds.networks}
     copies = {region: default_replica(region, list(regions)) for region in regions}
     copies.update(clouds.replicas)
@@ -154,7 +154,7 @@ def sizes(scenario: Scenario) -> dict[str, list[str]]:
         machines.append(sizing.EDGES_ASSUMED)
     types = Counter(region for region, _ in dict.fromkeys((g.region, g.machine) for g in groups))
     mixed = [
-        f"{region} has several machine types; its plan uses the largest for all validators."
+        f"{region} has several instance types; its template uses the largest for all validators."
         for region, count in types.items()
         if count > 1
     ]
@@ -162,7 +162,7 @@ def sizes(scenario: Scenario) -> dict[str, list[str]]:
     disk = disk_use(scenario, [replace(g, machine=None) for g in groups], growth, price_table())
     small = [f"{text}." for text in sizing.shortfalls(scenario) + sizing.crowding_notes(scenario)]
     if any(sizing.local_disk_bytes(scenario, group.machine) for group in groups):
-        small.append("The plans claim volumes, which are billed only with `validators.disk.size`.")
+        small.append("The chart claims volumes, which `cost` omits without `validators.disk.size`.")
     return {
         "machines": machines,
         "disk": [*disk.sentences(), "These figures are estimates from the scenario's mean load."],
@@ -174,9 +174,8 @@ def _signing(clouds: Clouds, region: str) -> Custody | None:
     custody = custody_of(clouds, region)
     if custody is not None and not custody.offer.signs:
         raise ValueError(
-            f"{region}: {custody.offer.service} has no ML-DSA-87 keys, so no plan can let it sign "
-            "votes, although a run can simulate that: set `kind: local` for it in "
-            "`clouds.custody`"
+            f"{region}: {custody.offer.service} has no ML-DSA-87 keys, so it can sign votes only "
+            "in simulation; set `kind: local` for it in `clouds.custody`"
         )
     return custody
 
@@ -213,7 +212,7 @@ def _read_me(scenario: Scenario, whole: CloudDeployment, made: Sequence[PlanFile
         sizes=[text for texts in sizes(scenario).values() for text in texts],
         checks=[(check.__doc__ or "").strip() for check in CHECKS.values()],
     )
-    return PlanFile("README.md", "how to use the plans, and what was checked", f"{text}\n")
+    return PlanFile("README.md", "deployment steps and checks", f"{text}\n")
 
 
 def write(scenario: Scenario, folder: Path, rates: RegionRates | None = None) -> list[PlanFile]:
@@ -232,7 +231,7 @@ def write(scenario: Scenario, folder: Path, rates: RegionRates | None = None) ->
         file = folder / plan.path
         if file.exists() and file.read_bytes() != plan.content:
             raise FileExistsError(
-                f"{file} already exists with other content: choose another folder"
+                f"{file} already exists with different contents; choose another folder"
             )
     for plan in made:
         file = folder / plan.path

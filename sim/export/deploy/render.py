@@ -32,8 +32,8 @@ def template(deployment: CloudDeployment, site: Site) -> Template:
     count = len(plan["Resources"])
     if count > MOST_RESOURCES:
         raise ValueError(
-            f"{site.region}: {count} resources for {site.validators} validators; a stack holds "
-            f"{MOST_RESOURCES}: spread them over more regions, or let them hold their keys"
+            f"{site.region}: {count} resources for {site.validators} validators exceed the stack "
+            f"limit of {MOST_RESOURCES}; use more regions or local keys"
         )
     _create_trail_last(plan["Resources"])
     return {key: part for key, part in plan.items() if part}

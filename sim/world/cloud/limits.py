@@ -123,8 +123,8 @@ def needs_transit(region: str, tunnels: int, bits_per_s: float) -> bool:
 def beyond_quota(tunnels: Mapping[str, int]) -> list[str]:
     """Return a sentence for each region whose number of tunnels exceeds a default quota."""
     return [
-        f"{region} needs {count} VPN connections, but the default quota of a region is {most:g}. "
-        "Ask for more, or use a private link."
+        f"{region} needs {count} VPN connections, but the default regional quota is {most:g}. "
+        "Request an increase, or use a private link."
         for region, count in tunnels.items()
         if count > (most := provider_limit(region, "region_tunnels"))
     ]

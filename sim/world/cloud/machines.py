@@ -113,7 +113,7 @@ class ByPlace(Marker):
             except QuantityError as error:
                 bad.append((place, str(error)))
         if bad:
-            raise QuantityError("bad machine types", tuple(bad))
+            raise QuantityError("invalid machine types", tuple(bad))
         return tuple(pairs)
 
     def plain(self, value: MachineChoice) -> object:
@@ -221,7 +221,7 @@ def read_types(source: MachineTable) -> tuple[dict[str, Machine], tuple[str, ...
         threads, cores = counts[row]
         if threads is None or cores is None:
             if not any((cells[row] or "").lower() not in NO_VALUE for cells in stated):
-                table.complain(row, name_column, f"`{name}` has no number of cores or virtual CPUs")
+                table.complain(row, name_column, f"`{name}` has no core or vCPU count")
             continue
         figures = (threads, cores, memory[row], bandwidth[row], disk[row] or 0)
         machine = Machine(name, *figures, sources[row], dates[row])
@@ -266,7 +266,7 @@ def processors(
         columns["cores"] = table.take("cores", of_socket)
         factors = [each or Decimal(1) for each in table.decimals(table.take("sockets", sockets))]
     elif of_socket and (columns["cores"] == of_socket or (is_open and not columns["vcpus"])):
-        advice = "add a column `sockets` to the file, or name all cores: `columns: {cores: HEADER}`"
+        advice = "add a `sockets` column, or select the total with `columns: {cores: HEADER}`"
         table.fail(f"`{of_socket}` counts the cores of one socket only; {advice}")
     threads = named.get("threadspercore")
     ratios = table.decimals(table.take("threads", threads)) if threads else [None] * len(table)
@@ -298,7 +298,8 @@ def processors(
         found.append((virtual, each.get("cores") or usual))
     if known := [cores for _, cores in found if cores]:
         column = columns["cores"] or columns["vcpus"] or ""
-        table.describe(column, f"{min(known):,} to {max(known):,} physical cores")
+        span = " to ".join(dict.fromkeys(f"{end(known):,}" for end in (min, max)))
+        table.describe(column, f"{span} physical cores")
     return found
 
 
@@ -311,8 +312,8 @@ def _amounts(table: CellTable, role: str) -> list[int | None]:
         is_word(c or "") and re.match(r"(?i)[a-z]|\d+ ?x", c or "") for c in table.texts(column)
     ):
         # `Up to 10 Gigabit` is a burst and not what the machine sustains.
-        advice = f"write one figure in each cell, or add `columns: {{{role}: none}}`"
-        table.complain_of_file(f"some cells of `{column}` do not state a {role}; {advice}")
+        advice = f"write one value in each cell, or add `columns: {{{role}: none}}`"
+        table.complain_of_file(f"some cells of `{column}` are not a valid {role}; {advice}")
         return [None] * len(table)
     values = table.quantities(column, BANDWIDTH if role == "bandwidth" else SIZE)
     for row, value in enumerate(values):

@@ -41,11 +41,11 @@ class Addresses(Marker):
 
     def parse(self, value: object) -> str:
         if not isinstance(value, str):
-            raise QuantityError('expected a block of addresses, like "10.20.0.0/16"')
+            raise QuantityError('expected a CIDR block, such as "10.20.0.0/16"')
         try:
             return str(ipaddress.IPv4Network(value))
         except ValueError as error:
-            raise QuantityError(f"`{value}` is not a block of IPv4 addresses: {error}") from None
+            raise QuantityError(f"`{value}` is not an IPv4 CIDR block: {error}") from None
 
     def plain(self, value: str) -> str:
         return value

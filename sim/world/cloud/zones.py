@@ -57,7 +57,7 @@ def zone_ids(region: str, machine: str) -> tuple[str, ...]:
     """
     if not is_offered(region, machine):
         raise ValueError(
-            f"{region} does not offer the machine type {machine}: name another one for this region "
-            "in `validators.machine`"
+            f"{region} does not offer instance type {machine}; choose another for this region in "
+            "`validators.machine`"
         )
     return _usable_zones(region, machine)

@@ -9,7 +9,7 @@ from sim.settings.fields import ByKind, Count, Flag, Text, duration, rate, setti
 from sim.settings.selection import REGION_NAME, Random, Selection, ValidatorIndex
 
 Name: TypeAlias = Annotated[
-    str, Text(40, r"[a-z][a-z0-9_-]*", "a name of small letters and digits")
+    str, Text(40, r"[a-z][a-z0-9_-]*", "a name of lowercase letters and digits")
 ]
 Role: TypeAlias = Literal[
     "operator",
@@ -58,10 +58,10 @@ class Audit:
 class Access:
     """Limits of the access controller (assumptions, within the bounds of common baselines)."""
 
-    policies: Annotated[str, Text(200, what="a path of a Cedar file")] | None = None
+    policies: Annotated[str, Text(200, what="the path of a Cedar file")] | None = None
     """Path of a file of Cedar policies, relative to the working directory. If omitted, the built-in
     policies apply."""
-    schema_file: Annotated[str, Text(200, what="a path of a Cedar schema")] | None = None
+    schema_file: Annotated[str, Text(200, what="the path of a Cedar schema")] | None = None
     """Path of the Cedar schema of those policies. If omitted, the built-in schema applies."""
     cache_ns: Annotated[int, duration("0 s", "1 h")] = 2_000_000_000
     """How long an allow decision is cached, which bounds how long a revocation takes to apply."""

@@ -112,7 +112,7 @@ def _run_known_answer_tests(suite: SignatureSuite) -> KeyPair:
         derived = suite.keygen(known.seed)
         hashes = tuple(hashlib.sha256(part).digest() for part in derived)
         if hashes != (known.public_sha256, known.secret_sha256):
-            raise SuiteFailure(f"suite {suite.name} fails {known.name}: other keys than FIPS 204's")
+            raise SuiteFailure(f"suite {suite.name} fails {known.name}: keys differ from FIPS 204")
     for vector in verify:
         answer = suite.verify(vector.public, vector.message, vector.signature, vector.context)
         if answer != vector.valid:

@@ -134,8 +134,8 @@ def load_costs(costs: str, suite: str | None = None) -> CostModel:
         return next(iter(models.values()))
     if suite is None or suite not in models:
         raise ValueError(
-            f"costs {name}: has {', '.join(models)}; which suite is meant? Name it in "
-            "`crypto.suite`, or leave only one in the file"
+            f"costs {name}: contains {', '.join(models)}; select one of them with `crypto.suite`, "
+            "or keep only one in the file"
         )
     return models[suite]
 
@@ -173,7 +173,7 @@ def _costs_in(entry: YamlNode, errors: list[ScenarioError]) -> dict[str, Any]:
         value = node.plain()
         costs[key] = str(value)
         if key not in known:
-            errors.append(entry.keys[written].error(f"`{key}` is not known; {hint(key, known)}"))
+            errors.append(entry.keys[written].error(f"unknown key `{key}`; {hint(key, known)}"))
         elif key != "source" and value is not REFUSED:
             try:
                 costs[key] = _NANOSECONDS.parse(_NANOSECONDS.spelled(value))

@@ -68,11 +68,11 @@ def derive_delays(
     detour = (source.detour_micro or 10**6) / 10**6
     derived = {row: round(each * detour / FIBRE_KM_PER_MS * 1e6) for row, each in km.items()}
     if max(derived.values(), default=0) > LONGEST_DELAY_NS:
-        edges.complain_of_file("an edge is so long that it takes more than 5 min")
+        edges.complain_of_file("an edge's derived latency exceeds 5 min")
     basis = "their lengths" if way == "length" else "the distances between their ends"
     text = f"the latencies of {plural(len(derived), 'edge')} are derived from {basis}, at "
     text += f"{FIBRE_KM_PER_MS:.0f} km/ms"
-    text += f" with a detour of {detour:g}" if detour > 1 else ", which is a lower bound"
+    text += f" with a detour factor of {detour:g}" if detour > 1 else ", which is a lower bound"
     return DerivedDelays(derived, found.dropped, (text, *found.remarks))
 
 
@@ -93,8 +93,8 @@ def _complain_of_missing(tables: GraphTables, missing: list[int], possible: list
     if len(missing) == len(edges):
         others = ", ".join(edges.others()[:12]) or "none"
         edges.complain_of_file(
-            "the edges of the underlying network have no `latency` or `length`, and its nodes no "
-            f"`latitude` and `longitude`; if the latency has another name, {choose('delay')}; "
+            "the edges of the underlying network have no `latency` or `length`, and its nodes have "
+            f"no `latitude` and `longitude`; if the latency has another name, {choose('delay')}; "
             f"other attributes of edges: {others}"
         )
         return
@@ -124,12 +124,13 @@ def _lengths_km(edges: CellTable, rows: list[int]) -> dict[int, float]:
         scale = _km_per_unit(unit) if is_own else usual
         if scale is None and not is_own:
             advice = f"add `units: {{{flow_text(column)}: km}}`, or `m` or `miles`"
-            edges.fail(f"the numbers of `{column}` have no unit of length; {advice}")
+            edges.fail(f"`{column}` has no length unit; {advice}")
         is_bad[row] = scale is None or not 0 <= number < 10**15
         km[row] = 0 if is_bad[row] else float(number) * (scale or 0)
     edges.complain_all(column, is_bad, "is not a length")
     if km:
-        edges.describe(column, f"{min(km.values()):,.5g} km to {max(km.values()):,.5g} km")
+        ends = dict.fromkeys(f"{end(km.values()):,.5g} km" for end in (min, max))
+        edges.describe(column, " to ".join(ends))
     return km
 
 
@@ -139,8 +140,8 @@ def _distances_km(
     """Return the great-circle lengths of edges, and how nodes without coordinates were handled."""
     nodes = tables.nodes
     if nodes is None:
-        tables.edges.fail("an edge list has no coordinates of nodes; remove `derive`")
-    points = coordinates(nodes, "; the positions in a drawing give no latencies")
+        tables.edges.fail("an edge list has no node coordinates; remove `derive`")
+    points = coordinates(nodes, "; layout positions cannot be used for latencies")
     nodes.check()
     pairs = {row: pair for row in rows if (pair := ends[row])}
     needed = sorted({node for pair in pairs.values() for node in pair})
@@ -149,13 +150,13 @@ def _distances_km(
     if unlocated and source.unlocated is None:
         nodes.fail(
             f"latencies are derived from coordinates, which are missing for {listed}; add "
-            "`unlocated: neighbours` to put each in the middle of its neighbours, or "
-            "`unlocated: drop` to leave them out"
+            "`unlocated: neighbours` to place each midway between its neighbours, or `unlocated: "
+            "drop` to leave them out"
         )
     remarks = []
     if unlocated and source.unlocated == "neighbours":
         _put_among_neighbours(points, list(filter(None, ends)))
-        remarks.append(f"assumed to be in the middle of their neighbours: {listed}")
+        remarks.append(f"placed midway between their neighbours: {listed}")
     dropped = [node for node in unlocated if points[node] is None]
     if dropped:
         listed = f"{plural(len(dropped), 'node')} ({some([names[node] for node in dropped])})"

@@ -108,8 +108,8 @@ def _check_one_period(edges: CellTable) -> None:
             timed = [each for each in periods if each and each.startswith("<")]
             if timed and len(periods) > 1:
                 edges.complain_of_file(
-                    f"the graph changes over time, as `{column}` says; choose one value or "
-                    f"several, as in `where: {{{flow_text(column)}: {flow_text(timed[0])}}}`"
+                    f"`{column}` shows that the graph changes over time; select one or more "
+                    f"values, as in `where: {{{flow_text(column)}: {flow_text(timed[0])}}}`"
                 )
 
 
@@ -130,7 +130,7 @@ def directions(tables: GraphTables, source: GraphFile) -> list[bool | None]:
             if is_one_way is None:
                 edges.complain(row, column, f"`{text:.60}` is neither `true` nor `false`; {advice}")
             elif marked.setdefault(row, is_one_way) != is_one_way:
-                edges.complain(row, column, f"another column gives another direction; {advice}")
+                edges.complain(row, column, f"another column contradicts this direction; {advice}")
             found[row] = is_one_way
             is_binding |= role == "bidirectional" or folded(text) in _ONE_WAY
         is_binding |= folded(column) in _ONE_WAY

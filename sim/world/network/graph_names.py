@@ -40,7 +40,7 @@ def named_nodes(tables: GraphTables, source: GraphFile, remarks: list[str]) -> N
     ids = _as_names(written, source)
     for name, count in Counter(dict(zip(written, ids, strict=True)).values()).items():
         if count > 1:
-            tables.edges.complain_of_file(f"several nodes name the place `{name}`")
+            tables.edges.complain_of_file(f"several nodes refer to the location `{name}`")
     return NamedNodes(ids, *_names(tables, ids, source, remarks), ends)
 
 
@@ -56,7 +56,7 @@ def _ids_and_ends(tables: GraphTables, source: GraphFile) -> tuple[list[str], En
         ids = list(dict.fromkeys(text for column in columns for text in column if text))
     else:
         if source.spellings:
-            edges.complain_of_file("`spellings` has no effect, except for an edge list")
+            edges.complain_of_file("`spellings` applies only to an edge list")
         ids = [text or "" for text in nodes.texts(nodes.take("id", "id"))]
     rows: dict[str | None, int] = {}
     for row, id_ in enumerate(ids):
@@ -84,9 +84,9 @@ def _in_one_spelling(
     for end, column in zip(tables.ends, columns, strict=True):
         for row, text in enumerate(column):
             if text and meant[text] != text and source.spellings is None:
-                advice = "add `spellings: merge` if it is, or `spellings: keep` if it is not"
+                advice = "add `spellings: merge` if so, or `spellings: keep` if not"
                 tables.edges.complain(
-                    row, end, f"`{text:.60}` may be `{meant[text]:.60}`; {advice}"
+                    row, end, f"`{text:.60}` may be the same as `{meant[text]:.60}`; {advice}"
                 )
     return [[text and meant[text] for text in column] for column in columns]
 
@@ -124,7 +124,7 @@ def _names(
         names = apart
     renamed = [f"`{it}` is `{new}`" for it, new in zip(wanted, names, strict=True) if it != new]
     if renamed:
-        remarks.append(f"nodes that share a label go by their ids: {some(renamed)}")
+        remarks.append(f"nodes that share a label are named by id: {some(renamed)}")
     keys = [_natural_sort_key(each) for each in (ids if renamed else names)]
     return names, sorted(range(len(names)), key=keys.__getitem__)
 

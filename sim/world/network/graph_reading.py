@@ -62,7 +62,7 @@ def read_content(source: GraphFile) -> GraphContent:
     kept = [row for row in order if row not in derived.dropped]
     is_direct = isinstance(source, Underlay) and _has_direct_paths(tables, source)
     if is_direct:
-        remarks.append("a message takes the edge between two nodes, even if a path is faster")
+        remarks.append("messages use the direct edge between two nodes, even if a detour is faster")
     return GraphContent(
         {names[row]: _attributes(values.of_nodes, row) for row in kept},
         {ids[row]: names[row] for row in kept},
@@ -103,7 +103,7 @@ def _links(tables: GraphTables, edges: list[_Edge], remarks: list[str]) -> Links
                 row,
                 tables.ends[0],
                 f"an earlier edge from `{source}` to `{target}` differs; if they are parallel "
-                "links, add `directed: false` or `directed: true`, and the fastest will count",
+                "links, add `directed: false` or `directed: true` to use the fastest",
             )
         for each in (pair, (target, source)) if is_directed is False else (pair,):
             links[each] = min(links[each], own, key=_edge_cost) if each in links else own
@@ -112,15 +112,15 @@ def _links(tables: GraphTables, edges: list[_Edge], remarks: list[str]) -> Links
     unequal = {(a, b) for a, b in open_pairs if links.get((b, a), links[a, b]) != links[a, b]}
     links |= mirrored
     if parallel:
-        remarks.append(f"of parallel edges only the fastest counts ({parallel:,} left out)")
+        remarks.append(f"only the fastest of parallel edges is used ({parallel:,} ignored)")
     if unequal:
-        text = f"{plural(len(unequal), 'edge')} and their opposites differ, so each serves its own"
+        text = f"{plural(len(unequal), 'edge')} differ from their reverse, so each applies in one"
         remarks.append(f"{text} direction; `directed: false` makes them parallel links")
     if mirrored and (tables.properties.is_directed or len(mirrored) < len(set(open_pairs))):
-        text = f"the opposite direction is added to {plural(len(mirrored), 'edge')}"
+        text = f"a reverse edge is added for {plural(len(mirrored), 'edge')}"
         remarks.append(f"{text}; `directed: true` prevents that")
     if one_way := sum((b, a) not in links for a, b in links):
-        text = f"the opposite direction is missing for {plural(one_way, 'edge')}"
+        text = f"the reverse edge is missing for {plural(one_way, 'edge')}"
         remarks.append(f"{text}; `directed: false` adds it")
     return links
 

@@ -126,8 +126,8 @@ class GraphValues:
         for column in edges.find_all("delay"):
             if holds_flags(edges, column):
                 edges.complain_of_file(
-                    f"`{column}` holds no delays; if it says which edges lead one way, "
-                    f"add `columns: {{directed: {flow_text(column)}}}`, or else {choose('delay')}"
+                    f"`{column}` contains no delays; if it marks one-way edges, add `columns: "
+                    f"{{directed: {flow_text(column)}}}`, or else {choose('delay')}"
                 )
             elif is_stated or edges.heading(column).statistic in ("", "p50", "mean"):
                 trips = 2 if self._is_round_trip(edges, column) else 1
@@ -146,18 +146,18 @@ class GraphValues:
         captions = (edges.title, *(f"{name} {it}" for name, it in self._own.items()))
         advice = "add `measures: round_trip` or `measures: one_way`"
         if measures is None and re.search(_MAY_BE_ROUND_TRIP, text):
-            edges.complain_of_file(f"`{column}` may hold round trips; {advice}")
+            edges.complain_of_file(f"`{column}` may contain round-trip times; {advice}")
         elif measures is None and "round_trip" in map(measures_in, captions):
             edges.complain_of_file(
-                f"a title, a comment or an attribute of the graph speaks of round trips, but the "
-                f"name `{column}` does not; {advice}"
+                "the graph's title, comments or attributes mention round trips, but the name "
+                f"`{column}` does not; {advice}"
             )
         if stated not in (None, measures):
             edges.remarks.append(f"the stated `{measures}` overrides the name `{column}`")
         if measures == "round_trip":
-            edges.remarks.append(f"`{column}` holds round trips, which are halved")
+            edges.remarks.append(f"`{column}` contains round-trip times, which are halved")
         elif measures is None and "delay" in (edges.source.columns or {}):
-            edges.remarks.append(f"`{column}` is taken as one way, unless `measures: round_trip`")
+            edges.remarks.append(f"`{column}` is read as one-way; see `measures: round_trip`")
         return measures == "round_trip"
 
     def _host_bandwidths(self, nodes: CellTable) -> Values:
@@ -186,7 +186,7 @@ class GraphValues:
             advice = ""
             if column.startswith("column "):
                 example = dimension.example.partition(" ")[2]
-                advice = f"add `{key}: {example}` or the unit that they have, or else "
+                advice = f"add `{key}: {example}` or the actual unit, or else "
                 advice += f"`columns: {{{role}: none}}`"
             values = table.amounts(column, dimension, unit, key, advice, default=default)
         low, high, what = _RANGES[dimension]
@@ -242,8 +242,8 @@ def _check_no_opposite(edges: CellTable, role: str, dimension: Dimension) -> Non
     for column in edges.others():
         if any(re.fullmatch(name, each) for each in spellings_of(column)):
             edges.complain_of_file(
-                f"`{column}` seems to be the {role} of the way back, which needs an edge of its "
-                f"own; to use one {role} for both directions, {choose(role)}"
+                f"`{column}` seems to be the {role} of the reverse direction, which needs a "
+                f"separate edge; to use one {role} for both directions, {choose(role)}"
             )
 
 

@@ -198,7 +198,7 @@ def read_places(source: TableFile) -> Mapping[str, tuple[int, int]]:
     found: dict[str, tuple[int, int]] = {}
     for row, (name, at) in enumerate(zip(table.texts(column), coordinates(table), strict=True)):
         if name and at and found.setdefault(_key(place_name(name)), at) != at:
-            table.complain(row, column, f"`{name}` has other coordinates in an earlier row")
+            table.complain(row, column, f"`{name}` has different coordinates in an earlier row")
     table.check()
     return found
 
@@ -256,12 +256,12 @@ def _read_matrix(table: CellTable, source: LatencyTable) -> Latencies:
     if not shared and (len(keys) > 1 or not columns or table.find("delay")):
         table.fail(
             "expected a matrix with the same places in its header and its first column, or a list "
-            "of pairs with the columns `from`, `to` and `delay`, which `columns` may name"
+            "of pairs with the columns `from`, `to` and `delay`, which you can map with `columns`"
         )
     names, (rows, ends) = _index_places(table, sources, list(map(_bare, columns)))
     for row in np.setdiff1d(np.arange(len(rows)), np.unique(rows, return_index=True)[1]).tolist():
         if sources[row]:
-            table.complain(row, corner, f"`{sources[row]}` has an earlier row")
+            table.complain(row, corner, f"duplicate row for `{sources[row]}`")
     table.complain_all(corner, rows < 0, "")
     if len(np.unique(ends)) < len(ends):
         twice = np.bincount(ends).argmax()
@@ -278,7 +278,7 @@ def _read_matrix(table: CellTable, source: LatencyTable) -> Latencies:
     values = _delays_ns(table, columns, unit, above, 1 + (measures == "one_way"))
     p50_ns[np.ix_(rows, ends)] = values.reshape(len(columns), -1).T
     if re.search(r"(?i)\b(?:to|dst|dest\w*|target) ?[\\/] ?(?:from|src|source)\b", corner):
-        table.remarks.append("the rows are the destinations, as the corner says")
+        table.remarks.append("rows are read as destinations, following the corner cell")
         p50_ns = p50_ns.T.copy()
     return Latencies(names, measures, p50_ns, usual_p99_ns(p50_ns))
 
@@ -367,8 +367,8 @@ def _check_usual(table: CellTable, text: str, advice: str) -> None:
     statistic = notation(text, is_header=True).statistic
     if statistic not in ("", "p50", "mean") and not isinstance(table.source, TailTable):
         table.complain_of_file(
-            f"the delays are the {statistic}, not the median or the mean; give those too, or add "
-            f"`{advice}` to use these as the usual delays"
+            f"the delays are the {statistic}, not the median or the mean; provide those too, or "
+            f"add `{advice}` to use these as the typical delays"
         )
 
 
@@ -408,7 +408,7 @@ def _measures(table: CellTable, source: LatencyTable, header: str) -> Measures:
         table.remarks.append(f"the stated `{stated}` overrides what the table calls its delays")
     if stated is None:
         table.complain_of_file(
-            "the table does not say whether it holds round trips or one-way delays, which differ "
+            "the table does not specify whether its delays are round-trip or one-way, which differ "
             "by a factor of two; add `measures: round_trip` or `measures: one_way`"
         )
     return stated or "round_trip"
@@ -424,7 +424,7 @@ def _delays_ns(
 ) -> F64:
     """Return delays as round trips. Tools write 0 or -1 where they have no measurement."""
     values = table.amounts(columns, DURATION, unit, "unit", default=default) * trips
-    table.complain_all(columns, values > LONGEST_NS, "makes a round trip of more than 10 min")
+    table.complain_all(columns, values > LONGEST_NS, "implies a round trip of more than 10 min")
     return np.where(values >= least_ns, np.rint(values), np.nan)
 
 

@@ -28,7 +28,7 @@ def test_a_budget_is_read(text, budget):
 
 
 def test_a_search_that_does_not_count_cpu_time_refuses_such_a_budget():
-    with pytest.raises(ValueError, match="only `explore` and `fuzz` take a CPU time"):
+    with pytest.raises(ValueError, match="only `explore` and `fuzz` accept CPU time"):
         Work(0, False, "5 min CPU")
     with pytest.raises(ValueError, match="with its unit, such as '15 min' or '15 min CPU'"):
         Work(0, False, "5 CPU", counts_cpu=True)
@@ -75,7 +75,7 @@ def test_fuzz_runs_each_scenario_once_with_and_without_a_budget(scenarios, tmp_p
     found = sim.fuzz("simplex", **asked)
     sim.resume(found, budget="1 min CPU", workers=0, progress=False)
     assert scenarios == list(range(7, 32))
-    assert "the budget is not used" in caplog.text
+    assert "ignoring the budget" in caplog.text
 
 
 @pytest.mark.integration

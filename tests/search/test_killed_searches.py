@@ -68,5 +68,5 @@ def test_a_killed_campaign_is_continued(tmp_path):
         process.kill()
     lines = []
     found = sim.fuzz("simplex", runs=20, workers=0, out=tmp_path, progress=lines.append)
-    assert lines == ["running scenarios of seed 1, after 10 that have run before"]
+    assert lines == ["running scenarios with seed 1 (resuming after 10)"]
     assert found.tally.runs == 20

@@ -49,8 +49,8 @@ def test_a_sweep_runs_to_one_verdict_and_a_table(
     assert lines[0] == lines[-1]
     assert open_run(lines[0]).state == "complete"
     assert "4/4 runs  2/2 points" in result.stdout
-    assert result.stdout.count("2 of 2 runs met it") == 2
-    assert "points: 2 met; the worst decides" in result.stdout
+    assert result.stdout.count("2 of 2 runs passed") == 2
+    assert "points: 2 met" in result.stdout
     assert re.search(r"1 worker, busy \d+\.\d % of the time, 4 runs simulated\n", result.stdout)
     assert re.search(r"1 +count 7 +2 met +2 +\d+ \(same\)", result.stdout)
 
@@ -82,10 +82,10 @@ def test_show_tells_what_a_study_came_to_and_what_is_missing(
     assert ": died, " in dead.stdout
     assert re.search(r"1 +count 7 +2 met +2 \(-1\)", dead.stdout)
     assert "point 1, replicate 2 is left out: " in dead.stdout
-    assert f"creto-sim resume {path} runs what is missing" in dead.stdout
+    assert f"to finish it, run creto-sim resume {path}" in dead.stdout
     resumed = call("resume", path, *SERIAL)
     assert resumed.exit_code == 0, resumed.output
-    assert "5 kept" in resumed.stdout
+    assert "5 reused" in resumed.stdout
     assert "nothing to resume" in call("resume", path, *SERIAL).stderr
 
 
@@ -106,7 +106,7 @@ def test_compare_shows_paired_differences(call: Callable[..., Result], tmp_path:
     assert re.search(
         r"(?s)count 7\n.* blocks committed( \*)? +3 +\d+ +\d+ +-\d+ \(same\) +-\d+", result.stdout
     )
-    assert "6 pairs of replicates with the same random numbers" in result.stdout
+    assert "6 pairs of replicates with common random numbers" in result.stdout
     assert "2 metrics are equal in every pair and not shown" in result.stdout
     assert "2 replicates are complete on one side only" in result.stdout
     found = compare(open_run(left), open_run(right), ["blocks_committed"])
@@ -175,12 +175,12 @@ def test_verify_names_a_damaged_table(call: Callable[..., Result], tmp_path: Pat
     ("sections", "said"),
     [
         ({"sweep": {"grid": {"validators.cuont": [4]}}}, "did you mean `count`?"),
-        ({"sweep": {"grid": {}}}, "expected settings with lists of values"),
+        ({"sweep": {"grid": {}}}, "a list of values for each setting"),
         ({"sweep": {"grid": {"validators.count": []}}}, "expected a list of values"),
         ({"sweep": {"grid": {"record.detail": ["rounds"]}}}, "cannot vary `record.detail`"),
         (
             {"until": {"metric": "forks", "relative_width": "5 %", "max_replicates": 40}},
-            "needs a pilot of at least 30 replicates",
+            "at least 30 pilot replicates",
         ),
     ],
 )
@@ -232,7 +232,7 @@ def test_a_single_run_has_a_time_limit_too(call: Callable[..., Result], tmp_path
     path = study_file(tmp_path, duration="2 h")
     result = call("run", path, "--out", tmp_path / "out", *SERIAL, "--time-limit", "500 ms")
     assert result.exit_code == 3
-    assert "of simulated time, by its time limit of 0.5 s" in result.stdout
+    assert "of simulated time by the 0.5 s time limit" in result.stdout
     shown = call("show", result.stdout.splitlines()[-1]).stdout
     assert "1 checkpoint to resume from" in shown
     assert "verdicts" not in shown
@@ -271,7 +271,7 @@ def _progress(**changes: Any) -> StudyProgress:
 
 
 def test_the_progress_line_tells_time_left_from_the_pace_of_the_last_seconds() -> None:
-    line = "simulating  11/40 runs  1/2 points  {}1/2 workers busy  4 kept  1 failed  {}"
+    line = "simulating  11/40 runs  1/2 points  {}1/2 workers busy  4 reused  1 failed  {}"
     pace = Pace()
     assert study_line(_progress(), pace) == line.format("", "1 worker lost")
     # A run in ten seconds, and a fifth of one is in hand: 28.8 take 288 s.
@@ -296,7 +296,7 @@ def test_a_study_says_what_its_units_are_busy_with() -> None:
 
 def test_the_progress_line_of_a_cluster_without_usable_workers() -> None:
     line = study_line(_progress(workers=0, in_hand=[], refused=2, kept=0, failed=0), Pace())
-    assert line == "waiting for workers  10/40 runs  1/2 points  1 worker lost  2 workers refused"
+    assert line == "waiting for workers  10/40 runs  1/2 points  1 worker lost  2 workers rejected"
 
 
 def test_a_terminal_shows_what_each_worker_has_in_hand() -> None:
@@ -306,7 +306,7 @@ def test_a_terminal_shows_what_each_worker_has_in_hand() -> None:
     text = screen.export_text()
     assert [line for line in text.splitlines() if line.startswith("point 1, replicate 1")]
     assert "2.0 of 10 s" in text
-    assert "the point has 1 of 20 runs" in text
+    assert "1 of 20 runs done" in text
 
 
 def test_the_last_line_on_workers_tells_what_they_cost() -> None:
@@ -319,7 +319,7 @@ def test_the_last_line_on_workers_tells_what_they_cost() -> None:
         "units_overdue": 2,
     }
     assert supervision_line(spent) == (
-        "2 workers, busy 99.7 % of the time, 1,500 runs simulated, 30 kept from before, "
+        "2 workers, busy 99.7 % of the time, 1,500 runs simulated, 30 reused, "
         "1 worker lost, 2 over the time limit"
     )
 

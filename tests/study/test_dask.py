@@ -112,7 +112,7 @@ def test_the_command_takes_a_scheduler(cluster: Any, tmp_path: Path) -> None:
 def test_an_address_without_a_scheduler_is_reported(tmp_path: Path) -> None:
     with (
         silent_address() as address,
-        pytest.raises(ExecutorLost, match=f"no Dask scheduler answers at {re.escape(address)}"),
+        pytest.raises(ExecutorLost, match=f"cannot reach a Dask scheduler at {re.escape(address)}"),
         dask_slots(address, timeout_s=1),
     ):
         pass

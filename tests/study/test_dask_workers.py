@@ -103,7 +103,7 @@ def test_a_worker_with_another_library_is_refused_by_name(cluster, tmp_path, mon
     )
     cluster.scale(1)
     cluster.wait_for_workers(1)
-    said = r"refused the Dask worker 0 at tcp://127.0.0.1:\d+: it has numpy 1.0 instead of \d"
+    said = r"rejected Dask worker 0 at tcp://127.0.0.1:\d+: it has numpy 1.0 instead of \d"
     with pytest.raises(ExecutorLost, match=said):
         run_study(study(tmp_path), tmp_path / "out", workers=pool_of(cluster))
     assert not (tmp_path / "out").exists()
@@ -114,7 +114,7 @@ def test_a_scheduler_that_goes_away_ends_the_study(cluster, tmp_path):
     def progress(_):
         cluster.close()
 
-    with pytest.raises(ExecutorLost, match="the Dask cluster is gone"):
+    with pytest.raises(ExecutorLost, match="lost the Dask cluster"):
         run_study(study(tmp_path), tmp_path, workers=pool_of(cluster), progress=progress)
     assert open_run(tmp_path / "study" / "latest").state == "failed"
 
@@ -130,8 +130,8 @@ def test_a_worker_with_another_data_file_gets_no_work(cluster, spawn, tmp_path, 
     scenario, seen = study(tmp_path, replicates=2), []
     outcome = run_study(scenario, tmp_path, workers=pool_of(cluster), progress=seen.append)
     assert {(each.workers, each.refused) for each in seen} == {(1, 1)}
-    assert "refused the Dask worker 'stale' at tcp://127.0.0.1:" in caplog.text
-    assert "other source or data files" in caplog.text
+    assert "rejected Dask worker 'stale' at tcp://127.0.0.1:" in caplog.text
+    assert "source or data files" in caplog.text
     assert outcome.digest == run(scenario, tmp_path).digest
 
 

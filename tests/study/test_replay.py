@@ -151,9 +151,9 @@ def test_one_replicate_of_one_point_is_replayed_in_its_place(tmp_path: Path) -> 
 def test_a_stretch_that_is_not_there_is_refused(busy: Ran) -> None:
     for stretch, words in (
         (Stretch(1, 0, 0, 1), "no point 1"),
-        (Stretch(0, 7, 0, 1), "no replicate 7 of point 0; there are 0"),
+        (Stretch(0, 7, 0, 1), "no replicate 7 of point 0; available: 0"),
         (Stretch(0, 0, 5, 4), "end before it starts"),
-        (Stretch(0, 0, 4 * SECOND, 5 * SECOND), "not before the end of the run, 4 s"),
+        (Stretch(0, 0, 4 * SECOND, 5 * SECOND), "but the run ends at 4 s"),
     ):
         with pytest.raises(RunError, match=words):
             replay(busy.run, stretch)
@@ -275,11 +275,11 @@ def test_the_command_shows_and_compares(stall: tuple[Run, Scene]) -> None:
 @pytest.mark.parametrize(
     ("options", "words"),
     [
-        (("--from", "1 s"), "give both the start and the end"),
+        (("--from", "1 s"), "both the start and the end"),
         (("--from", "1", "--to", "2 s"), "the start of the window, 1: "),
         (("--from", "1 s", "--to", "2 s", "--detail", "rounds"), "blocks or messages"),
-        (("--from", "9 s", "--to", "10 s"), "not before the end of the run"),
-        ((), "no violation is recorded"),
+        (("--from", "9 s", "--to", "10 s"), "but the run ends at"),
+        ((), "no violation to replay"),
     ],
 )
 def test_what_cannot_be_replayed_is_reported(
@@ -293,7 +293,7 @@ def test_what_cannot_be_replayed_is_reported(
 @pytest.mark.integration
 def test_validators_that_are_not_there_are_reported(stall: tuple[Run, Scene]) -> None:
     run, _ = stall
-    for names, words in (("9", "the validators are 0 to 6"), ("a", "numbers and ranges")):
+    for names, words in (("9", "range from 0 to 6"), ("a", "numbers and ranges")):
         done = call("replay", run.path, "--from", "1 s", "--to", "1 s", "--validators", names)
         assert done.exit_code == 2
         assert words in done.output

@@ -162,7 +162,7 @@ def die_at_birth() -> None:
 def test_workers_that_never_begin_are_given_up_soon() -> None:
     slot = ProcessSlot(die_at_birth)
     try:
-        with pytest.raises(ExecutorLost, match="3 workers died before they had begun"):
+        with pytest.raises(ExecutorLost, match="3 workers died during start-up"):
             supervise(Listed([Task(0), Task(1)]), [slot])
     finally:
         slot.close()

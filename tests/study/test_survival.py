@@ -77,9 +77,7 @@ def test_a_standby_site_helps_only_a_region_that_is_down():
     found = without_first_region(scenario)
     assert (found.down, found.cut_off) == ("recovers", "halts")
     place = Loss(REGIONS[0], frozenset(range(3)), "region")
-    assert "is cut off and not down, the chain halts" in " ".join(
-        notes_on({place: found}, "region")
-    )
+    assert "is only partitioned, the chain stalls" in " ".join(notes_on({place: found}, "region"))
 
 
 def test_a_place_that_holds_the_quorum_is_only_lost_by_going_down():
@@ -120,7 +118,7 @@ def test_records_that_were_lost_with_a_region_leave_agents_unserved():
     place = next(each for each in places(scenario) if each.scope == "region")
     found = Trials(scenario).survives(place)
     assert found.load == "falls behind"
-    assert "most often as `lookup_failed`" in found.load_reason
+    assert "mostly with `lookup_failed`" in found.load_reason
     assert found.agents_back_ns < 10**10
     assert recoveries(scenario, 20, {place: found})["agents_rto_ns"].min() > MINUTE_NS
 
@@ -158,7 +156,7 @@ def test_what_the_agents_of_a_place_that_is_cut_off_do_comes_from_a_run():
     assert 3e9 < found.cut_off_agents_back_ns < 12e9
     drawn = recoveries(scenario, 20, {place: found}).with_columns(scenario=pl.lit("ours"))
     answer = said(recovery_answer({"ours": scenario}, {"ours": {place: found}}, [], drawn))
-    assert f"If {place.name} is cut off and not down, 200 agents need" in answer
+    assert f"If {place.name} is partitioned rather than down, 200 agents" in answer
 
 
 def test_beyond_the_budget_the_answer_says_that_no_run_confirms_it(monkeypatch):
@@ -176,7 +174,7 @@ def test_a_thousand_validators_get_no_run_that_could_not_end():
 @pytest.mark.slow
 def test_recovery_says_that_four_regions_halt_when_the_quorum_has_risen(tmp_path):
     found = sim.recovery(network(20, 4), draws=100, out=tmp_path, workers=0, progress=False)
-    assert found.card().answer == "The chain halts if any one region is lost."
+    assert found.card().answer == "The chain halts if any one region fails."
     assert "the adaptive quorum rises to 82 %" in said(found)
     assert found.frame().filter(scope="region", how="consensus").is_empty()
     assert found.frames()["survival"].filter(scope="zone")["chain"].unique().to_list() == [
@@ -237,15 +235,15 @@ def test_recovery_says_whose_load_it_has_not_tested_and_that_clients_wait(tmp_pa
     monkeypatch.setattr(budget, "_SPARE", 0)
     scenario = network(4, 4, quorum={"adaptive": False}, clients={"rate": "10 /s"})
     answer = said(sim.recovery(scenario, draws=10, out=tmp_path, workers=0))
-    assert "The load was not tested for every region." in answer
-    assert f"Without {' or '.join(REGIONS[1:4])}, no run tested whether the load" in answer
-    assert "Clients do not fail over" in answer
+    assert "Some region outages were not simulated under load." in answer
+    assert "outage of {}, {} or {} was not simulated under load".format(*REGIONS[1:4]) in answer
+    assert "clients do not fail over" in answer
 
 
 @pytest.mark.integration
 def test_the_weight_that_halts_a_graph_is_only_an_upper_bound():
     star = QUICK | {"dissemination": {"kind": "mesh", "graph": nx.star_graph(5)}}
-    caveat = "less is enough if its loss splits the graph"
+    caveat = "less is enough if the outage partitions the graph"
     assert caveat in said(sim.resilience(network(6, 6, consensus=star), simulate=False))
     assert caveat not in said(sim.resilience(network(6, 6), simulate=False))
 
@@ -284,7 +282,7 @@ def test_a_load_that_fails_only_if_cut_off_says_so(fails_if_down, monkeypatch):
     chain = LossSurvival(down="goes on", basis="run", left_ppm=875_000, quorum_ppm=670_000)
     found = trials.follow(places(scenario)[0], chain, also_cut_off=True)
     assert found.load == "falls behind"
-    assert found.load_reason.endswith("if it is cut off and not down") != fails_if_down
+    assert found.load_reason.endswith("if partitioned rather than down") != fails_if_down
 
 
 @pytest.mark.integration

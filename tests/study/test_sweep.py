@@ -179,7 +179,7 @@ def test_a_running_study_is_left_alone(tmp_path: Path) -> None:
         wait_until(lambda: any(folder.glob("*/manifest.json")))
         (found,) = (each for each in folder.iterdir() if each.name != "latest")
         wait_until(lambda: lock_is_held(found / "RUNNING"))
-        with pytest.raises(RunError, match="is running; there is nothing to resume"):
+        with pytest.raises(RunError, match="the run is still in progress"):
             resume_study(found, workers=SERIAL)
     finally:
         process.kill()
@@ -191,7 +191,7 @@ def test_a_study_of_another_version_is_refused_but_can_be_read(tmp_path: Path) -
     manifest = json.loads((path / "manifest.json").read_text())
     manifest["versions"]["numpy"] = "1.0"
     (path / "manifest.json").write_text(json.dumps(manifest))
-    with pytest.raises(RunError, match="made with another version of numpy"):
+    with pytest.raises(RunError, match="created with a different version of numpy"):
         resume_study(path, workers=SERIAL)
     assert [row.replicates for row in overview(open_run(path))] == [2, 2]
     manifest["schema"] = "creto-sim-run/0"
@@ -204,7 +204,7 @@ def test_an_edited_scenario_is_not_resumed(tmp_path: Path) -> None:
     path = _dead_study(tmp_path)
     text = (path / "scenario.yaml").read_text()
     (path / "scenario.yaml").write_text(text.replace("seed: 1", "seed: 2"))
-    with pytest.raises(RunError, match="not the scenario of the manifest"):
+    with pytest.raises(RunError, match="does not match the manifest"):
         resume_study(path, workers=SERIAL)
 
 
@@ -222,10 +222,10 @@ def test_what_a_damaged_study_still_tells(tmp_path: Path) -> None:
     assert opened.table("blocks", point=1, replicate=0).collect().height > 0
     results = results_of(opened)
     assert list(results.damaged) == [(0, 0)]
-    assert "not JSON" in results.damaged[0, 0]
+    assert "not valid JSON" in results.damaged[0, 0]
     assert [row.missing for row in overview(opened)] == [1, 0]
     (path / "summary.json").unlink()
-    with pytest.raises(RunError, match=r"no summary\.json yet, the run has died"):
+    with pytest.raises(RunError, match=r"no summary\.json yet; the run has died"):
         _ = opened.summary
 
 
@@ -249,7 +249,7 @@ def test_until_adds_replicates_where_they_are_needed(tmp_path: Path) -> None:
         assert row.replicates == mean.n
         assert mean.relative_width <= 0.04 or mean.n == 36
         assert mean.n >= 30
-    with pytest.raises(ValueError, match="`until` takes a study"):
+    with pytest.raises(ValueError, match="`until` requires a study"):
         run(scenario, tmp_path / "never")
 
 

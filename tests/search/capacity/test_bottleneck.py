@@ -94,7 +94,7 @@ def test_an_overloaded_gateway_is_named_and_alerted(tmp_path: Path) -> None:
     busiest = RunLimits.of(done.run, asked, done.outcome.results[0]).busiest
     assert busiest is not None
     assert busiest.description == (
-        "uplink for transaction batches of validator 0 (aws:us-gov-west-1): 100.0 % in use"
+        "uplink for transaction batches of validator 0 (aws:us-gov-west-1): 100.0 % utilisation"
     )
     saturated = [row for row in done.rows("alerts") if row["rule"].endswith("_saturated")]
     assert [(row["rule"], row["series"]) for row in saturated] == [("batches_saturated", "uplink")]
@@ -178,7 +178,7 @@ def test_the_search_confirms_the_uplink_of_the_hot_gateway(tmp_path: Path) -> No
     assert "bottleneck uplink for transaction batches of validator 0 (aws:us-gov-west-1)" in page(
         found
     )
-    assert "transaction batches from 20 Mbit/s to 40 Mbit/s moves the capacity to" in page(found)
+    assert "transaction batches from 20 Mbit/s to 40 Mbit/s improves the capacity" in page(found)
 
 
 @pytest.mark.slow
@@ -240,7 +240,7 @@ def test_no_bottleneck_is_claimed_if_no_relief_moves_the_knee(tmp_path: Path) ->
     assert open_capacity(found.path).reliefs == found.reliefs
     said = page(found)
     assert "bottleneck none confirmed" in said
-    assert said.count("does not move the capacity") == said.count("ruled out") == 3
+    assert said.count("does not improve the capacity") == said.count("ruled out") == 3
 
 
 @pytest.mark.slow
@@ -264,7 +264,7 @@ def test_two_limits_that_bind_together_are_both_named(egress_ms: int, tmp_path: 
     assert {load.station for load in found.bottlenecks} == {"ingress", "egress"}
     assert found.relieved.bracket.held == pytest.approx(2 * found.bracket.held, rel=0.3)
     assert not [text for label, text in found.facts() if label == "ruled out" and "gress s" in text]
-    assert "fill together, and are the joint bottleneck" in found.answer()[-1]
+    assert "saturate together" in found.answer()[-1]
     assert open_capacity(found.path).facts() == found.facts()
 
 
@@ -279,7 +279,7 @@ def test_a_full_mempool_is_named_and_its_refusals_are_no_backlog(tmp_path: Path)
     }
     options = {"out": tmp_path, "workers": 0, "progress": False}
     found = open_capacity(sim.capacity(sim.load_scenario(net), precision=50, **options).path)
-    assert dict(found.facts())["fails by"].startswith("refusals at a limit")
+    assert dict(found.facts())["fails by"].startswith("refused requests")
     assert (found.bottleneck.resource, found.confirmed) == ("space in the mempool", True)
     assert 1.5 < found.relieved.bracket.held / found.bracket.held < 2.7
     table = sim.curve(net, replicates=1, **options).table()
@@ -331,5 +331,5 @@ def test_workers_that_the_cores_set_are_raised_with_the_machine(tmp_path: Path) 
     sections["validators"]["machine"] = "aws:m6i.xlarge"
     bound = upgrade_of(scenario(tmp_path, **sections), "cpu", "agents")
     assert bound.step == (
-        "raising the CPU workers for agents from 1 to 2 (on a machine with more cores)"
+        "raising the number of CPU workers for agents from 1 to 2 (on a machine with more cores)"
     )

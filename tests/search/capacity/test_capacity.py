@@ -94,7 +94,7 @@ def test_the_bracket_holds_the_edge(edge: int, harder_is_more: bool) -> None:
     assert len(tried) == len(set(tried)) <= 12 + 6
     if not harder_is_more and edge == 1:
         assert (found.held, found.failed) == (1, None)
-        assert "between 1 and 0" in found.why
+        assert "smallest possible value" in found.why
         return
     assert found.held is not None
     assert found.failed is not None
@@ -133,7 +133,7 @@ def test_a_prediction_that_cannot_be_tried_gives_way_to_smaller_steps() -> None:
 
 def test_a_search_that_meets_no_edge_says_so() -> None:
     assert find_edge(8, lambda _: True, harder_is_more=True, reach=4).held == 32
-    assert "held" in find_edge(8, lambda _: True, harder_is_more=True, reach=4).why
+    assert "passed" in find_edge(8, lambda _: True, harder_is_more=True, reach=4).why
     nothing = find_edge(8, lambda _: False, harder_is_more=True, reach=4)
     assert (nothing.held, nothing.failed) == (None, 2)
     assert "failed" in nothing.why
@@ -292,12 +292,12 @@ def test_a_predicted_overload_is_shown_by_a_short_run(slow: Scenario, tmp_path: 
     )
     found = measure_capacity(busy, plan, tmp_path, workers=HERE)
     assert (found.bracket.held, found.bracket.failed) == (1_000, 2_000)
-    assert found.trial(2_000).missed[0].endswith("stays behind over 15 s")
+    assert found.trial(2_000).missed[0].endswith("accumulates over 15 s")
     assert not found.trial(1_000).is_short(plan.duration_ns)
     facts = dict(open_capacity(found.path).facts())
-    said, _, predicted = facts["confirmed"].partition("; its utilisations predict ")
-    assert said.endswith("from 1 to 2 moves the capacity beyond 2x")
-    assert float(predicted.removesuffix("x")) == pytest.approx(2.5, rel=0.15)
+    said, _, predicted = facts["confirmed"].partition(" (estimated: ")
+    assert said.endswith("from 1 to 2 improves the capacity beyond 2x")
+    assert float(predicted.removesuffix("x)")) == pytest.approx(2.5, rel=0.15)
 
 
 def test_relief_doubles_what_a_machine_type_provides() -> None:
@@ -306,7 +306,7 @@ def test_relief_doubles_what_a_machine_type_provides() -> None:
     assert (wider.before, wider.after) == ("3.125 Gbit/s", "6.25 Gbit/s")
     (hardware,) = set(hardware_of(faster.scenario.network, faster.scenario.validators))
     assert hardware == Hardware(6_250_000_000, 8, 4, hardware.machine, 16)
-    with pytest.raises(Unworkable, match="machine types"):
+    with pytest.raises(Unworkable, match="instance types"):
         capacity(typed, "bandwidth")
 
 
@@ -321,9 +321,9 @@ def test_expected_traffic_grows_with_load_and_shrinks_with_time(slow: Scenario) 
 
 @pytest.mark.integration
 def test_what_cannot_be_turned_is_refused_in_words(slow: Scenario) -> None:
-    with pytest.raises(Unworkable, match=r"at 3 validators .* Byzantine agreement"):
+    with pytest.raises(Unworkable, match=r"at 3 validators: .* Byzantine agreement"):
         trial_scenario(slow, "validators", 3, duration_ns=SECOND, replicates=1)
-    with pytest.raises(Unworkable, match="needs agents"):
+    with pytest.raises(Unworkable, match="has no agents"):
         trial_scenario(replace(slow, agents=None), "load", 1_000, duration_ns=SECOND, replicates=1)
 
 
@@ -434,7 +434,7 @@ def test_a_load_that_meets_all_and_grows_a_backlog_does_not_hold(
     trial = open_capacity(found.path).trials[0]
     assert open_run(found.path / trial.folder).verdict == "met"
     assert (found.bracket.held, trial.verdict) == (None, "missed")
-    assert trial.missed[0].endswith("of message traffic stays behind over 12 s")
+    assert trial.missed[0].endswith("of message traffic accumulates over 12 s")
 
 
 @pytest.mark.integration
@@ -481,7 +481,7 @@ def test_a_search_is_read_back_from_its_tables(found: Capacity) -> None:
     assert again.reliefs == found.reliefs
     told = [(t.setting, t.amount, t.verdict, t.missed, t.loads) for t in found.trials]
     assert [(t.setting, t.amount, t.verdict, t.missed, t.loads) for t in again.trials] == told
-    with pytest.raises(RunError, match="not the folder of a capacity search"):
+    with pytest.raises(RunError, match="not a capacity search"):
         open_capacity(found.path / "trials")
 
 
@@ -561,8 +561,8 @@ def test_the_command_searches_the_fewest_validators(
     assert command(monkeypatch, *asked, "--out", out) == 0
     said = " ".join(capsys.readouterr().out.split())
     assert "Byzantine agreement needs" in said  # two are too few
-    assert "at most 4 validators holds" in said
-    assert "validators punished at least 0 (the trials are too short for these)" in said
+    assert "capacity at most 4 validators" in said
+    assert "validators penalised at least 0 (the trials are too short)" in said
 
 
 @pytest.mark.slow
@@ -585,7 +585,7 @@ def test_short_trials_set_late_events_aside(
     asked = ("capacity", path, "--of", "validators", *shorter, "--workers", 0)
     assert command(monkeypatch, *asked, "--out", tmp_path / "out") == 0
     said = " ".join(capsys.readouterr().out.split())
-    assert "set aside expect.4; faults.0 (crash); operations.0 (top_up); validators" in said
+    assert "skipped expect.4; faults.0 (crash); operations.0 (top_up); validators" in said
     tried = open_run(next(tmp_path.glob("out/late/capacity-*/trials/validators-4/latest")))
     assert tried.table("operations").collect()["amount"].unique().to_list() == [7]
 
@@ -615,7 +615,7 @@ def test_the_notebook_function_finds_the_stored_search_and_says_what_it_tried(
     assert (again.path, again.bracket) == (found.path, found.bracket)
     assert capsys.readouterr().out.startswith("1x: met\n2.")
     assert again.frame()["load"].to_list()[:2] == [1, pytest.approx(2.5 / 1.2**0.5, rel=0.15)]
-    with pytest.raises(ValueError, match="precision from"):
+    with pytest.raises(ValueError, match="precision between"):
         capacity(slow, precision=0)
 
 
@@ -623,7 +623,7 @@ def test_the_notebook_function_finds_the_stored_search_and_says_what_it_tried(
 def test_a_damaged_search_is_named(found: Capacity, tmp_path: Path) -> None:
     shutil.copytree(found.path, copy := tmp_path / "copy", ignore=shutil.ignore_patterns("trials"))
     (copy / "trials.parquet").write_bytes(b"PAR1")
-    with pytest.raises(RunError, match="missing or damaged"):
+    with pytest.raises(RunError, match="missing or corrupt"):
         open_capacity(copy)
     (copy / "DONE").unlink()
     with pytest.raises(RunError, match="has not finished"):

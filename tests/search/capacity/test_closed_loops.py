@@ -42,7 +42,7 @@ def test_the_capacity_of_a_closed_loop_is_where_its_latency_ends(tmp_path: Path)
     assert 2_400 <= found.bracket.held < 2_700 < found.bracket.failed
     assert not any("backlog" in words for trial in found.trials for words in trial.missed)
     assert found.trial(found.bracket.held).runs[0].closed_loop_per_s == pytest.approx(400, rel=0.03)
-    assert "the closed loop commits" in found.answer()[0]
+    assert "The closed loop then commits" in found.answer()[0]
     assert sim.open_capacity(found.path).answer() == found.answer()
 
 
@@ -63,7 +63,7 @@ def test_open_messages_beside_a_closed_loop_still_pile_up(tmp_path: Path) -> Non
     changes = {"agents.count": 100, "agents.workload.messages": messages}
     changes |= {"agents.egress": {"servers": 1, "service": "200 ms"}}
     trial = tried_as_it_is(sim.load_scenario(CLOSED, changes), tmp_path).trials[0]
-    assert "of message traffic stays behind" in trial.missed[0]
+    assert "of message traffic accumulates" in trial.missed[0]
 
 
 @pytest.mark.integration
@@ -73,5 +73,5 @@ def test_a_load_just_above_a_full_lane_does_not_hold(tmp_path: Path) -> None:
     clients = {"rate": "668 /s", "size": "1000 B", "batches": {"size": "500 kB", "age": "100 ms"}}
     asked = scenario(tmp_path, duration="20 s", network=network, clients=clients)
     trial = tried_as_it_is(asked, tmp_path).trials[0]
-    assert trial.missed[0].startswith("a full resource: ")
+    assert trial.missed[0].startswith("a saturated resource: ")
     assert trial.loads[0].lane == "batches"

@@ -84,7 +84,7 @@ def test_an_attack_that_ends_is_not_judged_by_its_first_seconds(tmp_path):
     found = measure_capacity(scenario, request, tmp_path, workers=0, callbacks=lines.append)
     assert found.bracket == Bracket(1_000, 2_000)
     assert not any(trial.is_short(scenario.duration_ns) for trial in found.trials)
-    assert "best so far: 1x holds, 2x does not" in lines
+    assert "best so far: 1x passes, 2x fails" in lines
 
 
 @pytest.mark.slow

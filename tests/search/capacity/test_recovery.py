@@ -59,7 +59,7 @@ def test_a_disturbance_is_read(text: str, expected: Disturbance) -> None:
 )
 def test_a_wrong_disturbance_is_refused_before_any_run(text: str, tmp_path: Path) -> None:
     for search in (sim.capacity, sim.plan):
-        with pytest.raises(ValueError, match=r"cannot recover from|is not valid"):
+        with pytest.raises(ValueError, match=r"invalid disturbance|is invalid"):
             search(gateways_at_70_percent(), recover_from=text, out=tmp_path, **QUIET)
     assert not list(tmp_path.iterdir())
 
@@ -91,13 +91,11 @@ def test_capacity_gives_both_loads(tmp_path: Path) -> None:
     # Below 0.57, the spike leaves no wait of a whole timeout. From 0.71, one retry fills a gateway.
     assert 0.57 / 1.1 < values["recovers"] < 0.71
     assert found.exit_code == 1
-    assert "recover within 20 s from a spike of 3 times the load for 5 s. It does so only" in str(
-        found.answer()
-    )
+    assert "recovers within 20 s of a 3x load spike lasting 5 s only up to" in str(found.answer())
     stormy = found.frames()["recovery"].filter(recovers=False)
     assert (stormy["served_after_per_s"] < 0.2 * stormy["served_before_per_s"]).all()
     labels = [text.get_text() for text in found.plot().axes[0].get_legend().get_texts()]
-    assert labels[:2] == ["on the way up", "on the way down"]
+    assert labels[:2] == ["before the disturbance", "after the disturbance"]
     assert sim.open_capacity(found.path).recovery == found.recovery
 
 
@@ -109,6 +107,7 @@ def test_a_plan_is_sized_to_recover(tmp_path: Path) -> None:
     found = plan.demands["expected"]
     assert found.sized_headroom_ppm > 0
     assert any("does not recover within 20 s" in each.reason for each in found.failed)
-    assert "so that it recovers with 560 agents within 20 s" in " ".join(plan.answer())
+    assert "ensures that it recovers within 20 s" in " ".join(plan.answer())
+    assert ", at 560 agents." in " ".join(plan.answer())
     assert plan.best_scenario().agents.ingress.servers > 1
     assert sim.open_plan(plan.path).answer() == plan.answer()

@@ -64,12 +64,12 @@ def test_a_cut_carries_what_is_submitted_on_one_side():
     limits = limits_of(bridged(100))
     assert limits.busiest.lane == "cut"
     assert limits.busiest.sustained_ppm == pytest.approx(400_000, rel=0.1)
-    assert limits.summary.startswith("single edges of the graph of peers count only if overloaded")
+    assert limits.summary.startswith("individual peer links are reported only if overloaded")
 
 
 @pytest.mark.fixed_leaders
 def test_a_full_cut_is_the_limit():
-    assert limits_of(bridged(500)).summary.startswith("the limit is the narrowest cut")
+    assert limits_of(bridged(500)).summary.startswith("the bottleneck is the narrowest cut")
 
 
 @pytest.mark.integration

@@ -34,8 +34,8 @@ def test_a_capacity_search_does_not_say_that_such_a_load_fails(tmp_path):
     median = own_trial(bounded(60 * SECOND), tmp_path).trials[0].runs[0].commit_latency_p50_ns
     found = own_trial(bounded(median.least), tmp_path)
     assert (found.exit_code, found.trials[0].verdict) == (3, "not tested")
-    assert "At 1x, the runs cannot tell: " in " ".join(found.answer())
-    assert found.answer()[0] == "The capacity is unknown, because no trial clearly held."
+    assert "At 1x, the result is inconclusive: " in " ".join(found.answer())
+    assert found.answer()[0] == "The capacity is unknown, because no trial passed conclusively."
     assert dict(found.facts()).keys().isdisjoint({"fails by", "ruled out"})
     missed = own_trial(bounded(median.least - 1), tmp_path)
     assert (missed.exit_code, missed.has_failed) == (1, True)
@@ -53,5 +53,5 @@ def test_a_plan_does_not_say_that_such_a_deployment_fails(tmp_path):
 
     held, median = evidence(60 * SECOND)
     assert not held.missed
-    assert evidence(median.least)[0].outcome == "is undecided"
+    assert evidence(median.least)[0].outcome == "is inconclusive"
     assert evidence(median.least - 1)[0].outcome == "fails"

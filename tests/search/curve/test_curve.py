@@ -260,17 +260,17 @@ def test_unseen_points_do_not_change_the_fit_and_show_a_wrong_cost(tmp_path: Pat
         ("fit NET POINTS --where system=paxos", "no row has `paxos` in `system`"),
         ("fit NET POINTS --where system=tusk --size 7", "use `--size` with 4 or 10 or 50"),
         ("fit NET POINTS --cost recieve", "did you mean `receive`"),
-        ("fit NET POINTS --cost verify,hash_per_kib", "name only one"),
-        ("fit NET POINTS --cost delay,message", "name only one"),
+        ("fit NET POINTS --cost verify,hash_per_kib", "choose one"),
+        ("fit NET POINTS --cost delay,message", "choose one"),
         ("fit NET networks/hosted_validators.csv", "`--table columns.committed=HEADER`"),
         ("fit NET POINTS --cost verify,receive,delay,execute", "1 to 3 costs"),
-        ("fit NET POINTS --where system=mysticeti --cost receive", "shows only in the knee"),
+        ("fit NET POINTS --where system=mysticeti --cost receive", "affects only the knee"),
         ("fit NET POINTS --table shet=1", "did you mean `sheet`"),
         ("fit NET missing.csv", "missing.csv"),
         ("fit smoke POINTS", "needs a scenario with `clients`"),
-        ("curve NET --beside POINTS", "a figure holds 7"),
+        ("curve NET --beside POINTS", "at most 7 fit"),
         ("curve NET --points 2", "3 to 40 points"),
-        ("curve NET --where system=tusk", "there is none"),
+        ("curve NET --where system=tusk", "requires `beside`"),
         ("curve NET --vary validators.count", "NAME=VALUE"),
         ("curve NET --vary validators.cuont=4,7", "did you mean `count`"),
         ("curve NET --set duration=1s", "at least 2 s"),
@@ -296,8 +296,8 @@ def test_a_simulated_curve_has_the_knee_of_its_costs(
     found = sim.curve(net, **asked)
     # Four validators, each with four workers that take 0.8 ms per transaction.
     assert found.knees["net"] == pytest.approx(20_000, rel=0.08)
-    assert "The limit is the CPU for checking transactions" in repr(found)
-    assert "raising validators.workers.agents from 4 to 8 lifts" in dict(found.summary())["net"]
+    assert "The bottleneck is the CPU for checking transactions" in repr(found)
+    assert "raising validators.workers.agents from 4 to 8 increases" in dict(found.summary())["net"]
     rows = pl.read_csv(found.path / "curve.csv")
     assert rows["source"].to_list() == ["simulated"] * 4 + ["measured"] * 2
     assert rows["curve"][-1] == "'=$a$"
@@ -373,8 +373,8 @@ def test_copying_the_seen_curve_is_scored_beside_the_fit(tmp_path: Path) -> None
     points = pl.DataFrame(loads | {"latency_ms": [120, 140, 130, 200]})
     fit = sim.fit(NET, points, costs="delay", out=tmp_path, **QUIET)
     assert [each.copied for each in fit.checks] == [None, None, 130, 140]
-    assert dict(fit.summary())["copying"].startswith("1 of 2 values within 25 %; median error 15 %")
-    assert not any("hardly test" in note or "explains little" in note for note in fit.notes)
+    assert dict(fit.summary())["naive"].startswith("1 of 2 values within 25 %; median error 15 %")
+    assert not any("weak test" in note or "explains little" in note for note in fit.notes)
 
 
 @pytest.mark.integration
@@ -384,7 +384,7 @@ def test_a_fit_that_only_adds_a_constant_to_one_curve_says_so(tmp_path: Path) ->
     fit = sim.fit(NET, points, costs="delay", out=tmp_path, **QUIET)
     assert all(each.within for each in fit.unseen)
     assert any("`delay` is 90 % of the lowest measured latency" in note for note in fit.notes)
-    assert any("hardly test the fit" in note for note in fit.notes)
+    assert any("weak test" in note for note in fit.notes)
 
 
 WINDOWED = NET | {
@@ -427,7 +427,9 @@ def test_a_window_limits_small_networks_and_the_cpu_large_ones(
     assert fit.window_bytes == pytest.approx(500_000, rel=0.03)
     knees = [each.within for each in fit.unseen if each.quantity == "knee"]
     assert knees == ([True, False, False] if len(sizes) == 1 else [True, True])
-    assert any("one size cannot show how far" in note for note in fit.notes) == (len(sizes) == 1)
+    assert any("one size cannot show by how much" in note for note in fit.notes) == (
+        len(sizes) == 1
+    )
 
 
 @pytest.mark.integration
@@ -438,7 +440,7 @@ def test_curves_take_the_given_labels(tmp_path: Path) -> None:
     curves = sim.curve(scenario, labels=["small", "$7_x$"], **asked, **QUIET)
     assert list(curves.knees) == ["small", "$7_x$"]
     for wrong in (["one"], ["same", "same"], ["a", " "]):
-        with pytest.raises(ValueError, match=r"one label for each curve.*`7 validators`"):
+        with pytest.raises(ValueError, match=r"label for each curve.*`7 validators`"):
             sim.curve(scenario, labels=wrong, **asked, **QUIET)
 
 

@@ -91,7 +91,7 @@ def test_the_ends_are_a_knee_that_stays_and_one_that_grows(tmp_path, growing, le
         "4 validators": pytest.approx((23_500, 47_000), rel=0.1),
         "20 validators": pytest.approx((47_000, 117_500), rel=0.1),
     }
-    assert any(f"cannot tell `{growing}` from `{level}`" in note for note in fit.notes)
+    assert any(f"cannot distinguish `{growing}` from `{level}`" in note for note in fit.notes)
 
 
 @pytest.mark.slow

@@ -38,7 +38,7 @@ def test_a_rate_in_thousands_keeps_its_size(header: str, cell: str, per_s: int) 
 @pytest.mark.parametrize("unit", ["MB/s", "Mbit/s", "Gbps", "KiB/sec"])
 def test_bytes_are_not_taken_for_transactions(tmp_path: Path, unit: str) -> None:
     (tmp_path / "runs.csv").write_text(f"Throughput ({unit}),latency_ms\n50,200\n")
-    with pytest.raises(sim.ScenarioErrors, match="give transactions per second"):
+    with pytest.raises(sim.ScenarioErrors, match="expected transactions per second"):
         read_points(tmp_path / "runs.csv")
 
 
@@ -69,8 +69,8 @@ def test_a_misspelled_column_is_not_passed_over_in_silence(typo: str, role: str)
     table = {"validators": [4], "offered": [900], "committed": [800], "latency_ms": [200]}
     assert not read_points(pl.DataFrame(table | {"runs": [5]}))[0].notes
     (note,) = read_points(pl.DataFrame(table).rename({role: typo}))[0].notes
-    assert f"no column `{role}`" in note
-    assert f"Not read: `{typo}`" in note
+    assert f"no `{role}` column" in note
+    assert f"Unused columns: `{typo}`" in note
 
 
 def test_a_load_that_counts_the_clients_of_crashed_validators_is_recognised() -> None:

@@ -118,16 +118,16 @@ def test_the_effort_has_the_time_of_shortening_and_names_no_network_twice(monkey
         f"{WIDE}:TwoWitnesses", nodes=7, strategies=["timed"], workers=0, progress=False
     )
     assert found.shortening_cpu_s > 0
-    assert f"Shortening it took another {found.shortening_cpu_s:.1f} s of CPU" in found.effort()
-    assert "It is shown among" not in found.effort()
+    assert f"Shrinking took another {found.shortening_cpu_s:.1f} s of CPU" in found.effort()
+    assert "The counterexample shown uses" not in found.effort()
 
 
 @pytest.mark.integration
 def test_an_exhaustive_search_names_the_kinds_of_fault_that_it_has_tried():
     found = explore("simplex", faults=1, views=1, workers=0, out=None, progress=False)
-    assert found.headline() == "no counterexample with up to 1 fault of basic kinds"
+    assert found.headline() == "no counterexample with up to 1 basic fault"
     printed = " ".join(str(found).split())
-    assert "basic kinds: partitions, restarts, early timers, crashes" in printed
+    assert "basic faults: partitions, restarts, early timers, crashes" in printed
 
 
 def test_a_stall_says_how_long_the_timer_was_and_sees_no_cycle_in_stuck_views():
@@ -135,9 +135,9 @@ def test_a_stall_says_how_long_the_timer_was_and_sees_no_cycle_in_stuck_views():
     down = [Step(20, "down", (me,)) for me in (0, 1)]
     stall, *_, timing = Counterexample(small, (*down, Step(21, STABLE))).conclusion()
     assert "cycle" not in stall
-    assert "one round of 100 ms, and the first timer lasted 3 rounds" in timing
+    assert "one round (100 ms), and the initial timeout was 3 rounds" in timing
 
 
 def test_a_certified_dag_that_never_votes_is_refused():
-    with pytest.raises(ValueError, match="has `certified_by`, but never votes"):
+    with pytest.raises(ValueError, match="sets `certified_by` but never votes"):
         network("tests.search.explore.wrong_dags:NeverVotes")

@@ -30,7 +30,7 @@ def test_the_first_schedule_shows_a_protocol_that_orders_no_transaction(tmp_path
     request, covered = searched(f"{WRONG}:IncludesNothing", LOADED, 1)
     assert (covered.finding.broke, covered.finding.schedule) == ("starvation", ())
     told = Counterexample(request.network(LOADED), ())
-    assert "The final blocks had 0 of 20 batches" in str(told)
+    assert "the final blocks contained 0 of 20 batches" in str(told)
     assert told.store(tmp_path).outcome == "missed"
 
 
@@ -39,7 +39,7 @@ def test_a_final_block_with_a_withheld_batch_is_a_violation(tmp_path):
     small = network(f"{WRONG}:CommitsUnseen", has_batches=True)
     told = Counterexample(small, withholding(small))
     assert told.broke == "unavailable"
-    assert "gives nobody the batch with its transaction 0" in str(told)
+    assert "withholds the batch containing its transaction 0" in str(told)
     assert "batch_availability" in probe(small.scenario(told.schedule)).monitors
     assert told.store(tmp_path).outcome == "violated"
 

@@ -123,7 +123,7 @@ def test_the_lines_and_branches_that_never_ran_are_named(kind, monkeypatch):
     found = briefly(kind, monkeypatch)
     assert [each.strip() for each in found.coverage() if "mine.py" in each] == GAPS
     assert {*GAPS} <= {*found.unreached}
-    assert "The search was not exhaustive, even for schedules of one fault." in found.coverage()
+    assert "The search was not exhaustive, even for single-fault schedules." in found.coverage()
     assert load(kind).upon.__code__ is before
     (lane,) = found.lanes
     assert WorkerCoverage.of(json.loads(json.dumps(lane.plain()))).gaps == lane.gaps
@@ -163,13 +163,13 @@ def test_it_says_why_it_cannot_tell_for_a_file_that_changes_its_variables(tmp_pa
     (tmp_path / "memo.py").write_text(source, encoding="utf-8")
     found = briefly(f"{tmp_path / 'memo.py'}:Mine", monkeypatch)
     assert found.unreached is None
-    assert any("because it changes a variable of a module" in line for line in found.coverage())
+    assert any("changes a module or class variable" in line for line in found.coverage())
 
 
 def test_the_error_for_a_package_beside_the_protocol_gives_the_remedy(tmp_path):
     (tmp_path / "parts_of_mine").mkdir()
     (tmp_path / "mine.py").write_text(f"import parts_of_mine.rules\n{SOURCE}", encoding="utf-8")
-    with pytest.raises(Exception, match="but folders are not: move the package's files"):
+    with pytest.raises(Exception, match="but packages are not: move the package's files"):
         explore(f"{tmp_path / 'mine.py'}:Mine", progress=False)
 
 
@@ -178,7 +178,7 @@ def test_the_exhaustive_search_counts_too_and_names_its_network():
     found = explore("simplex", faults=0, progress=False)
     gaps = len(found.unreached)
     assert 0 < gaps < len(found.sites) / 2
-    reach = "exhaustive up to 0 faults in the first 3 views, among 4 validators with equal stakes"
+    reach = "exhaustive up to 0 faults in the first 3 views, for 4 validators with equal stakes"
     assert any(reach in line for line in found.coverage())
 
 
@@ -186,7 +186,7 @@ def test_the_exhaustive_search_counts_too_and_names_its_network():
 def test_it_cannot_tell_for_the_main_protocol(monkeypatch):
     found = briefly("creto", monkeypatch)
     assert found.unreached is None
-    assert any("cannot tell which lines" in line for line in found.coverage())
+    assert any("coverage is unavailable" in line for line in found.coverage())
 
 
 def test_it_cannot_tell_if_the_code_is_not_that_of_the_source(kind, monkeypatch):

@@ -126,7 +126,7 @@ def test_validators_that_count_as_equal_can_take_each_others_place(kind, schedul
 def test_the_search_ends_before_the_memory_does(monkeypatch, tmp_path):
     monkeypatch.setattr("sim.search.explore.workers._memory_is_short", lambda second: True)
     told = CliRunner().invoke(app, ["explore", "--faults", "2", "--out", str(tmp_path)])
-    assert (told.exit_code, "memory ran short" in told.output) == (3, True)
+    assert (told.exit_code, "out of memory" in told.output) == (3, True)
 
 
 @pytest.mark.integration
@@ -134,7 +134,7 @@ def test_without_a_budget_schedules_are_sampled_before_all_are_tried(monkeypatch
     monkeypatch.setattr("sim.cli.explore.FIRST_BUDGET", "500 ms CPU")
     monkeypatch.setattr("sim.search.explore.workers._memory_is_short", lambda second: True)
     told = CliRunner().invoke(app, ["explore", "pbft", "--workers", "0", "--out", str(tmp_path)])
-    assert (told.exit_code, "memory ran short" in told.output) == (3, True)
+    assert (told.exit_code, "out of memory" in told.output) == (3, True)
     answers = [str(sim.open(folder)) for folder in tmp_path.glob("pbft-*")]
     assert sorted("with held messages" in each for each in answers) == [False, True]
 
@@ -183,7 +183,7 @@ def test_a_careless_start_gets_its_schedule_picture_and_scenario(tmp_path, monke
     runner.invoke(app, ["new", "--protocol", "mine.py"])
     command = ["explore", "mine.py:MyProtocol", "--faults", "1", "--views", "2"]
     told = runner.invoke(app, command)
-    assert (told.exit_code, "with up to 1 fault" in told.output) == (0, True)
+    assert (told.exit_code, "with up to 1 basic fault" in told.output) == (0, True)
     assert runner.invoke(app, ["explore", "--faults", "5", "--minutes", "0.01"]).exit_code == 3
     assert runner.invoke(app, [*command[:3], "0", "--paced", "--monitors"]).exit_code == 0
     code.write_text(code.read_text().replace("if safe and", "if"))
@@ -263,7 +263,7 @@ def test_faults_strike_at_the_end_of_an_epoch(monkeypatch):
 
 
 @pytest.mark.parametrize(
-    ("protocol", "why"), [("pbft", "creto only"), ("core", "--views must be 4")]
+    ("protocol", "why"), [("pbft", "only creto"), ("core", "--views must be at least 4")]
 )
 def test_epochs_that_cannot_end_are_refused(protocol, why):
     views = "3" if protocol == "core" else "4"

@@ -80,7 +80,7 @@ def test_a_saved_livelock_is_violated_although_one_block_becomes_final(tmp_path)
     assert not [each for each in told.conclusion() if "has received" in each]
     told.save(file := tmp_path / "livelock.yaml")
     assert probe(to_plain(load_scenario(file))).monitors == ("liveness",)
-    assert "test a remedy with `creto-sim explore`" in file.read_text()
+    assert "test a fix with `creto-sim explore`" in file.read_text()
 
 
 @pytest.mark.integration
@@ -98,7 +98,7 @@ def test_the_verdict_warns_of_a_livelock_that_needs_rotation(monkeypatch):
     worker.sample(lambda: bool(worker.covered.schedules))
     assert (worker.covered.finding, worker.covered.rotation_livelocks) == (None, Counter({4: 1}))
     told = str(Explored(request, request.network(4).model, (worker.covered,), 0, 1, None, False))
-    for words in ("strict rotation", "among 4", "8 honest leaders", "`honest_leaders = 1`"):
+    for words in ("round-robin", "(4 validators)", "8 consecutive honest", "`honest_leaders = 1`"):
         assert words in told
 
 

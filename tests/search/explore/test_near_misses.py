@@ -133,11 +133,11 @@ def test_two_certificates_are_a_warning_unless_they_are_declared(name, warns, mo
     found = explore(kind, nodes=4, strategies=[NEAR_MISS], workers=0, progress=False)
     assert (found.finding, found.exit_code) == ("", 0)
     assert list(found.values()["rival_certificates"]) == ["Receipt"] * warns
-    assert ("`exclusive = False` in the class Receipt" in str(found)) == warns
-    assert ("two certificates" in found.headline()) == warns
+    assert ("`exclusive = False` in class Receipt" in str(found)) == warns
+    assert ("conflicting certificates" in found.headline()) == warns
 
 
 def test_the_verdict_says_that_the_main_protocol_is_not_steered():
     found = explore("creto", nodes=4, strategies=[NEAR_MISS], workers=0, progress=False)
     assert found.exit_code == 3
-    assert "it needs a protocol written as rules" in str(found)
+    assert "requires a `Rules` protocol" in str(found)

@@ -143,7 +143,7 @@ def test_a_flaw_is_found_shortened_and_repeated(kind, broke, tmp_path):
         assert "locked on B" in str(told)
         *_, last_cause, timing = told.conclusion()
         assert "Prepare of view" in last_cause
-        assert "the first timer lasted 3 rounds" in timing
+        assert "the initial timeout was 3 rounds" in timing
 
 
 def test_a_counterexample_keeps_each_validators_order_and_names_hidden_certificates():
@@ -182,7 +182,7 @@ def test_an_attacker_that_goes_on_after_the_heal_makes_a_cycle():
     )
     told = Counterexample(small, schedule)
     assert told.broke == LIVELOCK
-    assert "It is a cycle" in told.conclusion()[0]
+    assert "The validators loop" in told.conclusion()[0]
     assert "is locked on B" in str(told)
     assert probe(small.scenario(schedule)).monitors == ("liveness",)
     assert not network(f"{FLAWS}/tendermint_valid.py:Mended").play(schedule)[0]
@@ -255,7 +255,7 @@ def test_a_search_without_a_schedule_is_inconclusive(monkeypatch, tmp_path):
     monkeypatch.setattr("sim.search.explore.portfolio._PortfolioSearch._is_over", lambda *_: True)
     told = CliRunner().invoke(app, ["explore", "simplex", "--minutes", "1", "--jobs", "1"])
     assert (told.exit_code, "nothing was tested" in told.output) == (3, True)
-    assert told.output.count("nothing: it had no time\n") == 6
+    assert told.output.count("skipped: budget exhausted\n") == 6
 
 
 def test_a_file_without_a_class_is_told_what_it_lacks():
@@ -268,7 +268,7 @@ def test_wrong_arguments_are_all_named():
         explore("pbft", 0, nodes=3, strategies=["clever"])
     with pytest.raises(ValueError, match="pbft"):
         explore("pbfd")
-    with pytest.raises(ValueError, match=r"missing\.py` is not a file"):
+    with pytest.raises(ValueError, match=r"missing\.py` is not a readable file"):
         explore("missing.py:Mine")
     with pytest.raises(ValueError, match="Worker` is not a subclass"):
         explore(Worker)
@@ -290,7 +290,7 @@ def test_minutes_alone_selects_all_strategies_and_released_options_one(tmp_path)
     assert "guided by new states" in everything.output
     assert everything.exit_code == (3 if "nothing was tested" in everything.output else 0)
     one = told("simplex", "--minutes", "5", "--faults", "0")
-    assert (one.exit_code, "with up to 0 faults" in one.output) == (0, True)
+    assert (one.exit_code, "with up to 0 basic faults" in one.output) == (0, True)
     assert "3 to 8 faults" in one.output
     assert told("simplex", "--budget", "soon").exit_code == 2
 

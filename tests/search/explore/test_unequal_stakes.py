@@ -87,7 +87,7 @@ def test_the_stakes_of_a_small_scenario_are_tried(amounts, tried, unused):
     found = sim.explore(scenario, budget="10 ms", strategies=["random"], workers=1, progress=False)
     weights = [*dict.fromkeys(shape.weights for shape, _ in found.request.shares if shape.weights)]
     assert (weights, found.request.unused) == ([(3, 3, 1, 1), *tried], unused)
-    assert ("were not used: validators." in str(found)) == bool(unused)
+    assert ("were ignored: validators." in str(found)) == bool(unused)
 
 
 @pytest.mark.integration

@@ -55,7 +55,7 @@ def test_the_loss_of_a_heavy_newcomer_halts_the_chain(tmp_path):
     run = sim.run(scenario, out=tmp_path, progress=False)
     assert run.table("blocks").collect()["committed_ns"].max() < 2_200_000_000
     assert (
-        "57.1 % of the voting weight can still sign together, and the quorum is more than two"
+        "57.1 % of the voting weight can still vote together, and the quorum is more than two"
         in str(run)
     )
     assert "validator 6, which had 42.9 % of the voting weight, was down" in str(run)
@@ -65,8 +65,8 @@ def test_the_loss_of_a_heavy_newcomer_halts_the_chain(tmp_path):
     ("kind", "changes", "error"),
     [
         ("simplex", HANDOVER, "declares `reconfigurable = True`"),
-        ("creto", HANDOVER, "by `operations`"),
-        ("tendermint", HANDOVER[:1], "leaves 3 validators with stake at height 5"),
+        ("creto", HANDOVER, "through `operations`"),
+        ("tendermint", HANDOVER[:1], "leaves 3 staked validators at height 5"),
         ("tendermint", HANDOVER + HANDOVER[:1], "the same height and validator"),
         ("tendermint", [HANDOVER[2] | {"validator": 7}], "expected 0 to 6"),
     ],
@@ -77,7 +77,7 @@ def test_changes_that_cannot_be_honoured_are_refused(kind, changes, error):
 
 
 def test_leader_reputation_is_refused_beside_changes():
-    with pytest.raises(ScenarioErrors, match="needs a fixed set"):
+    with pytest.raises(ScenarioErrors, match="cannot be combined with"):
         sim.load_scenario(plain() | {"consensus": {"leader_reputation": {}}})
 
 

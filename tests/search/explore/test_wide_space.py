@@ -116,7 +116,7 @@ def test_the_verdict_names_the_settings_that_it_did_not_use():
     plain = {"protocol": {"kind": "simplex"}, "validators": {"count": 9}, "faults": [crash]}
     scenario = sim.load_scenario(plain | {"consensus": {"timer_base": "2 s"}})
     found = sim.explore(scenario, budget="10 ms", strategies=["random"], workers=1, progress=False)
-    assert "were not used: consensus.timer_base, faults." in str(found)
+    assert "were ignored: consensus.timer_base, faults." in str(found)
     assert NetworkShape(9) in dict(found.request.shares)
 
 

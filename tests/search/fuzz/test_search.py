@@ -261,7 +261,7 @@ def test_the_command_prints_a_scenario_and_the_bound(tmp_path: Path) -> None:
     out = ["--out", str(tmp_path)]
     ran = runner.invoke(app, ["fuzz", "--runs", "5", "--seed", "5", "--workers", "0", *out])
     assert ran.exit_code == 0, ran.output
-    assert "violated an invariant. Of all" in ran.stdout
+    assert "violated an invariant. The" in ran.stdout
     assert runner.invoke(app, ["fuzz"]).exit_code == 2
     held = tmp_path / "held.yaml"
     held.write_text(scenario_text(SMALL), encoding="utf-8")

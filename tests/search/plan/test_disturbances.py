@@ -20,8 +20,8 @@ def test_the_seconds_of_a_failover_do_not_count_against_a_service_level(tmp_path
     pace = {"consensus.timer_base": "500 ms", "consensus.min_block_interval": "400 ms"}
     plan = sim.plan(four_regions(SMALL | pace | {"expect": expect}), out=tmp_path, **ASKED)
     assert plan.best.fleet == {"aws:c6i.xlarge": 8}
-    assert "agents back after" in dict(plan.wording().facts())["one-off damage"]
-    assert "it misses an expectation once (time for agents" in " ".join(plan.answer())
+    assert "agents reconnected after" in dict(plan.wording().facts())["one-off damage"]
+    assert "transiently misses an expectation (agent recovery time" in " ".join(plan.answer())
     assert sim.open_plan(plan.path).answer() == plan.answer()
 
 
@@ -50,4 +50,4 @@ def test_a_bound_that_no_machine_keeps_is_named_with_the_nearest_deployment(tmp_
     found = plan.demands["expected"]
     assert (plan.exit_code, found.obstacle) == (1, "expect.1")
     assert found.nearest.fleet == {"aws:c6i.xlarge": 8}
-    assert plan.answer()[-1].startswith("The nearest deployment is 8 validators on c6i.xlarge")
+    assert plan.answer()[-1].startswith("The closest candidate is 8 validators on c6i.xlarge")

@@ -63,9 +63,11 @@ def test_rules_of_placement_raise_the_fewest_validators() -> None:
     for scenario in scenarios_for(job, request, "expected"):
         assert len(regions := scenario.agents.failover.regions) == 5
         assert all("gov" in region for region in regions)
-    with pytest.raises(ValueError, match="150 validators do not give 6 in aws:ca-central-1 and"):
+    with pytest.raises(
+        ValueError, match="150 validators are too few for 6 in aws:ca-central-1 and"
+    ):
         asked(job, min_per_region=6, keep_validators=True)
-    with pytest.raises(ValueError, match="they must be in two of these"):
+    with pytest.raises(ValueError, match="agents in at least two"):
         asked(network(["az:eastus"], 10, "1 /s"), keep_government=True)
 
 
@@ -92,7 +94,7 @@ def test_disks_are_as_large_as_the_mean_needs_and_as_fast_as_the_peak_with_its_h
 def test_a_history_that_no_machine_can_attach_has_no_plan(tmp_path) -> None:
     scenario = network(["az:eastus"], 3_000, "10 /s").set({"validators.disk.retention": "90 d"})
     plan = planned(scenario, tmp_path)
-    assert "a machine of az attaches at most 32 volumes" in plan.answer()[1]
+    assert "a machine of az can attach at most 32 volumes" in plan.answer()[1]
     assert plan.demands["expected"].obstacle == "validators.disk.retention"
     assert plan.demands["expected"].nearest.is_untested
 
@@ -139,7 +141,7 @@ def test_edge_gateways_are_added_only_beside_machines_that_need_them() -> None:
 def test_two_edge_gateways_for_each_validator_hold_three_million_connections(tmp_path) -> None:
     plan = planned(network(["az:eastus"], 3_000_000, "0.0005 /s"), tmp_path, edge_gateways=True)
     assert plan.best.deployment.edges == (("az:eastus", 2),)
-    assert plan.answer()[0].startswith("3,000,000 agents need 12 machines")
+    assert plan.answer()[0].endswith(" uses 12 machines.")
     assert plan.wording().binds().startswith("limit of 500,000 connections per machine")
     assert plan.best.evidence[-1].metrics["connections"] == pytest.approx(375_000, rel=0.01)
     assert plan.best.cost.items["edge gateways"] == pytest.approx(8 * 730 * 0.384)
@@ -168,7 +170,7 @@ def test_a_range_includes_the_price_and_the_headroom_needs_larger_disks(tmp_path
     assert together[1] <= plan.best.cost.usd < history[1]
     cautions = " ".join(plan.wording().cautions())
     assert "has 600 GiB" in cautions
-    assert "grow to 900 GiB" in cautions
+    assert "would require 900 GiB" in cautions
 
 
 @pytest.mark.slow
@@ -212,7 +214,7 @@ def test_what_binds_first_must_be_bought(tmp_path) -> None:
     assert prices[1] == prices[2]
     assert together[1] == size[1] < size[2] < together[2]
     assert plan.wording().binds().startswith("CPU (all cores together) in aws:us-east-1: 20 %")
-    assert plan.wording().binds().endswith("so it would be full at about 10,000 agents")
+    assert plan.wording().binds().endswith("so it would saturate at about 10,000 agents")
     assert "the number of cores" in dict(plan.wording().facts())["limit confirmed"]
 
 
@@ -229,7 +231,7 @@ def test_the_ends_of_a_range_are_the_bills_of_runs_and_the_page_opens_with_them(
     assert prices[2] - prices[1] == pytest.approx(assumed / 2)
     assert together[1] < rate[1] < plan.best.cost.usd < rate[2] < together[2]
     opening = (plan.path / "report.html").read_text(encoding="utf-8").partition("<h2>The choice")[0]
-    for words in ("18,000 transactions of 5.12 kB per hour", "history kept", "first limit"):
+    for words in ("18,000 transactions of 5.12 kB per hour", "retention", "bottleneck"):
         assert words in opening
     assert f"range {plan.wording().price_range()}" in opening
 
@@ -278,7 +280,7 @@ def test_the_number_of_volumes_can_bind_first(tmp_path) -> None:
     scenario = network(["az:eastus"], 200, "5 /s").set({"validators.disk.retention": "400 d"})
     words = planned(scenario, tmp_path).wording()
     assert words.binds().startswith("number of volumes in az:eastus: 88 %")
-    assert "runs do not apply it" in dict(words.facts())["limit untested"]
+    assert "rather than simulated" in dict(words.facts())["limit untested"]
 
 
 @pytest.mark.integration

@@ -97,9 +97,9 @@ def test_all_mistakes_of_a_request_are_named_at_once(job):
     demands = {"low": "5M", "expected": "3M", "high": "1,5"}
     with pytest.raises(ValueError, match="high demand 1,5") as raised:
         asked(job, demands, headroom=0.5, survive="fire", keep_validators=True, min_validators=9)
-    for words in ("must rise", "such as 50%", "cannot survive 'fire'", "not both"):
+    for words in ("increasing", "such as 50%", "unknown outage 'fire'", "not both"):
         assert words in str(raised.value)
-    with pytest.raises(ValueError, match="the scenario has none"):
+    with pytest.raises(ValueError, match="requires `agents`"):
         asked(sim.load_scenario({"validators": {"count": 4}}))
 
 
@@ -138,7 +138,7 @@ def test_the_heaviest_region_comes_first_and_allows_for_the_deal_of_stakes(job):
         1,
         [
             (6, {}, ""),
-            (4, {}, "the adaptive quorum rises to 82 %; a run stopped"),
+            (4, {}, "the adaptive quorum rises to 82 %; commits stopped"),
             (4, {"adaptive": False}, ""),
             (3, {}, "66.7 % of the voting weight is left, and the quorum is 67 %"),
         ],
@@ -157,7 +157,7 @@ def test_a_loss_halts_the_chain_if_the_quorum_rises_too_far(job, regions, quorum
 def test_a_plan_allows_for_another_deal_of_the_stakes(job):
     few = with_shape(job, 21, relays=False)
     why = tolerance.worst_halt(few, "region", only_if_expected=True).reason
-    assert "another seed can deal" in why
+    assert "another seed can place" in why
     assert why.endswith("(not confirmed by a run)")
 
 
@@ -267,13 +267,11 @@ def test_a_plan_that_the_adaptive_quorum_rules_out_says_so_and_names_the_nearest
     words = ("plan", file, "--set", "quorum.adaptive=true", "--keep-validators", "--out", tmp_path)
     assert command(monkeypatch, *words) == 1
     said = " ".join(capsys.readouterr().out.split())
-    assert "No deployment was found that carries 150 agents through the loss of a region." in said
-    assert "and the adaptive quorum rises to 82 %; a run stopped" in said
+    assert "No deployment was found that sustains 150 agents during a region outage." in said
+    assert "and the adaptive quorum rises to 82 %; commits stopped" in said
     (folder,) = tmp_path.glob("small/plan-*")
-    assert (
-        "The setting that stands in the way is `quorum.adaptive`." in sim.open_plan(folder).answer()
-    )
-    assert "The nearest deployment is 8 validators" in said
+    assert "The blocking setting is `quorum.adaptive`." in sim.open_plan(folder).answer()
+    assert "The closest candidate is 8 validators" in said
     assert not list(folder.glob("runs/rehearsal-*"))
     assert "<code>quorum.adaptive: false</code>" in (folder / "report.html").read_text(
         encoding="utf-8"
@@ -294,7 +292,7 @@ def test_regions_without_priced_machines_are_refused(tmp_path):
     own = sim.load_scenario(
         {"network": lab, "validators": {"count": 4, "placement": ["lab"]}, "agents": agents}
     )
-    with pytest.raises(ValueError, match="price in every region of `lab`"):
+    with pytest.raises(ValueError, match="priced in every region of `lab`"):
         sim.plan(own, survive="none", out=tmp_path)
     assert not list(tmp_path.iterdir())
 
@@ -337,7 +335,7 @@ def test_the_best_machine_is_the_smallest_that_checks_all_signatures(found):
     assert found.demands["expected"].places_tested == 4
     failure = found.demands["expected"].next_cheaper.failure
     assert failure.stage == "full run"
-    assert "% in use" in failure.reason
+    assert "% utilisation" in failure.reason
 
 
 @pytest.mark.slow
@@ -360,7 +358,7 @@ def test_the_next_best_are_untested_unless_asked_for(found):
     assert rows["test"].to_list() == ["full run", "arithmetic", "arithmetic"]
     assert rows["usd_per_month"].is_sorted()
     assert ("tested by", "full runs", "untested", "untested") in found.wording().options().rows
-    assert "An untested deployment" in found.report().read_text(encoding="utf-8")
+    assert "Untested deployments" in found.report().read_text(encoding="utf-8")
 
 
 @pytest.mark.slow
@@ -396,15 +394,16 @@ def test_a_stored_plan_opens_without_its_runs_and_its_page_opens_with_the_answer
         repr(found),
     )
     page = sim.report(copy).read_text(encoding="utf-8")
-    assert "<h1>200 agents need 8 machines, and cost $" in page
+    assert "<h1>The cheapest deployment found for 200 agents costs $" in page
+    assert "per month and uses 8 machines" in page
     assert "A &lt;small&gt; network" in page
     (copy / "answer.json").write_text("{}")
-    with pytest.raises(RunError, match="missing or damaged"):
+    with pytest.raises(RunError, match="missing or corrupt"):
         sim.open_plan(copy)
 
 
 def test_runners_up_are_refused_beside_a_recovery(tmp_path):
-    with pytest.raises(ValueError, match="must recover has no runners-up"):
+    with pytest.raises(ValueError, match="runners-up cannot be combined"):
         sim.plan(busy_cores(), runners_up=True, recover_from="2x for 1 s", out=tmp_path)
 
 
@@ -459,4 +458,4 @@ def test_untested_deployments_store_the_same_transactions_as_the_best(tmp_path):
     rows = plan.frame().filter(pl.col("rank") != "failed")
     assert rows["test"].to_list() == ["full run", "arithmetic", "arithmetic"]
     assert rows["usd_backups"].to_list() == pytest.approx([rows["usd_backups"][0]] * 3, rel=0.005)
-    assert "one physical core are not considered" in plan.wording().options().notes[0]
+    assert "Single-core machines are excluded" in plan.wording().options().notes[0]

@@ -129,4 +129,4 @@ def test_a_lasting_fault_that_begins_late_is_measured_by_itself(bench):
 
 def test_a_plan_cannot_tell_the_load_under_a_fault_of_the_last_seconds():
     (caution,) = too_late(slowed_at("20 s"))
-    assert "cannot tell whether the deployment carries its load under faults.0" in caution
+    assert "load under faults.0 could not be measured" in caution

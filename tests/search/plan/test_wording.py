@@ -16,14 +16,14 @@ def test_the_damage_is_the_largest_of_all_tested_losses():
         return records.TestedLoad(stage=stage, lost=place, metrics=metrics)
 
     losses = [loss("rehearsal", "west", 7_320, 2), loss("full run", "central", 5_132, 4)]
-    assert _damage(losses).startswith("longest pause 4 s, 7,320 requests failed (without west);")
+    assert _damage(losses).startswith("longest stall 4 s, 7,320 requests failed (with west down);")
 
 
 @pytest.mark.parametrize(
     ("full_at", "has_held", "said"),
     [
         (630_000, False, "the limit is below 460,000 agents"),
-        (420_000, False, "full at about 420,000 agents"),
+        (420_000, False, "saturate at about 420,000 agents"),
         (420_000, True, "the limit is above 460,000 agents"),
     ],
 )

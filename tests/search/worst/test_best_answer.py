@@ -55,10 +55,10 @@ def test_the_answer_is_the_cheapest_success_at_full_size(stopped, tmp_path, monk
 def test_only_an_own_attack_that_did_not_run_is_said_not_to_have_run(tmp_path):
     scenario = late(ROTATING, "batch", "330 ms")
     stopped = search(scenario, tmp_path, "slow", budget="0 s")
-    assert "not run as it states them" in dict(stopped.scope)["own attack"]
+    assert "not run as written" in dict(stopped.scope)["own attack"]
     # Without its clients the scenario has no batches, so the later steps cannot use the attack.
     found = search(scenario, tmp_path, "slow", stake="25 %", trials=1, seeds=1)
-    assert "scenario's own attack" in dict(found.scope)["first tried"]
+    assert "scenario's own attack" in dict(found.scope)["tried first"]
     assert "not run" not in repr(found)
 
 
@@ -74,13 +74,13 @@ def test_the_own_rules_are_listed_with_the_wait_that_a_run_gives(timing, tmp_pat
     run = sim.run({**scenario, "duration": duration}, tmp_path, progress=False)
     assert run.frame()["mean_honest_wait_s"][0] == pytest.approx(own.wait_ns / 1e9)
     worst = max(found.slowdowns, key=lambda each: each.slowdown)
-    assert f"wait {worst.slowdown:.2g} times as long" in repr(found)
+    assert f"{worst.slowdown:.2g}x the fault-free" in repr(found)
 
 
 def test_own_rules_that_are_not_listed_are_explained(tmp_path):
     scenario = late(PRIMARY, "proposal", "40 ms")
     found = search(scenario, tmp_path, "slow", stake="1 %", trials=0, rules=1, seeds=1)
-    assert "have more stake than was given" in dict(found.scope)["rules"]
+    assert "have more stake than the limit" in dict(found.scope)["rules"]
     assert all(each.stake <= 0.01 for each in found.slowdowns)
 
 

@@ -30,8 +30,8 @@ def test_a_crash_that_the_attack_needs_is_named_wherever_its_price_is(tmp_path: 
     found = search(silent(1, faults=[BRIEF_CRASH, CRASH]), tmp_path, seeds=1)
     assert found.stake == 0.1
     lines = dict(found.card().lines)
-    for label in ("answer", "resources", "first tried"):
-        assert "together with the scenario's `crash` under `faults`" in lines[label]
+    for label in ("answer", "resources", "tried first"):
+        assert "given the scenario's `crash` under `faults`" in lines[label]
     assert "at: 300 ms" in lines["relies on"]
     (fault,) = sim.open(found.path).values()["conditions"]["faults"]
     assert CRASH.items() <= fault.items()

@@ -47,7 +47,7 @@ def test_a_short_budget_gives_the_price_of_the_known_attacks(goal: str, tmp_path
         found.stake <= sim.price_attacks(BY_STAKE, goal, seeds=1, out=tmp_path)["stake"][0] < 0.36
     )
     assert shows(goal, found.scenario_file)
-    assert dict(found.scope)["trials"].endswith("200 attacks asked for, because the time ran out.")
+    assert dict(found.scope)["trials"].endswith("because the budget was exhausted.")
 
 
 @pytest.mark.usefixtures("short_budget")
@@ -73,7 +73,7 @@ def test_other_protocols_get_the_limits_of_their_quorums(
 def test_a_halt_denies_transactions(scenario: dict[str, Any], tmp_path: Path) -> None:
     found = search(scenario, tmp_path, "deny", seeds=1)
     assert 0.33 < found.stake < 0.35
-    assert dict(found.card().lines)["how"].endswith("It sends nothing. The chain halts.")
+    assert dict(found.card().lines)["how"].endswith("It goes silent. The chain halts.")
     assert found.best.outcomes[0].proof["expect"][0]["metric"] == "transactions_served_in_time"
     assert shows("deny", found.scenario_file)
 
@@ -94,7 +94,7 @@ def test_a_halt_that_does_not_recur_with_the_load_counts_and_says_so(
     monkeypatch.setattr("sim.search.worst.found._denial", lambda *_: AttackOutcome(damage=0.1))
     found = search(BY_STAKE | CLIENTS, tmp_path, "deny", seeds=1)
     assert (found.stake, found.best.aims_at_halt) == (0.336, True)
-    assert "load did not confirm the denial" in found.answer()
+    assert "load did not confirm this" in found.answer()
     assert shows("halt", found.scenario_file)
 
 

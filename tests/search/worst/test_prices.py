@@ -81,7 +81,7 @@ def test_all_wrong_arguments_are_named_before_anything_is_written(tmp_path: Path
 def test_what_happens_without_an_attack_is_no_success(
     goal: str, changes: dict[str, Any], tmp_path: Path
 ) -> None:
-    with pytest.raises(RuntimeError, match=f"`{goal}` is reached without any attack"):
+    with pytest.raises(RuntimeError, match=f"`{goal}` is reached even without an attack"):
         sim.price_attacks(equal(4, changes), goal, seeds=1, out=tmp_path)
 
 

@@ -63,12 +63,12 @@ def test_the_scenario_of_the_answer_expects_half_of_the_calm_blocks(slow_primary
 @pytest.mark.integration
 def test_the_answer_is_printed_stored_and_drawn(slow_primary: sim.Worst) -> None:
     lines = dict(slow_primary.card().lines)
-    assert "the primary, and makes it send `proposal` messages" in lines["how"]
+    assert "(the primary) and makes it delay `proposal` messages" in lines["how"]
     assert "the search tried 20 attacks" in lines["rules"]
-    assert "light clients were added" in lines["rules"]
+    assert "a light load was added" in lines["rules"]
     stored = sim.open(slow_primary.path)
     assert stored.frame("rules").equals(slow_primary.frame("rules"))
-    assert "mean wait of honest users" in slow_primary.plot().axes[0].get_xlabel()
+    assert "mean latency for honest users" in slow_primary.plot().axes[0].get_xlabel()
     out = slow_primary.path.parent.parent
     assert repr(by_rules(PBFT, out, rules=20, budget="0 s")) == repr(slow_primary)
 
@@ -80,7 +80,7 @@ def test_nothing_found_states_the_budget(tmp_path: Path) -> None:
     assert (found.slowdowns, found.exit_code) == ((), 0)
     assert "No attack was found to halve the block rate. The search tried 4 " in found.answer()
     assert "1 validator with 0.01 % of the stake" in dict(found.scope)["rules"]
-    assert "that of the smallest was cut" in dict(found.scope)["rules"]
+    assert "smallest validator's stake was reduced" in dict(found.scope)["rules"]
 
 
 BATCHED = {
@@ -214,7 +214,7 @@ def test_rules_are_described_in_plain_words() -> None:
     late = MessageRule(action="delay", message="batch", amount_ns=10**9, target=third)
     deaf = MessageRule(action="drop", message="vote", source=third, phase="stall")
     assert rules_text((late, replace(deaf, source=PeersByWeight(weight_ppm=10**6)))) == (
-        "send batches 1 s late to a different 30 % of the weight each, and ignore `vote` messages "
+        "delay batches to a different 30 % of the weight each by 1 s, and ignore `vote` messages "
         "from all peers once the chain stalls"
     )
 
@@ -282,7 +282,7 @@ def test_a_protocol_of_ones_own_is_a_row_of_the_picture(tmp_path: Path) -> None:
     assert worst["slowdown"] > 1.1
     assert Probe(sim.load_scenario(tmp_path / "minimmit-3.yaml")).run().verdict.outcome == "met"
     assert len(sim.plots.slowdowns(frame).axes) == 3
-    with pytest.raises(ValueError, match="no such protocol"):
+    with pytest.raises(ValueError, match="unknown protocol"):
         sim.worst_slowdowns("pbtf", out=tmp_path)
 
 

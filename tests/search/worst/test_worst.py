@@ -120,12 +120,12 @@ def test_an_attack_is_described_in_plain_sentences() -> None:
     assert how_it_works(space.adversaries(plan, 50_000, 8, AIMS), 4) == (
         "The attacker registers 8 identities in addition to the 4 validators. With 2 of them, it "
         "withholds its votes and proposals. While the quorum level is at least 2, with 6 of them, "
-        "it sends nothing."
+        "it goes silent."
     )
     for kind, variants in space.moves.items():
         for number in range(len(variants)):
             plan = {**ALONE, "main": kind, f"main/{kind}": number}
-            assert "carries out" not in how_it_works(space.adversaries(plan, 50_000, 8, AIMS), 4)
+            assert "runs `" not in how_it_works(space.adversaries(plan, 50_000, 8, AIMS), 4)
 
 
 def test_every_kind_of_attack_by_validators_is_searched_or_built_from_others() -> None:
@@ -173,7 +173,7 @@ def test_the_search_starts_from_the_attack_that_the_scenario_lists(
     # Its price is the last step at which each of the three identities has the minimum stake.
     assert min(each.stake for each in found.history if each.identities == 3) == 0.00797
     assert found.stake <= 0.00797
-    assert "the scenario's own, on new identities with 0.8 % of" in dict(found.scope)["tried"]
+    assert "own attack ran first, on new identities with 0.8 % stake" in dict(found.scope)["tried"]
     assert shows("slow", found.scenario_file)
 
 
@@ -208,7 +208,7 @@ def test_the_weight_cap_lowers_the_price_of_a_fork_and_is_named(tmp_path: Path) 
     assert shows("fork", attacked)
     found = search(scenario, tmp_path, "fork", budget="0 s")
     cause = dict(found.scope)["weight cap"]
-    assert "3 validators with 87.5 % of the stake only 45 % of the weight" in cause
+    assert "3 validators with 87.5 % of the stake to 45 % of the weight" in cause
 
 
 @pytest.mark.integration
@@ -240,10 +240,10 @@ def test_dht_identities_hide_an_agent_without_stake(tmp_path: Path) -> None:
     ("goal", "grant", "message"),
     [
         ("isolate", "dht", "the scenario has no DHT"),
-        ("halt", "dht", "it serves only the goal isolate"),
-        ("isolate", "dht=0", "expected a number of identities"),
+        ("halt", "dht", "requires the goal isolate"),
+        ("isolate", "dht=0", "expected between 1 and"),
         ("halt", "corruption=2", "expected a time of at most a day"),
-        ("halt", "seats=3", "seats=3: expected no amount"),
+        ("halt", "seats=3", "seats=3: expected no value"),
     ],
 )
 def test_a_power_that_cannot_be_used_is_refused(
@@ -290,7 +290,7 @@ def test_a_search_is_confirmed_at_full_size_and_resumes_from_its_runs(
     again = search(scenario, tmp_path / "again", budget="0 s", stake=stake, **options)
     assert again.request.stake_ppm == round(found.stake * 10**6)
     assert found.frame()["validators"].unique().sort().to_list() == [4, 8]
-    assert found.plot().axes[0].get_xlabel() == "attacker's share of all stake (%)"
+    assert found.plot().axes[0].get_xlabel() == "attacker's share of total stake (%)"
     (runs,) = tmp_path.glob("*/*.jsonl")
     runs.write_text(runs.read_text() + '\n["half a li')
     monkeypatch.setattr("sim.search.worst.runs.run_job", None)
@@ -330,8 +330,8 @@ def test_the_command_says_what_was_tried_and_never_that_a_design_is_safe(tmp_pat
     assert result.exit_code == 0, said
     most = sim.open(next(tmp_path.glob("*/worst-*/"))).frame("tried")["stake_percent"].max()
     assert f"No attack was found to fork the chain with up to {most:.3g} % of the stake" in said
-    assert "of them with that much" in said
-    assert "cutting the network in two: not granted" in said
+    assert "of them at that stake" in said
+    assert "network partition: not granted" in said
     assert "attacks on 6 validators" in said
     assert "safe" not in said.replace(str(tmp_path), "")
 
@@ -382,14 +382,14 @@ def test_a_flood_is_found_unless_peers_are_served_by_stake(
         "consensus": {**QUICK, "timer_base": "200 ms"},
     }
     found = search(scenario, tmp_path, trials=1, seeds=1, small=4)
-    assert "With 3 identities without stake, the attack succeeded" in found.answer()
+    assert "Using 3 identities without stake, the attack succeeded" in found.answer()
     assert shows("halt", found.scenario_file)
     # The same flood by members is found if validators are taken to listen to no others.
     monkeypatch.setattr("sim.search.worst.unstaked.stakeless_attacks", lambda *_: [])
     found = search(scenario, tmp_path, trials=1, seeds=1, small=4)
     assert found.best.adversaries[0]["what"] == "forged_votes"
     assert found.stake <= 0.005
-    assert "floods the coming leaders with forged votes" in " ".join(repr(found).split())
+    assert "floods upcoming leaders with forged votes" in " ".join(repr(found).split())
     assert found.best in found.front()
     assert found.is_complete
     assert all(each.validators == 16 for each in found.tried)
@@ -412,7 +412,7 @@ def test_spam_denies_service_without_stake_unless_agents_have_quotas(tmp_path: P
     agents["gateways"] = {"ids": [0]}
     found = search({**scenario, "agents": agents}, tmp_path, "deny", seeds=1)
     assert found.best.price == (0, 0, 1, pytest.approx(10 * 8 * 2**20 / 1e9))
-    assert found.answer().startswith("No stake is needed to deny honest agents their service.")
+    assert found.answer().startswith("No stake is needed to deny service to honest agents.")
     assert shows("deny", found.scenario_file)
     # The default spare bucket admits 4.9 MB at once, which fills a link of 40 Mbit/s for a second.
     agents["admission"] = {"per_agent": {"spare": 2}}
@@ -420,7 +420,7 @@ def test_spam_denies_service_without_stake_unless_agents_have_quotas(tmp_path: P
     assert (found.stake, found.exit_code) == (None, 0)
     assert "with up to 4 spamming agents." in found.answer()
     assert max(each.mean("damage") for each in found.tried if each.spammers == 1) < 0.05
-    with pytest.raises(ValueError, match="needs a scenario with agents"):
+    with pytest.raises(ValueError, match="requires agents or clients"):
         search(TINY, tmp_path, "deny")
 
 
@@ -445,8 +445,8 @@ def test_the_only_gateway_denies_service_by_sending_its_batches_late(
     monkeypatch.setattr("sim.search.worst.denial._SPAM", [("transactions", 1 << 20)])
     found = search(served_by([0]), tmp_path, "deny", seeds=1)
     assert found.best.price == (0.1, 1, 0, 0)
-    assert "validators (1) send traffic 1 s late to half" in dict(found.card().lines)["how"]
-    assert "seats held from the start: used" in dict(found.card().lines)["powers"]
+    assert "validators (1) delay traffic to half" in dict(found.card().lines)["how"]
+    assert "seats at genesis: used" in dict(found.card().lines)["capabilities"]
     assert shows("deny", found.scenario_file)
     (axis,) = found.plot().axes
     assert [10, 100 * found.best.mean("damage")] in axis.lines[1].get_xydata().tolist()
@@ -484,8 +484,8 @@ def test_service_that_is_late_anyway_has_no_price_and_no_damage(
     scenario = served_by([0, 1], workload=load) | {"request_deadline": "100 ms"}
     found = search(scenario, tmp_path, "deny", seeds=1)
     assert (found.tried, found.exit_code) == ((), 3)
-    assert found.answer().startswith("There is no answer")
-    assert "reached without any attack" in found.errors[0]
+    assert found.answer().startswith("The result is inconclusive")
+    assert "reached even without an attack" in found.errors[0]
 
 
 def test_late_batches_go_to_half_of_the_stake_however_it_is_sorted() -> None:
@@ -518,7 +518,7 @@ def test_the_cap_is_named_if_it_binds_once_an_identity_has_joined(tmp_path: Path
         scenario["weights"] = {"stake": "100 %", "reputation": "0 %", "uptime": "0 %"}
         return dict(search(scenario, tmp_path / str(count), budget="0 s").scope)
 
-    assert "6 validators with 98.4 % of the stake only 90 % of the weight" in scope(6)["weight cap"]
+    assert "6 validators with 98.4 % of the stake to 90 % of the weight" in scope(6)["weight cap"]
     assert "weight cap" not in scope(7)
 
 

@@ -146,9 +146,9 @@ def test_a_restart_loses_what_the_protocol_forgets(variant, forgets):
 @pytest.mark.parametrize(
     ("line", "error"),
     [
-        ('synchrony = "delta"', 'must name the bound on delays: "timer_base"'),
+        ('synchrony = "delta"', 'must specify the delay bound: "timer_base"'),
         ('forgets = "prepared"', "must be a tuple"),
-        ('forgets = ("lock",)', "must give it the value after a restart"),
+        ('forgets = ("lock",)', "must define its reset value"),
         ("resilience = 0", "must be a positive integer"),
         ("crash_percent = 0.2", "must be an integer from 0 to 49"),
         ("crash_resilience = -1", "such as 2 for n >= 3f"),

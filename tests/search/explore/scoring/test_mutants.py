@@ -189,7 +189,7 @@ def test_a_broken_protocol_gets_no_score(tmp_path):
 
 @pytest.mark.parametrize(
     ("words", "message"),
-    [(["creto"], "written as rules"), (["pbft", "--nodes", "7"], "leave out --nodes")],
+    [(["creto"], "`Rules` protocol"), (["pbft", "--nodes", "7"], "remove --nodes")],
 )
 def test_what_cannot_be_measured_is_refused(words, message):
     ran = CliRunner().invoke(app, ["explore", *words, "--mutants"])

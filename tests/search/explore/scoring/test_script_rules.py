@@ -101,7 +101,10 @@ def test_the_verdict_names_rules_that_never_applied():
     assert verdict.remarked == (0,)
     (line,) = verdict.lines
     assert line.outcome == "met"
-    assert line.found == "no invariant broke; lockstep.script.0, lockstep.script.1 never applied"
+    assert (
+        line.found
+        == "no invariant was violated; lockstep.script.0, lockstep.script.1 never applied"
+    )
     assert Probe(scripted(never, unknown)).run().verdict.outcome == "not tested"
 
 
@@ -138,13 +141,13 @@ LIE = {"phase": "Prepare", "from": [2], "does": "replace", "value": "nil"}
         ({"phase": "Prepar", "does": "drop"}, "did you mean `Prepare`"),
         ({"to": [4], "does": "drop"}, "expected validators from 0 to 3"),
         ({"view": {"from": 3, "to": 2}, "does": "drop"}, "`to` at least `from`"),
-        ({"does": "delay"}, "needs the number of `rounds`"),
-        ({"does": "drop", "value": "nil"}, "needs `does: replace`"),
-        (LIE | {"from": [1]}, "that `lockstep.byzantine` lists"),
+        ({"does": "delay"}, "requires `rounds`"),
+        ({"does": "drop", "value": "nil"}, "requires `does: replace`"),
+        (LIE | {"from": [1]}, "listed in `lockstep.byzantine`"),
         (LIE | {"value": "the block"}, "`block of view 1`"),
-        (LIE | {"value": [1, "nil"]}, "`Prepare` holds bytes"),
-        (LIE | {"phase": "ViewChange"}, "`ViewChange` holds Certificate"),
-        (LIE | {"does": "send"}, "`send` needs a `view`"),
+        (LIE | {"value": [1, "nil"]}, "`Prepare` must contain bytes"),
+        (LIE | {"phase": "ViewChange"}, "`ViewChange` must contain Certificate"),
+        (LIE | {"does": "send"}, "`send` requires a `view`"),
     ],
 )
 def test_a_wrong_rule_is_refused(rule, error):
@@ -173,5 +176,5 @@ def test_a_scripted_validator_sends_only_its_numbered_blocks_and_certificates(se
 
 def test_batches_need_a_gateway_that_exists_and_a_byzantine_one_to_withhold_them():
     batches = [{"round": 1, "gateway": 4}, {"round": 1, "gateway": 0, "withheld": True}]
-    with pytest.raises(ScenarioErrors, match=r"(?s)from 0 to 3.*`lockstep.byzantine` lists"):
+    with pytest.raises(ScenarioErrors, match=r"(?s)from 0 to 3.*gateway in `lockstep.byzantine`"):
         scripted(**{"lockstep.batches": batches})

@@ -108,7 +108,7 @@ class LoadJudgement:
     @property
     def state(self) -> LoadState:
         """`carried`, `overloaded` if it is not carried for any reason, or `unclear`."""
-        return "overloaded" if self.findings else "unclear" if self.doubts else "sustained"
+        return "overloaded" if self.findings else "unclear" if self.doubts else "carried"
 
     @property
     def reason(self) -> LoadReason | None:

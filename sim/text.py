@@ -65,6 +65,7 @@ class TextProblem:
     line: int
     column: int
     message: str
+    is_legacy: bool = False  # whether the bytes may be text in a legacy code page
 
     def __str__(self) -> str:
         return f"{self.line}:{self.column}: {self.message}"
@@ -88,7 +89,7 @@ def read_text(path: str | os.PathLike[str], most: int) -> str:
     if stat.S_ISDIR(mode):
         raise IsADirectoryError(errno.EISDIR, os.strerror(errno.EISDIR), os.fspath(path))
     if stat.S_ISCHR(mode) or stat.S_ISBLK(mode) or stat.S_ISSOCK(mode):
-        raise TextError(TextProblem(1, 1, "a device or a socket, not a file"))
+        raise TextError(TextProblem(1, 1, "is a device or a socket, not a file"))
     # Without O_NONBLOCK, opening a pipe that has no writer would block forever.
     handle = os.open(path, os.O_RDONLY | getattr(os, "O_NONBLOCK", 0) | getattr(os, "O_BINARY", 0))
     with open(handle, "rb") as file:
@@ -96,7 +97,7 @@ def read_text(path: str | os.PathLike[str], most: int) -> str:
         content += file.read(_WIDEST * (most + 1) + 1)
     text = decode_text(content) if len(content) <= _WIDEST * (most + 1) else None
     if text is None or len(text) > most:
-        raise TextError(TextProblem(1, 1, f"longer than {most} characters"))
+        raise TextError(TextProblem(1, 1, f"the file is longer than {most} characters"))
     return text
 
 
@@ -112,7 +113,7 @@ def _first_of_pipe(handle: int) -> bytes:
             break
         time.sleep(0.1)
     else:
-        raise TextError(TextProblem(1, 1, "a pipe to which nobody writes"))
+        raise TextError(TextProblem(1, 1, "no process is writing to this pipe"))
     os.set_blocking(handle, True)
     return content
 
@@ -130,9 +131,7 @@ def decode_text(content: bytes) -> str:
         if encoding == "utf-8":
             raise TextError(*_broken_lines(content)) from None
         line, column = _place(content[: error.start].decode(encoding))
-        flaw = TextProblem(
-            line, column, f"begins as {encoding.upper()} text, but is not valid from here on"
-        )
+        flaw = TextProblem(line, column, f"invalid {encoding.upper()} text at this position")
         raise TextError(flaw) from None
 
 
@@ -150,11 +149,11 @@ def python_text(content: bytes) -> str:
 def _refuse_binary(content: bytes) -> None:
     kind = next((kind for begin, kind in KINDS if content.startswith(begin)), None)
     if kind is not None:
-        raise TextError(TextProblem(1, 1, f"{kind}, not a text file"))
+        raise TextError(TextProblem(1, 1, f"this is {kind}, not a text file"))
     null = content.find(b"\0")
     if null >= 0:
         place = _place(content[:null].decode("utf-8", "replace"))
-        raise TextError(TextProblem(*place, "a null byte: this is not a text file"))
+        raise TextError(TextProblem(*place, "found a null byte, so this is not a text file"))
 
 
 def _place(before: str) -> tuple[int, int]:
@@ -180,14 +179,15 @@ def _broken_lines(content: bytes) -> list[TextProblem]:
         begin = max(line.rfind(blank, 0, broken.start()) for blank in " \t,;") + 1
         word = re.split(r"[\s,;]", line[begin:], maxsplit=1)[0][:40]
         readings = _readings(word.encode("utf-8", "surrogateescape"))
-        was = f"; this word is {readings}" if readings else ""
+        was = f"; this word reads as {readings}" if readings else ""
         byte = ord(broken[0]) - 0xDC00
         flaws.append(
             TextProblem(
                 number,
                 broken.start() + 1,
-                f"not UTF-8 text: byte {byte:02X} comes from an older code page{was}. Save the "
-                "file as UTF-8; editors offer that in the Save As dialog",
+                f"not UTF-8 text: byte {byte:02X} suggests a legacy code page{was}. Save the file "
+                "as UTF-8",
+                is_legacy=True,
             )
         )
     return flaws

@@ -104,28 +104,28 @@ class MessageRule:
         action = self.action
         is_timed = action in ("delay", "replay")
         if is_timed and self.amount_ns is None:
-            yield (), f"`{action}` needs a time: add `amount`"
+            yield (), f"`{action}` requires a duration: add `amount`"
         if not is_timed and self.amount_ns is not None:
-            yield ("amount",), f"`{action}` takes no time: leave it out, or use `delay` or `replay`"
+            yield ("amount",), f"has no effect with `{action}`: use `delay` or `replay`"
         if action == "replay" and self.amount_ns == 0:
-            yield ("amount",), "a replay comes later: give it a time above 0, or use `repeat`"
+            yield ("amount",), "`replay` requires a delay above 0: increase it, or use `repeat`"
         if action not in ("repeat", "replay") and self.copies is not None:
-            yield ("copies",), f"`{action}` makes no copies: leave it out, or use `repeat`"
+            yield ("copies",), f"`{action}` makes no copies: remove this key, or use `repeat`"
         if self.source is not None and self.target is not None and action != "replay":
-            yield ("to",), "a rule is for what is sent or for what is received: leave out one end"
+            yield ("to",), "a rule matches either sent or received messages: remove `from` or `to`"
         if self.source is not None and action == "repeat":
-            yield ("from",), "only what is sent can be repeated: use `replay`"
+            yield ("from",), "`repeat` applies only to sent messages: use `replay`"
         if self.message in (*CARRIED, TRANSACTIONS):
             yield from self.findings_if_carried()
         if self.message == RELAYED and self.source is not None:
-            yield ("from",), "`relayed` is traffic that an attacker sends: use `to`"
+            yield ("from",), "`relayed` matches only traffic that an attacker sends: use `to`"
         is_plain = action in ("drop", "pass") and self.source is None and self.target is None
         if self.message == TRANSACTIONS and not is_plain:
-            yield ("message",), "`transactions` can only be dropped, and have no `from` or `to`"
+            yield ("message",), "`transactions` can only be dropped, without `from` or `to`"
 
     def findings_if_carried(self) -> Iterator[Finding]:
         """Yield the errors that a rule has if it names traffic that is not the protocol's own."""
         if self.action in ("repeat", "replay") and self.message != TRANSACTIONS:
             yield ("action",), f"`{self.message}` can only be dropped or delayed"
         if self.once:
-            yield ("once",), f"only the protocol's own messages are counted, not `{self.message}`"
+            yield ("once",), f"`once` applies only to protocol messages, not `{self.message}`"

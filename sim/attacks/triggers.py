@@ -131,7 +131,7 @@ class ByReputation:
 
 
 _Public: TypeAlias = ByProbability | ByHeights | ByViews | ByEpochs | ByPhase | ByLevel
-PublicWhen: TypeAlias = Annotated[_Public, ByKey("a trigger that the whole network can see")]
+PublicWhen: TypeAlias = Annotated[_Public, ByKey("a publicly observable trigger")]
 When: TypeAlias = Annotated[_Public | ByReputation, ByKey("a trigger")]
 
 

@@ -239,7 +239,7 @@ class Twins(DoubledValidators):
 
     def findings(self) -> Iterator[Finding]:
         if self.balanced and (self.sides is not None or self.turn_ns is not None):
-            yield ("balanced",), "chooses the sides itself: remove `sides` and `turn`"
+            yield ("balanced",), "selects the sides automatically: remove `sides` and `turn`"
         if self.sides is not None and self.turn_ns is not None:
             yield ("turn",), "`turn` applies only to random sides: remove `turn` or `sides`"
 

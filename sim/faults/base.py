@@ -196,7 +196,7 @@ class TimedFault(Fault):
             lasts_ns = None if self.lasting is None else self.lasting.draw_ns(stream)
             yield self._span(self.at_ns, lasts_ns)
             return
-        assert self.lasting is not None, "rates need to say how long a fault lasts"
+        assert self.lasting is not None, "a recurring fault needs `lasting`"
         last_ns = end_ns if self.until_ns is None else min(self.until_ns, end_ns)
         at_ns = self.at_ns + self.every.draw_ns(stream)
         while at_ns < last_ns:

@@ -71,7 +71,7 @@ class MassDisconnect(TimedFault):
     ) -> changes.Change | None:
         if not on:
             return None
-        assert injection.until_ns is not None, "a rule demands an end"
+        assert injection.until_ns is not None, "validation requires an end time"
         return changes.Disconnect(
             share_ppm=self.share_ppm,
             back_ns=injection.until_ns,

@@ -59,8 +59,8 @@ class _UserMethod:
         first, second = (checked(getattr(self._rule, self._name)(given)) for _ in range(2))
         if first != second:
             raise self.error(
-                "returned two different results for the same argument, so validators would "
-                "disagree: use no random numbers, no clock and no state from earlier calls"
+                "returned different results for the same argument, so validators would disagree; "
+                "it must not use random numbers, the clock or state from earlier calls"
             )
         return first
 
@@ -102,11 +102,11 @@ class _CheckedWeights(WeightRule):
         for member, value in zip(members, values, strict=True):
             if not _is_number(value) or value < 0:
                 raise self._method.error(
-                    f"returned {reprlib.repr(value)} for {member}: a weight must be a finite "
-                    "number, and not negative"
+                    f"returned {reprlib.repr(value)} for {member}: a weight must be a finite, "
+                    "non-negative number"
                 )
         if not any(values):
-            raise self._method.error("returned 0 for every member, so nobody could vote")
+            raise self._method.error("returned 0 for every member, so no validator could vote")
         return list(values)
 
 
@@ -139,6 +139,6 @@ class _CheckedFork(ForkRule):
         parts = tuple(found) if isinstance(found, tuple | list) else (found,)
         if not all(map(_is_number, parts)):
             raise self._method.error(
-                f"returned {reprlib.repr(found)}: a score is a finite number or a tuple of them"
+                f"returned {reprlib.repr(found)}: a score must be a finite number or tuple of them"
             )
         return parts

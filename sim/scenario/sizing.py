@@ -51,13 +51,13 @@ VOLUME_MARGIN = 1.25
 BASE_MEMORY_BYTES = 4 * GIB
 """Memory for the operating system and a validator without load (assumption)."""
 ASSUMED = (
-    "An assumed type is the provider's smallest general-purpose one that has the simulated "
-    "bandwidth and cores; `validators.machine` names another."
+    "An assumed machine type is the provider's smallest general-purpose type with the simulated "
+    "bandwidth and cores; set `validators.machine` to choose another."
 )
 EDGES_ASSUMED = (
-    "Edge gateways are not simulated: the hop to their validator takes no time, and they never "
-    "fail on their own, so latency and availability are too good. Their type is assumed, with a "
-    "core for each `ingress` and `egress` server."
+    "Edge gateways are not simulated: the hop to their validator takes no time and they never fail "
+    "independently, so latency and availability are optimistic. Their machine type is assumed, "
+    "with one core per `ingress` and `egress` server."
 )
 _USUAL_FAMILIES = ("aws:m6i.", "az:Standard_D")
 """The general-purpose families from which a type is assumed, on Azure those of version 5."""
@@ -179,8 +179,8 @@ def volumes(scenario: Scenario) -> dict[str, Volumes]:
 def volume_shortage(bought: Volumes, most: float, machine: str) -> str:
     """Say that a machine cannot attach so many volumes, or return "" if it can."""
     return (
-        f"{machine} attaches at most {most:g} volumes, but the size and speed of the disk need "
-        f"{bought.number:,} of {bought.gib:,} GiB ({bought.kind})"
+        f"{machine} can attach at most {most:g} volumes, but the disk's size and speed require "
+        f"{bought.number:,} volumes of {bought.gib:,} GiB ({bought.kind})"
     ) * (bought.number > most)
 
 
@@ -242,7 +242,7 @@ def crowding_notes(scenario: Scenario) -> list[str]:
         machines = validators[region] * max(1, agents.edges_in(region))
         connections[region] += count * online_share(agents) / machines
     return [
-        f"by estimate, {text}" for text in exceeded_limits(provider_uses(scenario, connections, {}))
+        f"{text} (estimated)" for text in exceeded_limits(provider_uses(scenario, connections, {}))
     ]
 
 
@@ -369,14 +369,14 @@ def _lacks(machine: Machine, simulated: Hardware, memory: int) -> Iterator[str]:
     workers = simulated.consensus_workers + simulated.agent_workers
     if machine.cores < workers:
         yield (
-            f"has {plural(machine.cores, 'physical core')}, but runs simulate {workers} workers "
-            "with a core each"
+            f"has {plural(machine.cores, 'physical core')}, but the scenario simulates {workers} "
+            "workers with one core each"
         )
     rate = machine.bandwidth_bits_per_s
     if rate is not None and rate < simulated.bandwidth_bits_per_s:
         yield (
-            f"sustains {rate / 1e9:g} Gbit/s, but runs simulate "
-            f"{simulated.bandwidth_bits_per_s / 1e9:g} Gbit/s"
+            f"sustains {rate / 1000000000.0:g} Gbit/s, but the scenario simulates "
+            f"{simulated.bandwidth_bits_per_s / 1000000000.0:g} Gbit/s"
         )
     if machine.memory_bytes is not None and machine.memory_bytes < memory:
         yield (
@@ -400,8 +400,7 @@ def shortfalls(scenario: Scenario) -> list[str]:
         move_group(scenario, each, sites[each.region]) for each in groups if each.region in sites
     ]
     found += [
-        f"{group.region} does not offer the machine type {group.machine.type}, so it cannot be "
-        "bought there"
+        f"the machine type {group.machine.type} is not available in {group.region}"
         for group in groups + standbys
         if group.machine is not None and not is_offered(group.region, group.machine.type)
     ]
@@ -427,7 +426,7 @@ def machine_warnings(scenario: Scenario) -> list[str]:
     asked = validators.workers.consensus + validators.workers.agents
     workers = "`validators.workers`"
     if validators.workers == Workers():
-        workers = "CPU workers that a validator has by default"
+        workers = "default CPU workers of a validator"
     for machine in dict.fromkeys(named):
         if machine.cores < asked:
             found.append(
@@ -436,12 +435,12 @@ def machine_warnings(scenario: Scenario) -> list[str]:
             )
         if machine.is_arm and scenario.crypto.costs == Crypto().costs:
             found.append(
-                f"{machine.name} has Arm cores, but the costs of signatures were measured on x86; "
-                "give its own in `crypto.costs`"
+                f"{machine.name} has Arm cores, but signature costs were measured on x86; supply "
+                "Arm costs in `crypto.costs`"
             )
         if machine.bandwidth_bits_per_s is None:
             found.append(
-                f"the table has no bandwidth for {machine.name}; `network.bandwidth` applies"
+                f"no bandwidth is listed for {machine.name}, so `network.bandwidth` applies"
             )
     if named:
         found += shortfalls(scenario) + crowding_notes(scenario)
@@ -456,8 +455,8 @@ def full_disk(scenario: Scenario) -> Iterator[str]:
         size = disk_bytes(scenario, fleet(scenario))
         kept = _expected_bytes(scenario)
         if kept > size:
-            has = f"its disk has {size / GIB:,.0f} GiB"
-            yield f"a validator keeps about {kept / GIB:,.0f} GiB, but {has}"
+            has = f"its disk has only {size / GIB:,.0f} GiB"
+            yield f"a validator stores about {kept / GIB:,.0f} GiB, but {has}"
 
 
 def fleet_lines(groups: Iterable[MachineGroup]) -> list[str]:
@@ -468,6 +467,6 @@ def fleet_lines(groups: Iterable[MachineGroup]) -> list[str]:
     return [
         f"{count} x {machine.name} ({machine.description}){', assumed' if is_assumed else ''}"
         if machine
-        else f"{count} x a machine of unknown type"
+        else f"{count} x unknown machine type"
         for (machine, is_assumed), count in counts.items()
     ]

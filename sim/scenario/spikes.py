@@ -175,9 +175,9 @@ def spike_texts(scenario: Scenario) -> Iterator[str]:
         length_ns = _end_ns(spike) - spike.at_ns
         if length_ns < math.inf:
             often = f"for {DURATION.approximate(round(_duty(spike) * length_ns), 3)}"
-            often += " in all" if spike.every else ", once"
+            often += " in total" if spike.every else ", once"
         elif spike.every is None:
-            often = "all the time, because that spike has no `until`"
+            often = "continuously, because that spike has no `until`"
         else:
             often = f"for {_duty(spike) * 100:.2g} % of the time"
         yield f"{spike.factor_micro / PPM:g} times the {what}{where} {often}"

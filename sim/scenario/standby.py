@@ -35,8 +35,8 @@ class StandbyStream(NamedTuple):
     def __str__(self) -> str:
         written = BANDWIDTH.approximate(round(self.written_bits_per_s), 3)
         return (
-            f"{place_text(self.region)} writes an estimated {written} at its peak, and the stream "
-            f"to its standby carries {BANDWIDTH.approximate(self.bits_per_s, 3)} ({self.limit})"
+            f"{place_text(self.region)} writes an estimated {written} at peak, but replication to "
+            f"its standby is limited to {BANDWIDTH.approximate(self.bits_per_s, 3)} ({self.limit})"
         )
 
 

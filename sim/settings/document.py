@@ -126,23 +126,23 @@ _TRAPS: tuple[tuple[re.Pattern[str], bool, str], ...] = tuple(
             True,
             "is a boolean in YAML 1.1 and text in YAML 1.2; write `true` or `false`, or quote it",
         ),
-        (r"True|TRUE|False|FALSE", False, "is written `true` or `false` here"),
+        (r"True|TRUE|False|FALSE", False, "must be written as `true` or `false`"),
         (
             r"[-+]?0[0-9]+(?:\.[0-9]*)?",
             False,
-            "has a leading zero, which means octal in YAML 1.1; drop the zero, or quote it if it "
+            "has a leading zero, which means octal in YAML 1.1; remove the zero, or quote it if it "
             "is text",
         ),
         (
             r"[-+]?(?:[0-9]+\.?[0-9]*|\.[0-9]+)[eE][-+]?[0-9]+",
             False,
-            "has an exponent; write the number out",
+            "has an exponent; write the number in full",
         ),
         (r"[-+]?0[xXoObB][0-9a-fA-F]+", False, "is not decimal; write the number in decimal"),
         (
             r"[-+]?[0-9][0-9_]*_[0-9_.]*",
             False,
-            "has underscores, a number in YAML 1.1 and text in YAML 1.2; leave them out",
+            "has underscores, so it is a number in YAML 1.1 and text in YAML 1.2; remove them",
         ),
         (
             r"[-+]?[0-9]+(?::[0-5]?[0-9])+(?:\.[0-9]*)?",
@@ -174,7 +174,7 @@ def read_document(
     replaced by plain ones. `scale` multiplies the limits on its size.
     """
     if len(text) > (most := scale * MAX_CHARACTERS):
-        errors.append(ScenarioError(file, 1, 1, f"longer than {most} characters"))
+        errors.append(ScenarioError(file, 1, 1, f"the file is longer than {most} characters"))
         return None
     prepared = _preprocess(text, file, errors)
     return None if prepared is None else _read(prepared, file, 1, 0, errors, scale)
@@ -230,7 +230,7 @@ def refuse_unsettled(root: YamlNode, errors: list[ScenarioError], advice: str = 
                 errors.append(root.keys[key].error(f"`{key}` {key.problem}"))
                 del root.content[key]
             # In `{hoster: Acme, Inc}`, YAML takes `Inc` for a second key.
-            comma = "; a text that contains a comma needs quotes"
+            comma = "; text that contains a comma must be quoted"
             refuse_unsettled(item, errors, comma * (item.place.line == line))
             line = item.place.line
 
@@ -253,10 +253,10 @@ def _preprocess(text: str, file: str, errors: list[ScenarioError]) -> str | None
         if _VERSION.fullmatch(line) or (is_json and body.startswith("//")):
             lines[index] = ""
         elif line.startswith("%"):
-            message = "the only directive that is supported is `%YAML 1.x`"
+            message = "only the `%YAML 1.x` directive is supported"
             errors.append(ScenarioError(file, index + 1, 1, message))
         if control := _CONTROL.search(line):
-            message = f"control character U+{ord(control[0]):04X}"
+            message = f"control character U+{ord(control[0]):04X} is not allowed"
             errors.append(ScenarioError(file, index + 1, control.start() + 1, message))
     return None if len(errors) > found else "\n".join(lines)
 
@@ -324,7 +324,7 @@ class _YamlReader:
             elif name.startswith(("Stream", "Document")) or _is_left_out(event):
                 continue  # An empty document, such as the one after a closing `---`, is skipped.
             elif root is not None:
-                self._refuse(start, "a second document starts here; a file may hold only one")
+                self._refuse(start, "a second YAML document starts here; only one is allowed")
                 raise _Stop
             else:
                 root = self._node(event, events, 1)
@@ -340,7 +340,7 @@ class _YamlReader:
         name = type(event).__name__
         if name == "AliasEvent":
             if event.anchor not in self.anchors:
-                message = f"alias *{event.anchor}: no value above has the anchor &{event.anchor}"
+                message = f"alias *{event.anchor}: anchor &{event.anchor} is not defined above"
                 self._refuse(event, message)
                 return YamlNode(place, REFUSED)
             node = self._copy(self.anchors[event.anchor], place, depth)
@@ -418,7 +418,7 @@ class _YamlReader:
             elif key in content:
                 first = keys[key]
                 self.errors.append(
-                    key_node.place.error(f"`{key}` appears twice; first at line {first.line}")
+                    key_node.place.error(f"duplicate key `{key}`, first seen at line {first.line}")
                 )
             else:
                 content[key] = value

@@ -277,14 +277,14 @@ class Text(Marker):
 
     def parse(self, value: object) -> str:
         if not isinstance(value, str):
-            raise QuantityError(f"expected {self.what}; quote it if it is meant as text")
+            raise QuantityError(f"expected {self.what}; quote the value if it is text")
         if not value.strip():
-            raise QuantityError(f"expected {self.what}, found none")
+            raise QuantityError(f"expected {self.what}, found an empty string")
         if len(value) > self.maximum:
             raise QuantityError(f"longer than {self.maximum} characters")
         # Only a path may hold surrogates: Python uses them for bytes of a name that are not text.
         if "path" not in self.what and (half := re.search(r"[\ud800-\udfff]", value)):
-            raise QuantityError(f"U+{ord(half[0]):04X} is only half of a surrogate pair")
+            raise QuantityError(f"U+{ord(half[0]):04X} is an unpaired surrogate")
         if self.pattern and not re.fullmatch(self.pattern, value):
             raise QuantityError(f"`{value}` is not {self.what}")
         return value
@@ -314,7 +314,7 @@ class OneOf(Marker):
         if isinstance(value, str) and value in self.names:
             return value
         near = spellings.hint(str(value), self.names, cutoff=0.6)
-        raise QuantityError(f"`{value}` is not a {self.what}; {near}")
+        raise QuantityError(f"unknown {self.what} `{value}`; {near}")
 
     def json_schema(self) -> dict[str, Any]:
         return {"type": "string", "enum": list(self.names)}
@@ -369,10 +369,10 @@ class Placed(Marker):
         if not isinstance(value, dict) or not value:
             otherwise = ", or a list of regions" if self.even else ""
             raise QuantityError(
-                f"expected amounts by region, `{{aws:us-gov-west-1: ...}}`{otherwise}"
+                f"expected amounts by region, as in `{{aws:us-gov-west-1: ...}}`{otherwise}"
             )
         if len(value) > self.limit:
-            raise QuantityError(f"{len(value)} regions; at most {self.limit}")
+            raise QuantityError(f"{len(value)} regions exceed the limit of {self.limit}")
         amounts = []
         bad = []
         for region, amount in value.items():
@@ -386,7 +386,7 @@ class Placed(Marker):
 
     def _regions(self, value: list[object]) -> tuple[str, ...]:
         if len(value) > self.limit:
-            raise QuantityError(f"{len(value)} regions; at most {self.limit}")
+            raise QuantityError(f"{len(value)} regions exceed the limit of {self.limit}")
         bad: list[tuple[str | int, str]] = []
         for index, region in enumerate(value):
             if not isinstance(region, str):

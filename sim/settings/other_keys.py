@@ -72,7 +72,7 @@ def key_hint(kind: Any, word: str) -> str:
     meant = here[:1] or _one_level_down(kind, usual) or _one_level_down(kind, [word])
     if 0 < len(meant) <= _MOST_HINTS:
         return f"did you mean {' or '.join(f'`{key}`' for key in meant)}?"
-    return hint(word, known, f"known: {', '.join(known)}", cutoff=0.6)
+    return hint(word, known, f"valid keys: {', '.join(known)}", cutoff=0.6)
 
 
 def _folded_words(words: str) -> list[str]:

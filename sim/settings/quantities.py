@@ -56,7 +56,7 @@ class Dimension:
                 # Somebody who writes 0.3 for a share most likely means a fraction of the whole.
                 suggestion = f"{(fraction * 100).normalize():f} %` or `{text} %"
             raise QuantityError(
-                f"{text} is a bare number; {self.phrase} needs a unit, such as `{suggestion}`"
+                f"{text} has no unit; {self.phrase} needs one, as in `{suggestion}`"
             )
         match = _AMOUNT.fullmatch(self.denoised(text.strip()))
         if match is None:
@@ -132,11 +132,11 @@ class Dimension:
         if value.denominator != 1:
             if not self.rounded:
                 raise QuantityError(
-                    f"`{text}` is finer than the smallest step of {self.phrase}, {self.format(1)}"
+                    f"`{text}` is too precise: the resolution of {self.phrase} is {self.format(1)}"
                 )
             value = Fraction(round(value))
         if value > MAX_INTEGER:
-            raise QuantityError(f"`{text}` is larger than any {self.name} a run can hold")
+            raise QuantityError(f"`{text}` exceeds the largest supported {self.name}")
         return int(value)
 
     def _bad_unit(self, unit: str) -> str:
@@ -145,7 +145,7 @@ class Dimension:
         for known in self.units:
             if known.lower() == unit.lower():
                 return f"is not a unit; did you mean `{known}`?"
-        return f"is not a unit of {self.phrase}; units: {', '.join(self.units)}"
+        return f"is not a unit for {self.phrase}; valid units: {', '.join(self.units)}"
 
 
 def _is_printed_float(number: Decimal) -> bool:
@@ -203,7 +203,7 @@ DURATION = Dimension(
         us="us usec usecs microsecond microseconds",
         ns="ns nsec nsecs nanosecond nanoseconds",
     ),
-    unclear=dict.fromkeys(("m", "M"), "minutes are `min`, milliseconds `ms`"),
+    unclear=dict.fromkeys(("m", "M"), "use `min` for minutes or `ms` for milliseconds"),
 )
 """Kept in nanoseconds."""
 
@@ -216,9 +216,9 @@ SIZE = Dimension(
     "256 KiB",
     spellings=_unit_spellings(GiB="gib", MiB="mib", KiB="kib", B="byte bytes"),
     unclear={
-        **dict.fromkeys(("KB", "K", "k"), "1000 bytes are `kB`, 1024 are `KiB`"),
-        "M": "1000**2 bytes are `MB`, 1024**2 are `MiB`",
-        "G": "1000**3 bytes are `GB`, 1024**3 are `GiB`",
+        **dict.fromkeys(("KB", "K", "k"), "use `kB` for 1000 bytes or `KiB` for 1024"),
+        "M": "use `MB` for 1000**2 bytes or `MiB` for 1024**2",
+        "G": "use `GB` for 1000**3 bytes or `GiB` for 1024**3",
     },
 )
 """Kept in bytes."""
@@ -257,7 +257,7 @@ RATE = Dimension(
         **dict.fromkeys(("/hour", "per h", "per hour"), "/h"),
         **dict.fromkeys(("/day", "per d", "per day"), "/d"),
     },
-    unclear={"/m": "per minute is `/min`, and there is no unit for per month"},
+    unclear={"/m": "use `/min` for per minute; there is no monthly unit"},
 )
 """Kept in nanohertz (events per 10**9 seconds), rounded to the nearest."""
 
@@ -279,10 +279,10 @@ DIMENSIONS = (DURATION, SIZE, BANDWIDTH, RATE, SHARE, FINE_SHARE)
 def parse_decimal(value: object, scale: int) -> int:
     """Return a bare decimal times `scale` as an exact integer. Raises QuantityError."""
     if isinstance(value, bool) or not isinstance(value, int | Decimal):
-        raise QuantityError("expected a bare number, such as `1.5`")
+        raise QuantityError("expected a number without a unit, such as `1.5`")
     scaled = Fraction(value) * scale
     if scaled.denominator != 1:
-        raise QuantityError(f"{value} has more decimals than are kept ({len(str(scale)) - 1})")
+        raise QuantityError(f"{value} has too many decimal places (at most {len(str(scale)) - 1})")
     return int(scaled)
 
 

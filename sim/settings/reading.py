@@ -119,12 +119,12 @@ def _error_findings(kind: Any, location: tuple[str | int, ...], error: Any) -> l
         case "kind":
             near = hint(str(given["kind"]), context["names"].split(", "), cutoff=0.6)
             path = (*path, "kind")
-            message = f"kind `{given['kind']}` is not known here; {near}"
+            message = f"unknown kind `{given['kind']}`; {near}"
         case "literal_error":
             shown = f"`{given}`" if isinstance(given, str | int) else "this"
             message = f"{shown} is not one of: {context['expected'].replace(chr(39), '')}"
         case "dataclass_type" if given is True:
-            message = f"{_EXPECTED['dict_type']}; `{{}}` takes the defaults of all of them"
+            message = f"{_EXPECTED['dict_type']}; write `{{}}` to use the defaults"
         case "too_long":
             message = f"expected {context['max_length']} items, found {context['actual_length']}"
         case other:
@@ -142,4 +142,4 @@ def _unknown_key(kind: Any, location: tuple[str | int, ...]) -> Finding:
         kind = kinds_of(kind)[str(step)[len(TAG) :]] if _is_tag(step) else item_of(kind, step)
     near = key_hint(without_none(kind), str(key))
     path = tuple(step for step in outer if not _is_tag(step))
-    return (*path, Key(key)), f"`{key}` is not known here; {near}"
+    return (*path, Key(key)), f"unknown key `{key}`; {near}"

@@ -14,7 +14,7 @@ from sim.settings.labels import Labels
 
 MAX_VALIDATORS = 10_000
 REGION_NAME = Text(maximum=64, what="the name of a region", place=True)
-ZONE_NAME = Text(72, r"[^/]+/[1-9][0-9]*", "a zone: a region, `/` and a number from 1", place=True)
+ZONE_NAME = Text(72, r"[^/]+/[1-9][0-9]*", "a zone (REGION/NUMBER, numbered from 1)", place=True)
 PROVIDER_NAME = Text(maximum=32, what="the name of a provider", place=True)
 ROLLOUT_NAME = Text(40, r"[a-z][a-z0-9_-]*", "a name of lower-case letters, digits, _ and -")
 ValidatorIndex: TypeAlias = Annotated[int, Count(0, MAX_VALIDATORS - 1)]
@@ -189,7 +189,7 @@ class IdsEnd:
 
 
 AnyEnd: TypeAlias = RegionEnd | ZoneEnd | ProviderEnd | IdsEnd | WithLabel
-End: TypeAlias = Annotated[AnyEnd, ByKey("an end of a link")]
+End: TypeAlias = Annotated[AnyEnd, ByKey("a link endpoint")]
 AgentNumber: TypeAlias = Annotated[int, Count(0, 100_000_000 - 1)]
 SomeAgents: TypeAlias = Annotated[int, Count(1, 100_000_000)]
 

@@ -126,7 +126,7 @@ def hint(
     close = difflib.get_close_matches(name, names, n=1, cutoff=cutoff)
     if close:
         return f"did you mean `{close[0]}`?"
-    return f"one of: {', '.join(names)}" if otherwise is None else otherwise
+    return f"expected one of: {', '.join(names)}" if otherwise is None else otherwise
 
 
 def flag(word: str) -> bool | None:
@@ -160,7 +160,7 @@ def short_count(text: str) -> int | None:
         return None
     if parts["unit"] == "m":
         # In Kubernetes, 2000m is two.
-        raise QuantityError("`m` is ambiguous: millions are `M`, and a count has no thousandths")
+        raise QuantityError("`m` is ambiguous: use `M` for millions")
     found = number(parts["number"])
     if found is None:
         return None

@@ -127,14 +127,14 @@ def test_compatible_attacks_are_accepted_together(
         (
             owned("sleeper", 1, then="silent", until_reputation="95 %"),
             "adversaries.0.until_reputation",
-            "above the ceiling",
+            "above the reputation ceiling",
         ),
         (owned("censor", 1), "adversaries.0", "has no victims"),
         (owned("withhold", 1, what=[], victims={"ids": [0]}), "adversaries.0.what", "nothing"),
         (
             owned("level_then_silence", 1, 2, provokers=2),
             "adversaries.0.provokers",
-            "none is left to fall silent",
+            "none to go silent",
         ),
         (
             owned("twins", 1, sides=[{"ids": [0, 2]}, {"ids": [2]}]),
@@ -149,17 +149,17 @@ def test_compatible_attacks_are_accepted_together(
         (
             owned("silent", 1, when={"heights": {"from": 9, "to": 3}}),
             "adversaries.0.when.heights",
-            "`to` is before `from`",
+            "`to` is less than `from`",
         ),
         (
             owned("silent", 1, when={"level": {"at_least": 2, "at_most": 1}}),
             "adversaries.0.when.level",
-            "never act",
+            "never start",
         ),
         (
             {"kind": "silent", "nodes": {"heaviest": "5 %"}},
             "adversaries.0.nodes.heaviest",
-            "chooses nobody",
+            "selects no validators",
         ),
         (
             owned("long_range", 1, victims={"ids": [9]}),

@@ -212,5 +212,5 @@ def test_a_term_doubles_once_it_has_ended_up_to_a_day() -> None:
 
 
 def test_a_mesh_cannot_shut_out(tmp_path: Path) -> None:
-    with pytest.raises(ScenarioErrors, match="not modelled for a `mesh`"):
+    with pytest.raises(ScenarioErrors, match="not supported with a `mesh`"):
         scenario(tmp_path, consensus={**BOTH, "dissemination": {"kind": "mesh", "fanout": 2}})

@@ -113,7 +113,7 @@ def test_the_ranks_follow_the_epoch(tmp_path):
 
 def test_the_two_names_of_members_first_must_agree(tmp_path):
     fair = {"members_first": False, "small_stakes_last": True}
-    with pytest.raises(ScenarioErrors, match="earlier name of `members_first`"):
+    with pytest.raises(ScenarioErrors, match="old name of `members_first`"):
         scenario(tmp_path, consensus={"fair_queueing": fair})
 
 

@@ -85,11 +85,11 @@ def test_a_stored_run_with_newcomers_has_utilisations(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("nodes", "message"),
     [
-        ({"stake": "0.0001 %", "identities": 9}, "no stake unit: give them more stake"),
+        ({"stake": "0.0001 %", "identities": 9}, "no stake: add stake"),
         ({"stake": "1 %", "identities": 4, "seated": True}, "needs at least 4 members"),
         ({**SIX, "identities": 7, "seated": True}, "7 of 7 seats would leave no honest"),
         ({**SIX, "regions": [EAST]}, f"there are no validators in `{EAST}`"),
-        ({**SIX, "regions": [WEST], "seated": True}, "run where the validators"),
+        ({**SIX, "regions": [WEST], "seated": True}, "use the regions of the replaced validators"),
         ({"identities": 3}, "`stake` is missing"),
     ],
 )
@@ -103,7 +103,7 @@ def test_identities_below_the_minimum_stake_get_no_seat_and_a_warning(seated: bo
     scenario = network({"kind": "silent", "nodes": nodes}, duration="1 s")
     (warning,) = (each for each in warnings_of(scenario) if each.startswith("adversaries"))
     assert "2 of 2 identities get no seat" in warning
-    assert warning.endswith("this stake pays for 1")
+    assert warning.endswith("this stake can fund 1")
     probe = Probe(scenario).run()
     assert probe.metrics["epochs"] > 1
     assert probe.metrics["attacker_weight_ppm"] == 0
@@ -195,7 +195,7 @@ def test_candidates_can_provoke_and_cannot_be_under_conflicting_attacks() -> Non
     attack = {"kind": "level_then_silence", "nodes": nodes, "provokers": 1}
     metrics = Probe(network(attack, **more)).run().metrics
     assert (metrics["offenders_punished"], metrics["level_max"]) == (1, 2)
-    assert "3 of 3 attackers provoke" in refusal({**attack, "provokers": 3}, **more)
+    assert "3 provokers among 3 attackers leave" in refusal({**attack, "provokers": 3}, **more)
     assert "validator 7 is under" in refusal(attack, {"kind": "silent", "nodes": nodes}, **more)
 
 

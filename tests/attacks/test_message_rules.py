@@ -134,7 +134,7 @@ def test_a_rule_applies_once_for_each_peer_until_the_next_commit() -> None:
     assert attack.edit(ME, votes, MS) == votes
     attack.edit(ME, [Committed(PARENT, 1, 1, 1, b"")], SECOND)
     assert attack.edit(ME, votes, SECOND) == []
-    with pytest.raises(ValueError, match="only the protocol's own messages are counted"):
+    with pytest.raises(ValueError, match="only to protocol messages"):
         stated({"action": "drop", "message": "batch", "once": True}, **BATCHED)
 
 
@@ -270,13 +270,13 @@ def test_the_first_leader_can_be_chosen_under_any_seed(seed: int) -> None:
 
 def test_all_wrong_rules_are_reported_at_once() -> None:
     wrong = {
-        "`delay` needs a time": {"action": "delay"},
+        "`delay` requires a duration": {"action": "delay"},
         "`drop` makes no copies": {"action": "drop", "copies": 2},
         "did you mean `vote`": {"action": "drop", "message": "voet"},
-        "no batches travel": {"action": "drop", "message": "batch"},
-        "nothing is relayed": {"action": "drop", "message": "relayed"},
-        "leave out one end": {"action": "drop", "from": ALL, "to": ALL},
-        "only what is sent": {"action": "repeat", "from": ALL},
+        "batches are not sent separately": {"action": "drop", "message": "batch"},
+        "`star` has no relays": {"action": "drop", "message": "relayed"},
+        "remove `from` or `to`": {"action": "drop", "from": ALL, "to": ALL},
+        "only to sent": {"action": "repeat", "from": ALL},
         "no validator 9": {"action": "drop", "to": {"ids": [9]}},
     }
     with pytest.raises(sim.ScenarioErrors) as caught:
@@ -285,7 +285,7 @@ def test_all_wrong_rules_are_reported_at_once() -> None:
         assert text in str(caught.value)
     with pytest.raises(sim.ScenarioErrors, match="no validator 9"):
         stated(PASS, protocol={"kind": "pbft"}, consensus={"first_leader": {"ids": [9]}})
-    with pytest.raises(sim.ScenarioErrors, match="changes its leader with every view"):
+    with pytest.raises(sim.ScenarioErrors, match="rotates its leader in every view"):
         stated(PASS, consensus={"first_leader": {"ids": [0]}})
 
 
@@ -307,6 +307,6 @@ NO_VOTES = {"action": "drop", "message": "votes"}
 )
 def test_rules_that_select_nothing_leave_a_run_not_tested(rules, protocol, idle) -> None:
     verdict = run(*rules, protocol={"kind": protocol}, duration="1 s").verdict
-    named = [line.expectation for line in verdict.lines if "never selected" in line.found]
+    named = [line.expectation for line in verdict.lines if "never matched" in line.found]
     assert named == [f"adversaries.0.rules.{index} (drop)" for index in idle]
     assert verdict.outcome == ("not tested" if idle else "met")

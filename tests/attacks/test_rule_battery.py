@@ -194,7 +194,7 @@ def relayed_hops(rule: Settings, protocol: str, broadcast: str) -> tuple[pl.Data
 
 def check_relayed(protocol: str, broadcast: str) -> None:
     if broadcast == "star":
-        with pytest.raises(sim.ScenarioErrors, match="nothing is relayed"):
+        with pytest.raises(sim.ScenarioErrors, match="`star` has no relays"):
             relayed_hops({"message": "relayed", "action": "drop"}, protocol, broadcast)
         return
     late, is_reported = relayed_hops(

@@ -213,7 +213,7 @@ def test_an_entry_that_is_left_out_leaves_the_other_part_of_its_attack_running()
 def test_the_refusal_of_safety_adds_up_entries_whose_stakes_are_drawn() -> None:
     stake = {"kind": "lognormal", "median": 10**6, "sigma": "0.01"}
     more = {"validators": {"count": 10, "stake": stake}, "expect": [{"safety": "held"}]}
-    with pytest.raises(sim.ScenarioErrors, match="may sign twice hold 39"):
+    with pytest.raises(sim.ScenarioErrors, match="can equivocate hold 39"):
         network(owned("twins", 0, 1), owned("twins", 2, 3), **more)
 
 
@@ -228,15 +228,15 @@ def test_the_refusal_of_safety_adds_up_entries_whose_stakes_are_drawn() -> None:
         (
             owned("twins", 0, 1),
             owned("twins", 2, 3, when={"epochs": {"from": 2}}),
-            "has another trigger than adversaries.0",
+            "has a different trigger from adversaries.0",
         ),
         (
             *[{"kind": "stake_grinding", "nodes": {"random": 2}}] * 2,
-            "may get the same validators as adversaries.0",
+            "may select the same validators as adversaries.0",
         ),
         (
             *[{"kind": "stake_grinding", "nodes": {"stake": "20 %", "identities": 2}}] * 2,
-            "controls the same identities as adversaries.0",
+            "shares its identities with adversaries.0",
         ),
     ],
 )
@@ -249,7 +249,7 @@ def test_a_fault_of_a_validator_that_an_identity_replaces_gets_a_warning() -> No
     seated = {"kind": "silent", "nodes": {"stake": "20 %", "identities": 1, "seated": True}}
     crashes = [{"kind": "crash", "nodes": {"ids": [who]}, "at": "1 s"} for who in (4, 5)]
     (warning,) = attacker_warnings(network(seated, faults=crashes))
-    assert warning.startswith("faults.1.nodes: a seated identity replaces validator 5")
+    assert warning.startswith("faults.1.nodes: a seated Sybil identity replaces validator 5")
 
 
 def test_a_side_without_an_honest_validator_gets_a_warning() -> None:
@@ -297,8 +297,8 @@ TOP_UP = {"kind": "top_up", "validator": 0, "amount": 10**7, "at": "1 s"}
 @pytest.mark.parametrize(
     ("identities", "more", "words"),
     [
-        (20, {"ledger": {"max_seats": 12}}, "`ledger.max_seats` leaves the identities 5.109 %"),
-        (1, {"weights": BY_STAKE | {"cap": "15 %"}}, "`weights.cap` leaves the identities 15 %"),
+        (20, {"ledger": {"max_seats": 12}}, "`ledger.max_seats` limits the identities to 5.109 %"),
+        (1, {"weights": BY_STAKE | {"cap": "15 %"}}, "`weights.cap` limits the identities to 15 %"),
         (5, {"ledger": {"max_join": "10 %"}}, "their full weight in epoch 5 at the earliest"),
         (2, {"validators": TINY, "ledger": {"min_stake": 1}}, "get 37.5 % of the stake"),
         (5, {"operations": [TOP_UP]}, "from 35 % to 21.21 %"),

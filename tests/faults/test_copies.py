@@ -94,8 +94,8 @@ def test_a_copy_gets_the_same_warnings_and_errors(kind: str, tmp_path: Path) -> 
         assert heard[-1] == told(tmp_path, original, **sections)
     for_good, passing, under_synchrony = map(" ".join, heard)
     assert ("liveness is expected" in for_good) == (kind in WORDS and kind != "amnesia_crash")
-    assert ("nothing to forget" in for_good) == (kind == "amnesia_crash")
-    assert ("may sign twice hold 50 %" in passing) == (kind == "amnesia_crash")
+    assert ("data loss has no effect" in for_good) == (kind == "amnesia_crash")
+    assert ("can equivocate hold 50 %" in passing) == (kind == "amnesia_crash")
     assert ("can only be simulated" in passing) == (kind not in ("crash", "amnesia_crash"))
     breaks_synchrony = kind in ("crash", "amnesia_crash", "freeze", "clock_skew")
     assert ("every message arrives within" in under_synchrony) == breaks_synchrony
@@ -105,7 +105,7 @@ def test_a_copy_is_refused_where_the_original_is(tmp_path: Path) -> None:
     original, copy = original_and_copy(tmp_path, "crash", until="1 s")
     assert "is already down at that time" in told(tmp_path, copy, original)[0]
     _, copy = original_and_copy(tmp_path, "freeze", until="1 s")
-    assert "`agents` cannot be paused" in told(tmp_path, copy, agents=AGENTS)[0]
+    assert "cannot be frozen" in told(tmp_path, copy, agents=AGENTS)[0]
 
 
 @pytest.mark.integration

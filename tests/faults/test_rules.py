@@ -53,10 +53,10 @@ def refusals(tmp_path: Path) -> Callable[..., list[str]]:
         (
             f"kind: crash, nodes: {{ids: [9]}}, {WHEN}",
             "nodes.ids.0",
-            "no validator 9: 7 at genesis",
+            "no validator 9: expected 0 to 6 (7 at genesis)",
         ),
-        (f"kind: crash, {ONE}, at: 2 s, until: 1 s", "until", "must be after `at`, 2 s"),
-        (f"kind: crash, {ONE}, at: 2 s, until: 2 s", "until", "must be after `at`, 2 s"),
+        (f"kind: crash, {ONE}, at: 2 s, until: 1 s", "until", "must be after `at` (2 s)"),
+        (f"kind: crash, {ONE}, at: 2 s, until: 2 s", "until", "must be after `at` (2 s)"),
         (f"kind: crash, {ONE}, at: -1 s", "at", "`-1 s` is not a duration"),
         (f"kind: crash, {ONE}, at: 11 s", "at", "it would never happen"),
         (
@@ -72,7 +72,7 @@ def refusals(tmp_path: Path) -> Callable[..., list[str]]:
         (
             f"kind: crash, nodes: {{random: 7}}, at: 0 s, strikes: each, {RATES}",
             "every",
-            "about 17,500 times in the run; at most 10,000",
+            "about 17,500 times in the run, above the limit of 10,000",
         ),
         (f"kind: crash, {ONE}, strikes: each, {WHEN}", "strikes", "only to recurring faults"),
         (
@@ -96,19 +96,27 @@ def refusals(tmp_path: Path) -> Callable[..., list[str]]:
             "nodes.zone",
             "did you mean `aws:us-gov-west-1`?",
         ),
-        (f"kind: crash, nodes: {{zone: here}}, {WHEN}", "nodes.zone", "is not a zone: a region"),
+        (
+            f"kind: crash, nodes: {{zone: here}}, {WHEN}",
+            "nodes.zone",
+            "is not a zone (REGION/NUMBER",
+        ),
         (
             f"kind: crash, nodes: {{provider: gcp}}, {WHEN}",
             "nodes.provider",
-            "no validator runs at `gcp`; providers: aws, az",
+            "no validator runs on `gcp`; providers: aws, az",
         ),
-        (f"kind: amnesia_crash, {ONE}, at: 1 s", "", "nothing to forget: add `until`"),
-        (f"kind: amnesia_crash, {ONE}, at: 1 s, until: 10 s", "until", "nothing to forget"),
+        (f"kind: amnesia_crash, {ONE}, at: 1 s", "", "no effect: add `until`"),
+        (
+            f"kind: amnesia_crash, {ONE}, at: 1 s, until: 10 s",
+            "until",
+            "unless the validator restarts",
+        ),
         ("kind: partition, groups: [{ids: [1]}], at: 1 s", "", "never heals: set `until`"),
         (
             "kind: partition, groups: [{ids: [1]}], at: 3 s, until: 2 s",
             "until",
-            "must be after `at`, 3 s",
+            "must be after `at` (3 s)",
         ),
         (f"kind: partition, groups: [], {WHEN}", "groups", "at least one group"),
         (
@@ -121,12 +129,16 @@ def refusals(tmp_path: Path) -> Callable[..., list[str]]:
             "groups.0.zones.0",
             "has 1 zone(s)",
         ),
-        (f"kind: partition, groups: [{{zones: []}}], {WHEN}", "groups.0.zones", "names nobody"),
-        (f"kind: link_loss, {WHEN}", "", "names no links: add `between`, `from` or `to`"),
+        (
+            f"kind: partition, groups: [{{zones: []}}], {WHEN}",
+            "groups.0.zones",
+            "must not be empty",
+        ),
+        (f"kind: link_loss, {WHEN}", "", "selects no links: add `between`, `from` or `to`"),
         (
             f"kind: link_loss, between: [{{ids: [1]}}, {{ids: [2]}}], to: {{ids: [3]}}, {WHEN}",
             "",
-            "has both `between` and `from` or `to`",
+            "`between` cannot be combined with `from` or `to`",
         ),
         (f"kind: link_loss, from: {{ids: [8]}}, {WHEN}", "from.ids.0", "no validator 8"),
         (
@@ -135,19 +147,19 @@ def refusals(tmp_path: Path) -> Callable[..., list[str]]:
             "0 % is below the minimum",
         ),
         (f"kind: link_delay, from: {{ids: [1]}}, {WHEN}", "", "`amount` is missing"),
-        (f"kind: zone_outage, zones: [], {WHEN}", "zones", "names no place"),
+        (f"kind: zone_outage, zones: [], {WHEN}", "zones", "must list at least one location"),
         (
             f"kind: region_outage, regions: [aws:us-east-1], {WHEN}",
             "regions.0",
             "no validator runs in `aws:us-east-1`",
         ),
-        (f"kind: region_outage, regions: [mars], {WHEN}", "regions.0", "`mars` is not known"),
+        (f"kind: region_outage, regions: [mars], {WHEN}", "regions.0", "unknown region `mars`"),
         (
             f"kind: region_outage, regions: [az:usgovtexas, az:usgovtexas], {WHEN}",
             "regions.1",
-            "is named twice",
+            "is listed twice",
         ),
-        (f"kind: provider_outage, providers: [gcp], {WHEN}", "providers.0", "runs at `gcp`"),
+        (f"kind: provider_outage, providers: [gcp], {WHEN}", "providers.0", "runs on `gcp`"),
         (f"kind: clock_skew, {ONE}, {WHEN}", "", "set `ahead`, `behind` or `rate`"),
         (
             f"kind: clock_skew, {ONE}, ahead: 1 s, behind: 1 s, {WHEN}",
@@ -160,43 +172,43 @@ def refusals(tmp_path: Path) -> Callable[..., list[str]]:
         (
             f"{ROLLOUT}, downtime: 1 s, strategy: {{kind: rolling, pause: 1 s}}",
             "strategy",
-            "lasts until 14 s, beyond the end of the run, 10 s",
+            "the rollout would end at 14 s, after the run ends at 10 s",
         ),
         (
             f"{ROLLOUT}, downtime: 1 ms, strategy: {{kind: rolling, wave: 8}}",
             "strategy.wave",
-            "more than the 7",
+            "exceeds the 7",
         ),
         (
             f"{ROLLOUT}, until: 2 s, downtime: 1 ms, strategy: {{kind: blue_green}}",
             "until",
-            "`until` is not known here",
+            "unknown key `until`",
         ),
         (f"{SWITCH}, abort_on: {{}}", "abort_on", "nothing would abort the rollout: add `alerts`"),
         (
             f"{SWITCH}, abort_on: {{alerts: [offence_prove]}}",
             "abort_on.alerts.0",
-            "no rule is called `offence_prove`; did you mean `offence_proved`?",
+            "unknown alert rule `offence_prove`; did you mean `offence_proved`?",
         ),
         (
             f"{SWITCH}, abort_on: {{alerts: [reconciled, agent_retries_high]}}",
             "abort_on.alerts.1",
-            "`agent_retries_high` needs `agents`, which is left out",
+            "`agent_retries_high` requires the `agents` section",
         ),
         (
             f"{SWITCH}, abort_on: {{monitors: [agreement, liveness]}}",
             "abort_on.monitors.1",
-            "`liveness` is not a monitor; one of: agreement",
+            "unknown monitor `liveness`; expected one of: agreement",
         ),
         (
             f"{SWITCH}, abort_on: {{monitors: [jail, no_lost_message]}}",
             "abort_on.monitors.1",
-            "`no_lost_message` needs agents, and there are none",
+            "`no_lost_message` requires an `agents` section",
         ),
         (
             f"{SWITCH}, abort_on: {{monitors: [jail, jail]}}",
             "abort_on.monitors.1",
-            "`jail` is named twice",
+            "`jail` is listed twice",
         ),
         (
             f"{SWITCH}, abort_on: {{no_commit_for: 500 ms}}",
@@ -233,7 +245,9 @@ def test_two_crashes_of_one_validator_at_one_time(refusals: Callable[..., list[s
 def test_two_faults_of_one_name_would_share_draws(refusals: Callable[..., list[str]]) -> None:
     faults = [f"kind: crash, name: a, nodes: {{ids: [{i}]}}, {WHEN}" for i in (1, 2)]
     (error,) = refusals(*faults)
-    assert error.startswith(f"{FIRST + 1}:faults.1.name: `a` is the name of fault 0 too")
+    assert error.startswith(
+        f"{FIRST + 1}:faults.1.name: fault 0 is also named `a`, so both would use the same"
+    )
 
 
 @pytest.mark.parametrize(
@@ -256,7 +270,7 @@ def test_who_is_gone_for_good_is_warned_of(tmp_path: Path, faults: list[str], go
     path = tmp_path / "case.yaml"
     path.write_text(text + "".join(f"  - {{{f}}}\n" for f in faults), encoding="utf-8")
     loaded: Scenario = load_scenario(path)
-    assert any("down until the end" in warning for warning in warnings_of(loaded)) is gone
+    assert any("permanently down" in warning for warning in warnings_of(loaded)) is gone
 
 
 def test_a_rollout_of_another_protocol_cannot_wait_for_an_alert_on_the_ledger() -> None:
@@ -266,4 +280,4 @@ def test_a_rollout_of_another_protocol_cannot_wait_for_an_alert_on_the_ledger() 
         sim.load_scenario(
             {"validators": {"count": 4}, "protocol": {"kind": "pbft"}, "faults": [fault]}
         )
-    assert str(raised.value).count("watches only the main protocol") == 2
+    assert str(raised.value).count("monitors only the main protocol") == 2

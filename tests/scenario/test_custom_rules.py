@@ -137,7 +137,7 @@ def broken(folder, base, method, body):
         ("return [1]", r"mine.py:5:1: `weigh` must return a list with one number for each"),
         ("pass", r"mine.py:5:1: `weigh` must return a list"),
         ("return 1 / 0", r"mine.py:6:16: ZeroDivisionError"),
-        ("self.calls += 1; return [self.calls] * 4", r"mine.py:5:1: `weigh` returned two"),
+        ("self.calls += 1; return [self.calls] * 4", "mine.py:5:1: `weigh` returned different"),
     ],
 )
 def test_a_broken_weight_rule_is_refused_at_its_line(tmp_path, body, words):
@@ -165,13 +165,13 @@ def test_a_broken_fork_rule_stops_the_run_at_its_line(tmp_path):
     [
         ({"weights.rule": rule("Heaviest")}, "is not a subclass of"),
         ({"weights.rule": rule("Power", exponent="half")}, "expected a number"),
-        ({"weights": {"rule": rule("Power"), "stake": "100 %"}}, "no effect beside `rule`"),
-        ({"quorum": {"rule": rule("Falling"), "liveness_guard": True}}, "no effect beside `rule`"),
+        ({"weights": {"rule": rule("Power"), "stake": "100 %"}}, "no effect when `rule`"),
+        ({"quorum": {"rule": rule("Falling"), "liveness_guard": True}}, "no effect when `rule`"),
         ({"consensus.fork_choice": rule("Heaviest")}, "without `on_safety_violation: reconcile`"),
         ({"quorum.levels": ["80 %", "70 %"]}, "above the one before it"),
         ({"quorum.levels": []}, "expected 1 to 10 shares"),
-        ({"quorum.levels": FIVE_LEVELS}, "one value for each level above 0"),
-        ({"quorum": {"levels": ["70 %"], "initial_level": 1}}, "above the highest"),
+        ({"quorum.levels": FIVE_LEVELS}, "one value per level above 0"),
+        ({"quorum": {"levels": ["70 %"], "initial_level": 1}}, "exceeds the highest"),
         ({"quorum.missed": ["0 %", "10 %"]}, "must be above 0"),
     ],
 )
@@ -189,7 +189,7 @@ def test_checks_of_a_scenario_ask_the_weight_rule():
     ):  # 1 of 1 + 1/2 + 1/3 + 1/4
         net(held | {"weights.rule": rule("Power", exponent=-0.5), "adversaries.0.nodes.ids": [0]})
     capped = net(UNEQUAL | {"weights": {"rule": rule("SquareRoot")}})
-    assert any("changes the rule's weights" in each for each in warnings_of(capped))
+    assert any("alters the rule's weights" in each for each in warnings_of(capped))
 
 
 def test_a_rule_without_settings_may_be_named_alone():
@@ -207,7 +207,7 @@ def test_analyses_use_the_stated_levels():
     raising = GOALS["halt"].attacks_on(five)[1]
     assert "until the quorum is 90 %" in raising.name
     assert raising.moves[1]["when"] == {"level": {"at_least": 4, "at_most": 4}}
-    with pytest.raises(ValueError, match=r"would lack `quorum\.rule`"):
+    with pytest.raises(ValueError, match=r"would ignore `quorum\.rule`"):
         sim.explore(five)
 
 
@@ -248,7 +248,7 @@ def test_resilience_cannot_tell_what_a_quorum_rule_will_do(tmp_path):
     scenario = net({"validators.placement": regions, "quorum.rule": rule("Falling")})
     scenario = scenario.set({"consensus.epoch_blocks": 4, "consensus.late_vote_leaders": 1})
     said = str(sim.resilience(scenario, out=tmp_path, progress=False))
-    assert "cannot tell whether `quorum.rule`" in " ".join(said.split())
+    assert "`quorum.rule` might choose" in " ".join(said.split())
 
 
 _READ = """

@@ -88,7 +88,7 @@ def test_the_outputs_of_a_run_use_the_names_as_text() -> None:
     run = sim.run(loaded(faults=[crash], expect=expect, consensus=consensus), progress=False)
     card = " ".join(run.card().text().split())
     assert "2 validators of hoster “Anvil” with 50 % of the voting weight were down" in card
-    assert "all the validators of Oslo." in card
+    assert "all the validators in Oslo." in card
     assert "validators “cedar”, “elm” are in view" in card
     assert "CPU for consensus of validator “" in card
     assert sim.timeline(run)["validator_names"].to_list() == ["<b>alder</b>, birch_node"]

@@ -47,7 +47,7 @@ def test_an_override_reaches_into_a_swept_section():
     sections = {"network.delays": [DELAYS, DELAYS | {"delay": "20 ms"}]}
     assert delays_ms(swept(sections).set({DELAY: "100 ms"})) == [100, 100]
     assert delays_ms(swept(sections, network={}).set({DELAY: "100 ms"})) == [100, 100]
-    with pytest.raises(sim.ScenarioErrors, match="cannot hold there"):
+    with pytest.raises(sim.ScenarioErrors, match="because a sweep point replaces"):
         swept({"network.delays": [DELAYS, None]}).set({DELAY: "100 ms"})
 
 
@@ -83,7 +83,7 @@ def test_computed_values_equal_plain_ones(key, computed, plain):
 
 @pytest.mark.parametrize("text", ["0.3000000001 s", f"{4 / 3} ns", "1.5 ns", "100.0000000001 s"])
 def test_a_value_that_is_really_too_fine_is_refused(text):
-    with pytest.raises(sim.ScenarioErrors, match="finer than"):
+    with pytest.raises(sim.ScenarioErrors, match="too precise"):
         sim.load_scenario(NET, {"duration": text})
 
 

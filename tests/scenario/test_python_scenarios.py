@@ -81,7 +81,7 @@ def test_a_sweep_from_axes(net: Scenario) -> None:
     assert (len(study.points()), study.replicates) == (6, 3)
     assert (last.adversaries[0].nodes.stake_ppm, last.quorum.initial_level) == (300_000, 2)
     assert study.with_sweep({}, replicates=1) == quiet
-    with pytest.raises(ScenarioErrors, match="3 is above"):
+    with pytest.raises(ScenarioErrors, match="3 exceeds"):
         quiet.with_sweep({"quorum.initial_level": [0, 3]})
 
 
@@ -203,7 +203,7 @@ def test_shares_are_filled_but_never_exceeded(seed: int) -> None:
 
 @pytest.mark.parametrize("key", ["stake", "weight", "share"])
 def test_a_share_that_chooses_nobody_is_refused(net: Scenario, key: str) -> None:
-    with pytest.raises(ScenarioErrors, match=f"nodes.{key}: chooses nobody"):
+    with pytest.raises(ScenarioErrors, match=f"nodes.{key}: selects no validators"):
         net.with_attack("silent", nodes={key: "4 %"})
 
 
@@ -211,7 +211,7 @@ def test_selections_by_weight_leave_out_validators_that_are_no_members() -> None
     stake = {"kind": "listed", "amounts": [10**6] * 4 + [10**3]}
     net = load_scenario({"validators": {"count": 5, "stake": stake}, "duration": "2 s"})
     # Each of the four members has a quarter of the weight.
-    with pytest.raises(ScenarioErrors, match="chooses nobody"):
+    with pytest.raises(ScenarioErrors, match="selects no validators"):
         net.with_attack("silent", nodes={"lightest": "24 %"})
     attacked = net.with_attack("silent", nodes={"lightest": "25 %"})
     with pytest.raises(ScenarioErrors, match="validator 0 is under conflicting attacks"):

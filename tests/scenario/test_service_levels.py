@@ -10,6 +10,7 @@ from sim.analysis.results import metric_of, results_of
 from sim.analysis.utilisation import station_loads
 from sim.engine.probe import Probe
 from sim.record.folder.runs import RunError, open_run
+from sim.record.metrics.derived import DERIVED
 from sim.scenario.model import validate
 
 EAST, EUROPE = "aws:us-east-1", "aws:eu-central-1"
@@ -115,14 +116,25 @@ def test_other_names_are_no_metrics(name):
     [
         ({"metric": "epochs", "region": EAST, "at_least": 1}, "only for the whole network"),
         ({"metric": "utilisation", "region": "aws:us-east-2", "at_most": "1 %"}, "no validators"),
-        ({"metric": "delivery_latency_p95", "at_most": "1 s"}, "needs agents"),
-        ({"metric": "gateway_utilisation", "at_most": "1 %"}, "needs agents"),
+        ({"metric": "delivery_latency_p95", "at_most": "1 s"}, "requires an `agents` section"),
+        ({"metric": "gateway_utilisation", "at_most": "1 %"}, "requires an `agents` section"),
         ({"metric": "block_latency_p101", "at_most": 1}, "is not a metric"),
         ({"metric": "utilisation", "label": {"a": "b"}, "at_most": "1 %"}, "have no labels"),
-        ({"metric": "quorum_weight", "label": {"a": "b"}, "at_most": "1 %"}, "only a utilisation"),
+        ({"metric": "quorum_weight", "label": {"a": "b"}, "at_most": "1 %"}, "only to utilisation"),
         ({"metric": "utilization", "at_most": 1}, "utilisation"),
+        ({"metric": "my_score", "at_most": 1}, "only built-in metrics"),
     ],
 )
 def test_what_cannot_be_measured_is_refused(check, message):
     _, findings = validate(BASE | {"expect": [check]})
     assert [why for _, why in findings if message in why], findings
+
+
+@pytest.mark.parametrize("name", [metric.name for metric in DERIVED])
+def test_a_derived_metric_is_refused_with_one_to_use_instead(name):
+    check = {"metric": name, "at_most": "1 s" if name.endswith("_ns") else 1}
+    _, [(path, why)] = validate(BASE | {"expect": [check]})
+    assert (path[-1], "is a derived metric" in why) == ("metric", True)
+    usable = check | {"metric": why.split("`")[-2]}
+    _, findings = validate(BASE | {"expect": [usable]})
+    assert all("requires an `agents` section" in why for _, why in findings)

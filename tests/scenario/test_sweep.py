@@ -85,19 +85,19 @@ def test_a_sobol_sweep_is_saltellis_design(loaded: Load, minimal: str) -> None:
     [
         (
             "{grid: {validators.count: [4, 3]}}",
-            "9:38: point 1: validators.count: 3 validators tolerate no fault",
+            "9:38: point 1: validators.count: 3 validators cannot tolerate a fault",
         ),
         (
             "{grid: {consensus.timer_base: [1 s, 5]}}",
-            "9:44: point 1: consensus.timer_base: 5 is a bare number",
+            "9:44: point 1: consensus.timer_base: 5 has no unit",
         ),
         ("{grid: {consensus.timr: [1 s]}}", "9:16: point 0: consensus.timr: `consensus`"),
         ("{grid: {title.x: [1]}}", "9:16: sweep.grid.title.x: a sweep cannot vary `title.x`"),
         ("{grid: {seed: [1, 2]}}", "9:16: sweep.grid.seed: a sweep cannot vary `seed`"),
-        ("{grid: {expect.5.safety: [held]}}", "9:9: sweep: `expect.5.safety` leads nowhere"),
+        ("{grid: {expect.5.safety: [held]}}", "9:9: sweep: invalid path `expect.5.safety`"),
         ("{grid: {validators.count: 4}}", "9:34: sweep.grid.validators.count: expected a list"),
         ("{grid: {validators.count: []}}", "9:34: sweep.grid.validators.count: expected a list"),
-        ("{grid: {}}", "9:9: sweep.grid: expected settings with lists of values"),
+        ("{grid: {}}", "9:9: sweep.grid: expected a list of values"),
         ("{grd: {}}", "9:1: sweep: expected a sweep: one of `grid`, `zip`, `sobol`"),
         (
             "{sobol: {consensus.timr: [1 s, 2 s]}, base: 2}",
@@ -105,15 +105,21 @@ def test_a_sobol_sweep_is_saltellis_design(loaded: Load, minimal: str) -> None:
         ),
         (
             "{base: 4, sobol: {validators.count: [2, 3]}}",
-            " validators tolerate no fault: Byzantine agreement needs",
+            " validators cannot tolerate a fault: Byzantine agreement needs",
         ),
         ("{sobol: {seed: [1, 2]}}", "9:17: sweep.sobol.seed: a sweep cannot vary `seed`"),
-        ("{sobol: {consensus.timer_base: [1 s]}}", "expected two ends, `[low, high]`"),
-        ("{sobol: {consensus.timer_base: [2 s, 10 ms]}}", "must be below the second"),
-        ("{sobol: {consensus.timer_base: [1 s, 10 MiB]}}", "are not two quantities of one kind"),
-        ("{sobol: {quorum.liveness_guard: [false, true]}}", "are not two quantities of one kind"),
-        ("{sobol: {validators.count: [4, 7]}, base: 6}", "sweep.base: 6 is not a power of two"),
-        ("{sobol: {validators.count: [4, 7]}, base: 4096}", "12288 points; at most 10000"),
+        ("{sobol: {consensus.timer_base: [1 s]}}", "expected a range, `[low, high]`"),
+        ("{sobol: {consensus.timer_base: [2 s, 10 ms]}}", "must be below the upper bound"),
+        ("{sobol: {consensus.timer_base: [1 s, 10 MiB]}}", "must be quantities of the same kind"),
+        ("{sobol: {quorum.liveness_guard: [false, true]}}", "must be quantities of the same kind"),
+        (
+            "{sobol: {validators.count: [4, 7]}, base: 6}",
+            "sweep.base: balanced Sobol points need a power of two",
+        ),
+        (
+            "{sobol: {validators.count: [4, 7]}, base: 4096}",
+            "12288 points exceed the limit of 10000",
+        ),
         (
             "{zip: {validators.count: [4, 5], quorum.initial_level: [1]}}",
             "9:9: sweep.zip: all lists must have the same length",
@@ -124,7 +130,7 @@ def test_mistakes_stand_at_their_values(
     errors_of: Errors, minimal: str, sweep: str, found: str
 ) -> None:
     errors = errors_of(minimal + f"sweep: {sweep}\n")
-    found = found.replace("`consensus`", "`timr` is not known here; did you mean `timer_max`?")
+    found = found.replace("`consensus`", "unknown key `timr`; did you mean `timer_max`?")
     assert any(found in error for error in errors), errors
     assert len(errors) <= 2, errors
 
@@ -132,7 +138,7 @@ def test_mistakes_stand_at_their_values(
 def test_a_mistake_that_many_points_share_is_reported_once(errors_of, minimal) -> None:
     axes = "consensus.timr: [1 s, 2 s, 3 s], consensus.epoch_blocks: [10, 11, ten, 13]"
     typo, value = errors_of(minimal + f"sweep: {{grid: {{{axes}}}}}\n")
-    assert typo.startswith("9:16: point 0 and 11 more: consensus.timr: `timr` is not known here")
+    assert typo.startswith("9:16: point 0 and 11 more: consensus.timr: unknown key `timr`")
     assert value.startswith("9:82: point 2 and 2 more: consensus.epoch_blocks:")
 
 
@@ -150,7 +156,7 @@ def test_the_number_of_points_is_bounded(errors_of: Errors, minimal: str) -> Non
     values = ", ".join(str(n) for n in range(3, 203))
     axes = f"consensus.epoch_blocks: [{values}], consensus.sync_blocks: [{values}]"
     errors = errors_of(minimal + f"sweep: {{grid: {{{axes}}}}}\n")
-    assert errors == ["9:9: sweep: 40000 points; at most 10000"]
+    assert errors == ["9:9: sweep: 40000 points exceed the limit of 10000"]
 
 
 def test_points_do_not_disturb_one_another(loaded: Load, minimal: str) -> None:

@@ -50,7 +50,7 @@ def test_scalars_are_exact() -> None:
         ("yes", "`true` or `false`"),
         ("No", "`true` or `false`"),
         ("n", "`true` or `false`"),
-        ("True", "is written `true` or `false`"),
+        ("True", "must be written as `true` or `false`"),
         ("1e3", "exponent"),
         ("1.5E-3", "exponent"),
         ("0123", "leading zero"),
@@ -89,20 +89,20 @@ def test_the_places_of_all_traps_are_given_at_once() -> None:
 def test_duplicate_keys_are_refused_at_every_depth() -> None:
     _, errors = _read("a: {b: 1, b: 2}\nc: 1\nc: 2\n")
     assert errors == [
-        "f:1:11: `b` appears twice; first at line 1",
-        "f:3:1: `c` appears twice; first at line 2",
+        "f:1:11: duplicate key `b`, first seen at line 1",
+        "f:3:1: duplicate key `c`, first seen at line 2",
     ]
 
 
 @pytest.mark.parametrize(
     ("text", "place", "words"),
     [
-        ("a: &x [*x]\n", "f:1:8", "no value above has the anchor &x"),
+        ("a: &x [*x]\n", "f:1:8", "anchor &x is not defined"),
         ("a: *x\n", "f:1:4", "alias *x"),
         ("a: !!python/name:os.system x\n", "f:1:4", "is not supported"),
         ("a: !mine 3\n", "f:1:4", "tag !mine"),
         ("<<: 1\n", "f:1:5", "merge key"),
-        ("a: 1\n---\nb: 2\n", "f:2:1", "second document"),
+        ("a: 1\n---\nb: 2\n", "f:2:1", "second YAML document"),
         ("%TAG ! x\n---\na: 1\n", "f:1:1", "directive"),
         ('a: "\\UFFFFFFFF"', "f:1:1", "not valid YAML"),
         ("a: 1\n\tb: 2\n", "f:2:1", "with a tab"),

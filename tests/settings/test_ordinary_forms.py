@@ -70,7 +70,7 @@ def test_a_forgotten_value_or_a_misspelt_null_is_an_error(errors_of, minimal: st
 
 def test_surrogates_come_in_pairs(loaded, errors_of, minimal: str) -> None:
     assert loaded(minimal, [r'title="Go \ud83d\ude80"']).title == "Go \U0001f680"
-    assert "half of a surrogate pair" in errors_of(minimal, [r'title="Go \ud83d"'])[0]
+    assert "an unpaired surrogate" in errors_of(minimal, [r'title="Go \ud83d"'])[0]
 
 
 def test_a_cost_file_is_read_like_a_scenario(tmp_path: Path, minimal: str, errors_of) -> None:
@@ -100,7 +100,7 @@ def test_control_characters_do_not_reach_the_terminal(capsys, errors_of, minimal
     shown = capsys.readouterr().out
     assert shown.startswith(r"a\x1b[31m\x9b\u202eb")
     assert not re.search("[\x1b\x9b\u202e]", shown)
-    assert r"`\x1b[2J` is not known" in errors_of(minimal + '"\\e[2J": 1\n')[0]
+    assert "unknown key `\\x1b[2J`" in errors_of(minimal + '"\\e[2J": 1\n')[0]
 
 
 def test_label_values_and_queries_match_the_text_itself() -> None:

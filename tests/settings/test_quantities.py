@@ -53,20 +53,20 @@ def test_quantities_are_exact(dimension: Dimension, text: str, value: int) -> No
 @pytest.mark.parametrize(
     ("dimension", "text", "words"),
     [
-        (DURATION, 5, "5 is a bare number; a duration needs a unit, such as `5 ms`"),
-        (DURATION, "5", "5 is a bare number"),
-        (SHARE, Decimal("0.15"), "0.15 is a bare number; a share needs a unit, such as `15 %` or"),
+        (DURATION, 5, "5 has no unit; a duration needs one, as in `5 ms`"),
+        (DURATION, "5", "5 has no unit"),
+        (SHARE, Decimal("0.15"), "0.15 has no unit; a share needs one, as in `15 %` or"),
         (DURATION, "5 MS", "did you mean `ms`?"),
         (DURATION, "5 sec", "units: d, h, min, s, ms, us, ns"),
-        (SIZE, "5 Gbit/s", "`Gbit/s` is not a unit of a size"),
-        (BANDWIDTH, "5 MB/s", "`MB/s` is not a unit of a bandwidth"),
+        (SIZE, "5 Gbit/s", "`Gbit/s` is not a unit for a size"),
+        (BANDWIDTH, "5 MB/s", "`MB/s` is not a unit for a bandwidth"),
         (DURATION, "-5 s", "`-5 s` is not a duration; write it like `80 ms`"),
-        (DURATION, "1e3 ms", "is not a unit of a duration"),
-        (DURATION, "1_000 ms", "is not a unit of a duration"),
+        (DURATION, "1e3 ms", "is not a unit for a duration"),
+        (DURATION, "1_000 ms", "is not a unit for a duration"),
         (DURATION, "\N{ARABIC-INDIC DIGIT FIVE} s", "is not a duration"),
-        (DURATION, "0.5 ns", "finer than the smallest step of a duration, 1 ns"),
-        (SHARE, "33.33333 %", "finer than the smallest step of a share, 0.0001 %"),
-        (DURATION, "99999999999 d", "larger than any duration a run can hold"),
+        (DURATION, "0.5 ns", "too precise: the resolution of a duration is 1 ns"),
+        (SHARE, "33.33333 %", "too precise: the resolution of a share is 0.0001 %"),
+        (DURATION, "99999999999 d", "exceeds the largest supported duration"),
         (DURATION, True, "expected a duration"),
         (DURATION, ["5 s"], "expected a duration"),
         (DURATION, "", "is not a duration"),
@@ -108,7 +108,7 @@ def test_bare_decimals_are_exact_both_ways(value: int) -> None:
 
 
 def test_a_bare_decimal_keeps_six_places() -> None:
-    with pytest.raises(QuantityError, match="more decimals than are kept"):
+    with pytest.raises(QuantityError, match="too many decimal places"):
         parse_decimal(Decimal("1.0000001"), 10**6)
 
 

@@ -48,7 +48,7 @@ def test_a_short_count_is_its_number(loaded, text: str, count: int) -> None:
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        ("1m", "`m` is ambiguous: millions are `M`"),
+        ("1m", "`m` is ambiguous: use `M`"),
         ("1,500k", "`1,500` could be `1.5` or `1500`"),
         ("1.2345k", "`1.2345k` is not a whole number"),
         (f"1.{'0' * 30}1M", "is not a whole number"),
@@ -135,18 +135,24 @@ def test_python_takes_the_short_forms() -> None:
     short = network.with_fault("crash", nodes="all", start="1 s", end="2 s")
     assert short == network.with_fault("crash", nodes={"share": "100 %"}, at="1 s", until="2 s")
     assert short.without("faults.0.end").faults[0].until_ns is None
-    with pytest.raises(ScenarioErrors, match=r"^`end` is `until`, which already appears$"):
+    with pytest.raises(
+        ScenarioErrors, match=r"^`end` is another spelling of `until`, which already appears$"
+    ):
         network.with_fault("crash", nodes="all", at="1 s", until="2 s", end="3 s")
 
 
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        (CRASH.replace("until", "start"), "3:52: `start` is `at`, which already appears at line 3"),
+        (
+            CRASH.replace("until", "start"),
+            "3:52: `start` is another spelling of `at`, which already appears at line 3",
+        ),
         (SILENT.replace("start", "until"), "3:61: `end` already appears at line 3, as `until`"),
         (
             CRASH + "sweep: {grid: {faults.0.at: [2 s], faults.0.start: [3 s]}}",
-            "4:36: `faults.0.start` is `faults.0.at`, which already appears at line 4",
+            "4:36: `faults.0.start` is another spelling of `faults.0.at`, which already appears "
+            "at line 4",
         ),
     ],
     ids=["fault", "attack", "sweep"],
@@ -185,7 +191,7 @@ def test_every_fault_and_attack_takes_both_words_but_a_table_keeps_its_date() ->
 )
 def test_a_usual_word_leads_to_its_key(errors_of, text: str, meant: str) -> None:
     (error,) = errors_of(text)
-    assert error.endswith(f"is not known here; did you mean {meant}?")
+    assert error.endswith(f"; did you mean {meant}?")
 
 
 def test_every_hint_names_a_key() -> None:

@@ -128,22 +128,28 @@ def test_what_has_one_meaning_gives_the_same_digest(
         ("seed: {a: 1,000}", "1:13: `000`: a comma ends a value inside braces"),
         ("seed: 12,5", "1:7: seed: expected a whole number"),
         ("duration: 1,500 s", "1:11: duration: `1,500` could be `1.5` or `1500`"),
-        ("duration: 10", "1:11: duration: 10 is a bare number; a duration needs a unit"),
-        ("duration: '10'", "1:11: duration: 10 is a bare number; a duration needs a unit"),
+        ("duration: 10", "1:11: duration: 10 has no unit; a duration needs one"),
+        ("duration: '10'", "1:11: duration: 10 has no unit; a duration needs one"),
         ("duration: 10:30", "1:11: duration: `10:30` could be `630 min` or `630 s`"),
-        ("duration: 10 m", "1:11: duration: `m` is ambiguous: minutes are `min`, millisec"),
-        ("duration: 10 M", "1:11: duration: `M` is ambiguous: minutes are `min`, millisec"),
-        ("duration: 10 MS", "1:11: duration: `MS` is not a unit; did you mean `ms`?"),
+        ("duration: 10 m", "1:11: duration: `m` is ambiguous: use `min` for minutes or `ms`"),
+        ("duration: 10 M", "1:11: duration: `M` is ambiguous: use `min` for minutes or `ms`"),
+        (
+            "duration: 10 MS",
+            "1:11: duration: `MS` is not a unit; did you mean `ms`?",
+        ),
         ("network: {bandwidth: 1 GB/s}", "1:22: network.bandwidth: `GB/s` is not a unit"),
         ("network: {bandwidth: 1 gbps}", "1:22: network.bandwidth: `gbps` is not a unit"),
         ("title: 1e3", "1:8: `1e3` has an exponent"),
-        ("title: True", "1:8: `True` is written `true` or `false` here"),
+        ("title: True", "1:8: `True` must be written as `true` or `false`"),
         ("quorum: {liveness_guard: 1}", "1:26: quorum.liveness_guard: expected `true` or"),
         ("expect: [{safety: held.}]", "1:19: expect.0.safety: `held.` is not one of: held or"),
-        ("seed: 1\nSeed: 1", "2:1: `Seed` is `seed`, which already appears at line 1"),
+        (
+            "seed: 1\nSeed: 1",
+            "2:1: `Seed` is another spelling of `seed`, which already appears at line 1",
+        ),
         (
             "validators: {count: 4, placement: {aws:us-gov-west-1: 2, AWS:US-GOV-WEST-1: 2}}",
-            "1:58: `AWS:US-GOV-WEST-1` is `aws:us-gov-west-1`, which already appears at line 1",
+            "1:58: `AWS:US-GOV-WEST-1` is another spelling of `aws:us-gov-west-1`, which already",
         ),
         ("quorum: {unknown: on}", "1:19: `on` is a boolean in YAML 1.1 and text in YAML 1.2"),
     ],
@@ -157,7 +163,10 @@ def test_what_could_mean_two_things_is_refused(
 
 def test_size_units_say_whether_a_thousand_is_1024(errors_of: Errors, minimal: str) -> None:
     check = "expect: [{{metric: certificates_bytes, at_most: 3 {}}}]"
-    for unit, words in (("KB", "1000 bytes are `kB`, 1024 are `KiB`"), ("gb", "did you mean `GB`")):
+    for unit, words in (
+        ("KB", "use `kB` for 1000 bytes or `KiB` for 1024"),
+        ("gb", "did you mean `GB`"),
+    ):
         (error,) = errors_of(_with(minimal, check.format(unit)))
         assert words in error
 

@@ -35,7 +35,7 @@ def parse_document(text: str) -> GraphRecords:
     if nodes is not None and ("links" in root or "edges" in root):
         return _node_link(root)
     if not isinstance(nodes, dict):
-        refuse("expected `nodes` with `edges` or `links`, or the map of nodes of a Leios topology")
+        refuse("expected `nodes` with `edges` or `links`, or the node map of a Leios topology")
     return _leios(nodes)
 
 

@@ -70,7 +70,7 @@ def edge_grid(lines: EdgeLines, source: TableFile, roles: Roles) -> tuple[Grid, 
     grid = _below(header, lines, first)
     grid.title = ", ".join(filter(None, comments))
     if top is None and header[0] == "column 1":
-        grid.remarks.append("there is no header, so the first row is an edge")
+        grid.remarks.append("there is no header, so the first row is read as an edge")
     return grid, usual
 
 
@@ -81,8 +81,8 @@ def _without_header(grid: Grid, source: TableFile) -> tuple[list[str], dict[str,
             width += 1
         if width > len(_BY_POSITION) and not source.columns:
             refuse(
-                "more values than two ends, a latency and a bandwidth; add a header, or name the "
-                "columns, as in `columns: {delay: column 5}`",
+                "too many values: expected two endpoints, a latency and a bandwidth; add a header, "
+                "or select the columns, as in `columns: {delay: column 5}`",
                 line,
                 len(_BY_POSITION) + 1,
             )

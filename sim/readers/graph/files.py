@@ -34,14 +34,14 @@ from sim.settings.spellings import hint
 from sim.text import CODE_PAGES, TextError
 
 _NOT_READ = {
-    r"(?im)^ *(?:strict +)?(?:di)?graph\b[^\n{\[,;]{0,80}\s?\{(?! *['}])": "Graphviz's DOT",
+    r"(?im)^ *(?:strict +)?(?:di)?graph\b[^\n{\[,;]{0,80}\s?\{(?! *['}])": "Graphviz DOT",
     r"(?im)^\*(?:vertices|network)\b": "Pajek",
     r"^%%MatrixMarket": "Matrix Market",
     r"(?m)^p (?:edge|sp|max|col|tw) \d+ \d+": "DIMACS",
     r"^Topology: \(": "BRITE",
     r"^nodedef>": "GDF",
     r"^LEDA\.GRAPH": "LEDA",
-    r"(?m)^-?\d+ @\S+\s.{0,40}\s->\s": "Rocketfuel's `.cch`",
+    r"(?m)^-?\d+ @\S+\s.{0,40}\s->\s": "Rocketfuel `.cch`",
     r"(?m)^NODES \d+\nlabel ": "REPETITA",
 }
 """How the formats begin that would otherwise pass for an edge list."""
@@ -81,15 +81,15 @@ def read_tables(
     roles = [*edge_roles, *node_roles]
     path = as_input(source.file)
     unknown = [role for role in source.columns or () if role not in (*roles, "unit")]
-    problems = [f"`columns` has no role `{role}`; {hint(role, roles)}" for role in unknown]
+    problems = [f"unknown role `{role}` in `columns`; {hint(role, roles)}" for role in unknown]
     if path.content is None:
-        problems.append(path.problem or "a folder, not a file")
+        problems.append(path.problem or "is a folder, not a file")
     if problems or path.content is None:
         raise TableErrors([error_at(source, 0, 0, problem) for problem in problems])
     try:
         found = _parse_graph(_decompress(path.content), source, edge_roles, snapshot)
         if snapshot is not None and (isinstance(found, EdgeLines) or not found.is_dynamic):
-            refuse("this is not a dynamic graph in GEXF; remove `snapshot`")
+            refuse("`snapshot` applies only to dynamic GEXF graphs; remove it")
         if isinstance(found, EdgeLines):
             return _of_edge_list(found, source, node_roles, edge_roles)
         return _of_records(found, source, node_roles, edge_roles)
@@ -109,13 +109,13 @@ def _decompress(content: bytes) -> bytes:
     try:
         content = packed.decompress(content, MAX_GRAPH_BYTES + 1) if packed else content
     except (zlib.error, lzma.LZMAError, OSError):
-        refuse("the compressed file is damaged")
+        refuse("the compressed file is corrupt")
     if len(content) > MAX_GRAPH_BYTES:
-        refuse(f"a graph may have {MAX_GRAPH_BYTES >> 20} MiB of text")
+        refuse(f"the graph exceeds the limit of {MAX_GRAPH_BYTES >> 20} MiB of text")
     if packed and not packed.eof:
-        refuse("the compressed file is cut short")
+        refuse("the compressed file is truncated")
     if packed and packed.unused_data.strip(b"\0"):
-        refuse("the compressed file has several parts; unpack it first")
+        refuse("the compressed file has several parts; decompress it first")
     return content
 
 
@@ -133,7 +133,7 @@ def _parse_graph(
         return parse_markup(text, snapshot)
     for begin, kind in _NOT_READ.items():
         if re.search(begin, text[:2000]):
-            refuse(f"the format of {kind} is not read; save the graph as GraphML or an edge list")
+            refuse(f"the {kind} format is not supported; save the graph as GraphML or an edge list")
     if "[" in text and (opening := GML_START.search(text)):
         return parse_gml(text, opening.end())
     if "LINKS" in text and SNDLIB_START.search(text):
@@ -142,7 +142,7 @@ def _parse_graph(
         return parse_document(text)
     if "graph:" in text and re.search(r"(?m)^network:", text):
         advice = ", and add `paths: direct`" if has_direct_paths(text) else ""
-        refuse(f"this configuration of Shadow has no inline graph; name the graph's file{advice}")
+        refuse(f"this Shadow configuration has no inline graph; use the graph's own file{advice}")
     lines = split_lines(text, known)
     if not states_ends(source):
         check_not_lgl(text)
@@ -199,7 +199,7 @@ def _of_edge_list(
 ) -> GraphTables:
     for role in source.columns or ():
         if role in node_roles:
-            refuse(f"`columns` names `{role}`, but an edge list has no attributes of nodes")
+            refuse(f"`columns` refers to `{role}`, but an edge list has no node attributes")
     grid, usual = edge_grid(lines, source, edge_roles)
     edges = CellTable(_keys_for(source, edge_roles, usual), edge_roles, grid)
     ends = edges.need("from"), edges.need("to")

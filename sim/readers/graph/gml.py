@@ -61,7 +61,9 @@ def parse_gml(text: str, start: int) -> GraphRecords:
                 _put(opened[-1][1], key, token)
             key = None
     last_line = text.count("\n") + 1
-    raise TextError(TextProblem(last_line, 1, "the file ends before `]` has closed the graph"))
+    raise TextError(
+        TextProblem(last_line, 1, "unexpected end of file: the graph lacks a closing `]`")
+    )
 
 
 def _tokens(text: str, start: int) -> Iterator[PlacedText]:
@@ -74,7 +76,7 @@ def _tokens(text: str, start: int) -> Iterator[PlacedText]:
             # If a text runs into a word on a later line, its end is the start of the next text.
             runs_on = "\n" in token and text[found.end() : found.end() + 1].strip() not in "]"
             if token.count('"') == 1 or runs_on:
-                refuse("this quote is not closed", *place)
+                refuse("unterminated quote", *place)
             yield text_at(token, place)
         if "\n" in token:
             line += token.count("\n")
@@ -122,7 +124,7 @@ def _complete_graph(graph: GraphRecords, own: Record, text: str) -> GraphRecords
     graph.leave_out_groups([node for node in graph.nodes if node.get("isGroup") == "1"])
     graph.has_direct_paths = has_direct_paths(text)
     if re.search(r"(?m)^hosts *:", text):
-        graph.remarks.append("the `hosts` of Shadow's configuration are not used")
+        graph.remarks.append("`hosts` in the Shadow configuration is ignored")
     return graph
 
 

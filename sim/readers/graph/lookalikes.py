@@ -50,8 +50,8 @@ def check_not_lgl(text: str) -> None:
     is_divided = "\n#" in re.sub(r"\A(?:\s*#.*)+", "", text)
     if neighbours and are_nodes and (is_divided or is_star):
         refuse(
-            f"this looks like LGL, in which `# {headings[0]:.60}` is a node above its neighbours; "
-            f"that format is not read, so save the graph as GraphML; {_if_edges()}"
+            f"this looks like the unsupported LGL format, where `# {headings[0]:.60}` is a node "
+            f"followed by its neighbours; save the graph as GraphML; {_if_edges()}"
         )
 
 
@@ -68,8 +68,8 @@ def check_not_matrix(rows: Sequence[Row], *, has_header: bool) -> None:
     if has_both_names or any(map(_is_matrix, bodies)):
         advice = _if_edges(*header[:2]) if has_header and all(header[:2]) else _if_edges()
         refuse(
-            "this is a matrix, and a graph needs one edge in each row; for a matrix of latencies "
-            f"with the names of its places, use `network.delays: {{kind: table}}`; {advice}"
+            "this is a matrix, but a graph needs one edge per row; for a latency matrix with "
+            f"location names, use `network.delays: {{kind: table}}`; {advice}"
         )
 
 
@@ -103,8 +103,8 @@ def check_no_counts(grid: Grid, source: TableFile) -> None:
     if len(edges) > 1 and first == [str(len(nodes)), str(len(edges))] and not picks_lines:
         line = grid.lines[0]
         refuse(
-            "this row may count the nodes and the edges; if so, add "
-            f'`where: {{line: "> {line}"}}`; {_if_edges()}',
+            f'this row may contain node and edge counts; if so, add `where: {{line: "> {line}"}}`; '
+            f"{_if_edges()}",
             line,
             1,
         )

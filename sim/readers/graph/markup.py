@@ -73,7 +73,7 @@ class _MarkupReader:
         self.end(element, text_at("".join(element.letters).strip(), element.place))
 
     def _refuse_entity(self, *_: object) -> None:
-        refuse("entities are not supported", self._parser.CurrentLineNumber, 1)
+        refuse("XML entities are not supported", self._parser.CurrentLineNumber, 1)
 
 
 class _GraphMl(_MarkupReader):
@@ -101,7 +101,7 @@ class _GraphMl(_MarkupReader):
         elif tag in ("node", "edge"):
             self._start_record(element)
         elif tag == "hyperedge":
-            refuse("an edge must have two ends", *place)
+            refuse("hyperedges are not supported", *place)
         elif tag in ("key", "attribute"):
             for each in self._kinds(element):
                 self._names[each, given.get("id", "")] = _declared_name(given)
@@ -156,7 +156,7 @@ class _GraphMl(_MarkupReader):
             self._groups.append(self._owners[-1][1].record)
             is_directed = is_directed if stated else self._directions[-1]
         elif self.graph.nodes:
-            refuse("a second graph begins here; save each in a file of its own", *element.place)
+            refuse("a second graph starts here; save each graph in a separate file", *element.place)
         else:
             self.graph.is_directed = is_directed
         self._directions.append(is_directed)

@@ -104,9 +104,9 @@ def settle_time(
         if _exists(each, time) and absent.isdisjoint(map(each.record.get, ("source", "target")))
     ]
     if not graph.edges:
-        refuse(f"no edge exists at the time {snapshot}; change `snapshot`")
+        refuse(f"the graph has no edges at time {snapshot}; change `snapshot`")
     kept = f"{len(graph.edges):,} of its {len(edges):,} edges"
-    graph.remarks.append(f"the graph is read at the time {snapshot}, when it has {kept}")
+    graph.remarks.append(f"using the graph at time {snapshot}, when it has {kept}")
 
 
 def _snapshot_time(snapshot: str, histories: list[ElementHistory]) -> float:
@@ -115,9 +115,9 @@ def _snapshot_time(snapshot: str, histories: list[ElementHistory]) -> float:
     periods += [it for each in histories for timed in each.values.values() for it, _ in timed]
     if any(period.is_dated for period in periods):
         if not _DATE.match(snapshot):
-            refuse("the times of this graph are dates; write `snapshot` like '2024-11-21'")
+            refuse("this graph uses dates; set `snapshot` to a date such as '2024-11-21'")
     elif not re.fullmatch(r"[-+]?[0-9][-+0-9.eE]*", snapshot) or _DATE.match(snapshot):
-        refuse("the times of this graph are numbers; give `snapshot` a number")
+        refuse("this graph uses numeric times; set `snapshot` to a number")
     return _time(snapshot, (0, 0))
 
 
@@ -126,8 +126,7 @@ def _check_one_lifetime(nodes: list[ElementHistory], edges: list[ElementHistory]
     lifetimes = {frozenset(each.periods) for each in (*limited, *edges)}
     if len(lifetimes) > 1:
         refuse(
-            "the graph changes over time, since its nodes and edges exist in different periods; "
-            "choose a time with `snapshot: TIME`",
+            "the graph's nodes and edges change over time; choose a time with `snapshot: TIME`",
             *limited[0].place,
         )
 

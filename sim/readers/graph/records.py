@@ -11,7 +11,7 @@ from sim.readers.table.grid import Grid, check_size, refuse
 MAX_NODES = 5_000
 MAX_EDGES = 200_000
 MAX_GRAPH_BYTES = 16 << 20
-TOO_LARGE = f"a graph may have {MAX_NODES:,} nodes and {MAX_EDGES:,} edges"
+TOO_LARGE = f"the graph exceeds the limit of {MAX_NODES:,} nodes or {MAX_EDGES:,} edges"
 DRAWN_LABEL = "drawn label"
 """The attribute that holds the text which an editor such as yEd shows on a node or an edge."""
 _NUMPY = re.compile(r"(?i)(?:np|numpy)\.\w+\('?(.*?)'?\)")
@@ -70,7 +70,7 @@ class GraphRecords:
         boxes = {group.get("id") for group in groups} - ends
         if boxes:
             self.nodes = [node for node in self.nodes if node.get("id") not in boxes]
-            self.remarks.append(f"groups of nodes are not nodes ({len(boxes):,} left out)")
+            self.remarks.append(f"node groups are ignored ({len(boxes):,} found)")
 
 
 def follow_arrows(edge: Record, at_source: str | None, at_target: str | None) -> None:

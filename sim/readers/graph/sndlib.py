@@ -36,7 +36,7 @@ def parse_sndlib(text: str) -> GraphRecords:
             add = graph.add_node if section == "NODES" else graph.add_edge
             add(_record(line, number, section))
     if section in _LINES:
-        refuse(f"the file ends before `)` has closed `{section}`", text.count("\n") + 1, 1)
+        refuse(f"unexpected end of file: `{section}` has no closing `)`", text.count("\n") + 1, 1)
     return graph
 
 

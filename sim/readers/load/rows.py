@@ -87,7 +87,7 @@ def single_requests(table: CellTable, source: LoadFile) -> NDArray[np.float64] |
         metrics = table.texts(column)
         if column not in table.filtered and "http_reqs" in metrics:
             others = (row for row, metric in enumerate(metrics) if metric != "http_reqs")
-            table.leave_out(others, "of other metrics than `http_reqs`")
+            table.leave_out(others, "for metrics other than `http_reqs`")
         if source.unit in (None, "count", "request"):
             _check_one_measure(table)
             return table.floats(table.need("value"))
@@ -97,13 +97,13 @@ def single_requests(table: CellTable, source: LoadFile) -> NDArray[np.float64] |
     if "responsemessage" in named:
         texts = enumerate(table.texts(named["responsemessage"]))
         sums = [row for row, text in texts if (text or "").startswith("Number of samples in trans")]
-        table.leave_out(sums if len(sums) < len(table) else (), "of transaction controllers")
+        table.leave_out(sums if len(sums) < len(table) else (), "for transaction controllers")
     if "elapsed" in named and "label" in named:
         labels = [label or "" for label in table.texts(named["label"])]
         known = set(labels)
         parents = {each for each in known if f"{each}-0" in known}
         parts = (row for row, it in enumerate(labels) if re.sub("(-[0-9]+)+$", "", it) in parents)
-        table.leave_out((row for row in parts if labels[row] not in parents), "of sub-samples")
+        table.leave_out((row for row in parts if labels[row] not in parents), "for sub-samples")
     if "samplecount" in named:
         return table.floats(table.take("value", named["samplecount"]))
     return np.ones(len(table))
@@ -133,7 +133,7 @@ def leave_out_aggregates(table: CellTable, times: list[str | None]) -> None:
     if len(set(times)) == len(times):
         return
     if len(totals) == len({times[row] for row in totals}) == len(set(times)):
-        table.leave_out(set(range(len(table))) - totals, "that are parts of a total")
+        table.leave_out(set(range(len(table))) - totals, "already counted in a total")
     else:
         table.leave_out(totals | means, "of totals")
 
@@ -151,8 +151,8 @@ def _check_one_measure(table: CellTable) -> None:
                 usual = [e for e in plain if re.search(r"(?i)req|sum|inf|iterations", e)] or plain
                 usual += [each for each in values if folded(each) in ("avg", "mean")]
                 table.fail(
-                    f"`{column}` has {some(values)}, and not each may be a load; choose one, or "
-                    "list those to add up, as in "
+                    f"`{column}` contains {some(values)}, which may not all measure load; choose "
+                    "one value, or list the values to sum, as in "
                     f"`where: {{{flow_text(column)}: {flow_text(usual[0]) if usual else 'VALUE'}}}`"
                 )
 
@@ -167,7 +167,7 @@ def _check_one_stage(table: CellTable) -> None:
                 stages[name] = found[-1]
         if len(set(stages.values())) > 1:
             first = (flow_text(name) for name, at in stages.items() if at == min(stages.values()))
-            advice = f"list those to add up: `where: {{{flow_text(column)}: [{', '.join(first)}]}}`"
+            advice = f"list the ones to sum: `where: {{{flow_text(column)}: [{', '.join(first)}]}}`"
             table.fail(f"{some(list(stages))} may count the same requests; {advice}")
 
 
@@ -177,7 +177,7 @@ def load_values(table: CellTable, source: LoadFile) -> tuple[NDArray[np.float64]
     if PLUS in stated and set(stated.split(PLUS)) <= set(table.headers) - {stated}:
         parts = [_column_values(table, source, each) for each in stated.split(PLUS)]
         if source.unit == "counter" or len({unit for _, unit in parts}) > 1:
-            table.fail("only columns of rates, or of counts, can be added up")
+            table.fail("columns can be summed only if all are rates or all are counts")
         values = np.array([each for each, _ in parts])
         return np.where(np.isnan(values).all(0), np.nan, np.nansum(values, 0)), parts[0][1]
     if (column := table.find("value")) is None:
@@ -185,8 +185,8 @@ def load_values(table: CellTable, source: LoadFile) -> tuple[NDArray[np.float64]
         numeric = [each for each in numeric if not re.fullmatch(_NUMBERED, folded(each))]
         if len(numeric) != 1:
             table.fail(
-                f"no column is called `value`, `rate` or the like; {choose('value')}, or several "
-                "as `HEADER + HEADER`, or add `unit: request` if each row is one arrival; "
+                f"no column is named `value`, `rate` or similar; {choose('value')}, sum several "
+                "with `HEADER + HEADER`, or add `unit: request` if each row is one arrival; "
                 f"columns: {', '.join(table.headers[:12])}"
             )
         column = table.take("value", numeric[0])
@@ -194,8 +194,8 @@ def load_values(table: CellTable, source: LoadFile) -> tuple[NDArray[np.float64]
     is_mean_rate = head.statistic == "mean" and source.unit != "count" and not is_cloudwatch(table)
     if not stated and (head.of or (head.statistic and not is_mean_rate) or column == "SampleCount"):
         table.fail(
-            f"`{column}` is not the number or the rate of all arrivals; export their sum, or add "
-            f"`unit: request` if each row is one, or if it is, {choose('value', column)}"
+            f"`{column}` is not the count or rate of all arrivals; export their sum, add `unit: "
+            f"request` if each row is one arrival, or, to use it anyway, {choose('value', column)}"
         )
     return _column_values(table, source, column)
 
@@ -222,8 +222,8 @@ def _column_values(
             unit = "/s"
     else:
         advice = (
-            "add `unit: /s` for rates, or `unit: count` for the arrivals in each interval, or "
-            "`unit: counter` for a running total, or `unit: request` if each row is one arrival"
+            "add `unit: /s` for rates, `unit: count` for arrivals per interval, `unit: counter` "
+            "for a running total, or `unit: request` if each row is one arrival"
         )
         values = table.amounts(column, RATE, unit, advice=advice, default=table.title)
     table.complain_all(column, values < 0, "is negative")

@@ -81,7 +81,7 @@ def _times_ns(table: CellTable, column: str, cells: Sequence[int | None], values
     """Return times as an array. Raises TableErrors if a row with a value has none."""
     table.check()
     found = np.array([-1 if each is None else each for each in cells], np.int64)
-    table.complain_all(column, (found < 0) & ~np.isnan(values), "has a value, but no length")
+    table.complain_all(column, (found < 0) & ~np.isnan(values), "has a value but no duration")
     table.check()
     if np.isnan(values).all():
         table.fail("no row has a value")
@@ -137,8 +137,8 @@ class _LoadRows:
             and 2 * np.isin(ends_ns, begins_ns).sum() < len(rows) - 1
         ):
             table.fail(
-                f"the durations may be those of the rows or of requests; {choose('duration')}, or "
-                "add `columns: {duration: none}`"
+                "the durations could be row intervals or request latencies; for intervals, "
+                f"{choose('duration')}, or else add `columns: {{duration: none}}`"
             )
         # An end such as 08:59:59 before a start at 09:00:00 includes its last second.
         later_ns = np.unique(begins_ns)[1:]
@@ -147,16 +147,16 @@ class _LoadRows:
             is_round = not ((ends_ns + tick_ns) % round_ns).any()
             if is_met and is_round and self._clock.is_calendar and later_ns[0] != ends_ns[0]:
                 ends_ns = ends_ns + tick_ns
-                self.remarks.append(f"each end includes its last {DURATION.format(tick_ns)}")
+                self.remarks.append(f"inclusive end times extended by {DURATION.format(tick_ns)}")
         for row in rows[ends_ns <= begins_ns][:20].tolist():
-            table.complain(row, self.column, "the row does not end after it begins")
+            table.complain(row, self.column, "the row must end after it starts")
         table.check()
         if unit == "counter" or self._source.repeated == "mean":
-            table.fail("add `columns: {end: none, duration: none}` for a counter or a mean")
+            table.fail("for a counter or a mean, add `columns: {end: none, duration: none}`")
         if self._source.repeated is None and not self._named:
             for row in rows[1:][begins_ns[1:] < np.maximum.accumulate(ends_ns)[:-1]][:1].tolist():
-                advice = "add `repeated: sum` if they add up, or choose rows with `where`"
-                table.complain(row, self.column, f"an earlier row covers this time too; {advice}")
+                advice = "add `repeated: sum` to sum the rows, or select rows with `where`"
+                table.complain(row, self.column, f"this interval overlaps an earlier row; {advice}")
             table.check()
         scale = 1e18 / (ends_ns - begins_ns) if unit == "count" else 1
         return Spans(begins_ns, ends_ns, self._values[rows] * scale)
@@ -167,18 +167,18 @@ class _LoadRows:
         steps_ns = np.concatenate([np.diff(stamps_ns) for stamps_ns, _ in series])
         every_ns = np.unique(self.times_ns[self._rows])
         if len(every_ns) < 2 and (unit == "counter" or not self._source.interval_ns):
-            self._table.fail("a load needs values at two times or more")
+            self._table.fail("a load needs values for at least two timestamps")
         if len(series) > 1:
             self.remarks.append(f"the sum of {len(series):,} series")
         if unit == "counter":
             if not len(steps_ns):
-                self._table.fail("a counter needs values at two times or more")
+                self._table.fail("a counter needs values for at least two timestamps")
             return _concat_spans([_of_counter(*each) for each in series])
         if unit == "count" and all(_only_grows(values) for _, values in series):
             if self._source.unit is None and not self._is_cloudwatch:
-                advice = "add `unit: counter` for a running total, or else `unit: count`"
-                self._table.fail(f"the counts keep growing; {advice}")
-            self.remarks.append("the counts keep growing (a running total needs `unit: counter`)")
+                advice = "add `unit: counter` for a running total, or `unit: count` otherwise"
+                self._table.fail(f"the counts only increase; {advice}")
+            self.remarks.append("the counts only increase (a running total needs `unit: counter`)")
         steps_ns = steps_ns if len(steps_ns) else np.diff(every_ns)
         common_ns = self._source.interval_ns or _median(steps_ns)
         # All series of a Prometheus range query share one step.
@@ -205,7 +205,7 @@ class _LoadRows:
             return _median(steps_ns)
         period_ns = int(np.gcd.reduce(steps_ns))
         if period_ns > 60 * _S and 2 * (steps_ns == period_ns).sum() <= len(steps_ns):
-            self._table.fail("too many periods are missing; state theirs, as in `interval: 1 min`")
+            self._table.fail("too many gaps to infer the interval; set it, as in `interval: 1 min`")
         return period_ns
 
     def _of_samples(
@@ -236,7 +236,7 @@ class _LoadRows:
             )
         if empty:
             self.remarks.append(f"{plural(int(empty), 'gap')} without load")
-        advice = "in which the rate before holds (`gaps: zero` leaves them empty)"
+        advice = "filled with the previous rate (`gaps: zero` leaves them empty)"
         if held:
             self.remarks.append(f"{plural(int(held), 'gap')} {advice}")
 
@@ -251,7 +251,7 @@ class _LoadRows:
         is_summed = self._source.repeated == "sum"
         if is_staggered and not (self._named or self._source.repeated):
             self._table.fail(
-                f"the rows take turns; {self._advice()}, or add `columns: {{series: none}}`"
+                f"the series are interleaved; {self._advice()}, or add `columns: {{series: none}}`"
             )
         if not self._named and not (is_summed and (is_staggered or unit == "counter")):
             return [self._rows]
@@ -271,16 +271,16 @@ class _LoadRows:
             zone = self._clock.is_local and zone_that_repeats(stamps_ns[is_more].tolist())
             first, row = rows[np.flatnonzero(at == np.argmax(is_more))[:2]].tolist()
             if zone:
-                advice = f"name the table's zone, as in `time_zone: {zone}`, or `time_zone: UTC`"
-                advice = f"the clocks may have gone back; {advice}"
+                advice = f"set the table's time zone, as in `time_zone: {zone}` or `time_zone: UTC`"
+                advice = f"daylight saving time may have ended; {advice}"
             elif self._series[first] != self._series[row]:
                 advice = self._advice()
             elif len(np.unique(np.stack([at, values]), axis=1)[0]) == len(stamps_ns):
-                advice = "add `repeated: mean` to count such copies once"
+                advice = "add `repeated: mean` to count duplicates once"
             else:
                 advice = "add `repeated: sum` for parts of a load, or `repeated: mean` for samples"
             if zone or repeated is None:
-                table.complain(row, self.column, f"an earlier row has this time too; {advice}")
+                table.complain(row, self.column, f"an earlier row has the same time; {advice}")
                 table.check()
         return stamps_ns, np.bincount(at, values) / (counts if repeated == "mean" else 1)
 
@@ -310,10 +310,10 @@ class _LoadRows:
             return
         name = self._names[sums[0]] or "the series without a label"
         if totals is None:
-            advice = "add `totals: drop` to leave it out, or `totals: keep` to add it"
+            advice = "add `totals: drop` to exclude it, or `totals: keep` to include it"
             self._table.fail(f"`{name:.60}` is the sum of the other series; {advice}")
         self._rows = rows[series != sums[0]]
-        self.remarks.append(f"`{name:.60}` is left out as a total")
+        self.remarks.append(f"`{name:.60}` is excluded as a total")
 
 
 def _only_grows(values: Floats) -> bool:

@@ -111,16 +111,18 @@ def read_load(source: LoadTable) -> LoadProfile:
     window = f"from {clock.text(start_ns)} to {clock.text(end_ns)}"
     if not first_ns <= start_ns < end_ns <= last_ns:
         whole = f"from {clock.text(first_ns)} to {clock.text(last_ns)}"
-        table.fail(f"the window {window} is empty or not within the table, which lasts {whole}")
+        table.fail(f"the window {window} is empty or outside the table, which runs {whole}")
     begins_ns = np.append(start_ns, edges_ns[(edges_ns > start_ns) & (edges_ns < end_ns)])
     rates_nhz = sums_nhz[np.searchsorted(edges_ns, begins_ns, "right") - 1]
     if source.peak_nhz and rates_nhz.any():
         rates_nhz *= source.peak_nhz / rates_nhz.max()
     rates_nhz = np.rint(rates_nhz * ((source.scale_micro or 10**6) / 10**6))
     if rates_nhz.max() > MOST_NHZ:
-        table.fail(f"the rate reaches {rates_nhz.max() / 1e9:,.0f} /s; at most 10,000,000 /s")
+        table.fail(
+            f"the rate reaches {rates_nhz.max() / 1000000000.0:,.0f} /s; the limit is 10,000,000 /s"
+        )
     total = (spans.rates_nhz * (spans.ends_ns - spans.begins_ns)).sum() / NS_NHZ
-    account = table.account(*remarks, f"{total:,.0f} arrivals in all", *table.unused())
+    account = table.account(*remarks, f"{total:,.0f} arrivals in total", *table.unused())
     times_ns = [source.simulated_ns(each - start_ns) for each in (*begins_ns.tolist(), end_ns)]
     origin = f"{source.short_name} {window}"
     profile = LoadProfile(times_ns, rates_nhz.astype(np.int64).tolist(), origin, *account)
@@ -147,10 +149,10 @@ def load_text(profile: LoadProfile, duration_ns: int) -> str:
     rates_nhz = profile.mean_nhz(0, duration_ns), profile.highest_nhz(duration_ns)
     length = DURATION.approximate(profile.edges_ns[-1], 3)
     if duration_ns > profile.edges_ns[-1]:
-        use = f"repeats every {length}"
+        use = f"repeats it every {length}"
     elif duration_ns <= profile.edges_ns[1]:
-        use = "ends within the first interval (`speed` replays more)"
+        use = "ends within the first interval (raise `speed` to replay more)"
     else:
         use = f"covers {100 * duration_ns / profile.edges_ns[-1]:.3g} % of it"
     mean, most = (f"{float(f'{nhz / 1e9:.4g}'):,.12g} /s" for nhz in rates_nhz)
-    return f"{profile.origin}; the run {use}, at {mean} on average and {most} at most"
+    return f"{profile.origin}; the run {use}, with a mean of {mean} and a peak of {most}"

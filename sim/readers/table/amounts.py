@@ -63,7 +63,7 @@ class CellTable(ColumnTable):
         ):
             self.complain_of_file(
                 f"a title or note may give the unit of `{column}`; if so, add `units: "
-                f"{{{flow_text(column)}: {above.wording}}}`, or else give its true unit that way"
+                f"{{{flow_text(column)}: {above.wording}}}`, or else set the correct unit there"
             )
         return [
             None if number is None else (_times(Decimal(number), stated[text]), stated[text])
@@ -129,7 +129,7 @@ class CellTable(ColumnTable):
                 used["the cells" if text == "ns" else _unit_text(float(scale), dimension)] = None
             elif text is not None:
                 remedy = stated.remedy(f"{flow_text(text[:20])}: {example}")
-                remedy = f"; if it is, say what it means, as in `units: {{{remedy}}}`"
+                remedy = f"; if it is one, define the unit, as in `units: {{{remedy}}}`"
                 # No meaning makes `20 TB/month` a bandwidth, or `500/900` one duration.
                 if not stated.unclear and notation(text).per:
                     remedy = ""
@@ -164,12 +164,12 @@ class CellTable(ColumnTable):
         elif not advice:
             remedy = stated.remedy(f"{flow_text(column)}: {example}")
             setting = f"{key}: {flow_text(example)}" if key else f"units: {{{remedy}}}"
-            advice = f"add `{setting}`, or the unit that they have"
+            advice = f"add `{setting}`, or the correct unit"
         for role, taken in self._taken.items():
             if taken == column and stated.has_unit:
                 advice += f", or `columns: {{{role}: none}}`"
-        what = f"the numbers of `{column}`" if column else "the numbers"
-        lack = f"no unit of {dimension.phrase}" if stated != Notation() else "no unit"
+        what = f"the numbers in `{column}`" if column else "the numbers"
+        lack = f"no valid unit for {dimension.phrase}" if stated != Notation() else "no unit"
         self.complain_of_file(f"{what} have {lack}; {advice}")
 
     def _unit_of(self, column: str, unit: str | None, default: str | None) -> Notation:
@@ -283,8 +283,8 @@ class CellTable(ColumnTable):
         if len(self._marks) == 1:
             return self._marks[0]
         first = unclear & unclear.is_first_distinct()
-        advice = "add `decimal: point` or `decimal: comma` to say which mark stands before decimals"
-        self.complain_all(columns, first.to_numpy(), f"can be read in two ways; {advice}")
+        advice = "set the decimal separator with `decimal: point` or `decimal: comma`"
+        self.complain_all(columns, first.to_numpy(), f"is ambiguous; {advice}")
         return "."
 
     @cached_property

@@ -105,9 +105,9 @@ class InputTable:
         """The values around the rows of a JSON file, by their dotted paths."""
         for row, line in zip(rows, self._lines, strict=True):
             if any(map(str.strip, row[width:])):
-                advice = "; a cell that contains the separator needs quotes"
+                advice = "; quote any cell that contains the separator"
                 self._errors.note(
-                    line, width + 1, f"more cells than the {width} of the header{advice}"
+                    line, width + 1, f"this row has more cells than the header ({width}){advice}"
                 )
         padding = [""] * width
         flat = pl.Series(
@@ -157,7 +157,7 @@ class InputTable:
         self._lines = np.array(self._lines)[is_kept].tolist()
         self._cells = self._cells.filter(np.repeat(is_kept, self._width))
         if not self._lines:
-            self.fail(f"nothing is left after leaving out the rows {why}")
+            self.fail(f"no rows remain after excluding the rows {why}")
 
     def leave_out_summaries(self) -> None:
         """Leave out the rows whose first cell is a word such as `Total`, unless most are."""
@@ -250,19 +250,19 @@ class InputTable:
         if not any(self._header) and not {*(self.source.columns or {}).values()} & {*self.headers}:
             role = "value" if "value" in roles else next(iter(roles), "ROLE")
             self.fail(
-                f"there is no header, since {self.line(0)} looks like data; add one, or give each "
-                f"role its column, as in `columns: {{{role}: {self.headers[-1]}}}`"
+                f"there is no header, as {self.line(0)} looks like data; add one, or assign each "
+                f"role to a column, as in `columns: {{{role}: {self.headers[-1]}}}`"
             )
-        self.remarks.append(f"there is no header, so {self.line(0)} is data")
+        self.remarks.append(f"there is no header, so {self.line(0)} is read as data")
 
     def _check_pages(self) -> list[str]:
         """Refuse one page of a longer answer, and return a warning if the rows may be one."""
-        advice = "join the pages, or add `partial: true`"
+        advice = "merge the pages, or add `partial: true`"
         counts = {path: it for path, it in self.around.items() if not self._is_stake_sum(path, it)}
         if sign := page_sign(counts, len(self), self._captions):
-            self.fail(f"this is one page of an answer: {sign}; {advice}")
+            self.fail(f"this is one page of a longer response: {sign}; {advice}")
         hint = page_hint(counts, len(self), is_joined=self.is_gathered)
-        return [f"this may be one page of an answer, since {hint}; {advice}"] if hint else []
+        return [f"this may be one page of a longer response, as {hint}; {advice}"] if hint else []
 
     def _is_stake_sum(self, path: str, value: str) -> bool:
         """Return whether a key `total` has the sum of the stakes, and so does not count rows."""
@@ -281,6 +281,6 @@ class InputTable:
         names = [columns] if isinstance(columns, str) else columns
         for name in names:
             if len(self._at[name]) > 1:
-                self.fail(f"{len(self._at[name])} columns are called `{name}`; rename them")
+                self.fail(f"{len(self._at[name])} columns are named `{name}`; rename them")
         places = np.array([self._at[name][0] for name in names], np.int64)
         return self._cells.gather(np.add.outer(places, np.arange(len(self)) * self._width).ravel())

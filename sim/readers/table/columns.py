@@ -35,7 +35,7 @@ class ColumnTable(InputTable):
                 word.lower() not in " ".join((self.title, *self._header)).lower()
                 and not is_in_cells.any()
             ):
-                self.fail(f"`units` names `{word}`, which is not in the file; {self._listing()}")
+                self.fail(f"`{word}` in `units` does not appear in the file; {self._listing()}")
         self.filtered = [self._filter(name, values) for name, values in source.where or ()]
         """The columns that `where` names."""
 
@@ -55,7 +55,7 @@ class ColumnTable(InputTable):
             return self.take(role, found[0])
         if role in stated:
             near = hint(stated[role], self.headers, self._listing())
-            self.fail(f"there is no column `{stated[role]}`, which `columns` names; {near}")
+            self.fail(f"`columns` refers to `{stated[role]}`, but there is no such column; {near}")
         return None
 
     def fitting(self, role: str) -> list[str]:
@@ -88,7 +88,7 @@ class ColumnTable(InputTable):
         found = self.find(role)
         if found is None:
             names = ", ".join(f"`{name}`" for name in self._roles[role][:4])
-            self.fail(f"no column is called {names} or the like; {choose(role)}; {self._listing()}")
+            self.fail(f"no column is named {names} or similar; {choose(role)}; {self._listing()}")
         return found
 
     def take(self, role: str, column: str) -> str:
@@ -151,7 +151,7 @@ class ColumnTable(InputTable):
         for each in self.headers:
             self.note_override(each, self.stated_unit(each))
         columns += dict.fromkeys((*self.remarks, *remarks))
-        rows += f"; left out: {', '.join(left)}" if left else ""
+        rows += f"; excluded: {', '.join(left)}" if left else ""
         return (rows, f"columns of {self.source.short_name}: {'; '.join(columns)}")
 
     def note_override(self, text: str, unit: str | None) -> None:
@@ -161,7 +161,7 @@ class ColumnTable(InputTable):
         ratio = size_of(own.of + stated.per) / size_of(own.per + stated.of)
         is_same = ratio in (1, stated.multiple) and stated.has_unit and own.unclear != "x"
         if unit and own.has_unit and not is_same:
-            self.remarks.append(f"the stated `{unit}` overrides the unit in `{text.strip('; ')}`")
+            self.remarks.append(f"the setting `{unit}` overrides the unit in `{text.strip('; ')}`")
 
     def unused(self) -> list[str]:
         """Return a remark for the account that names the columns without a role, if any."""
@@ -199,7 +199,7 @@ class ColumnTable(InputTable):
             column = self.find(name)
         if column is None and name not in ("line", "row"):
             near = hint(name, self.headers, self._listing())
-            self.fail(f"there is no column `{name}`, which `where` names; {near}")
+            self.fail(f"`where` refers to `{name}`, but there is no such column; {near}")
         if column:
             self.check_known(column)
         cells = self._series(column).to_list() if column else list(map(str, self._lines))
@@ -207,9 +207,9 @@ class ColumnTable(InputTable):
         if not any(is_kept):
             there = ", ".join(f"`{cell}`" for cell in list(dict.fromkeys(cells))[:12])
             self.fail(
-                f"no row has `{'` or `'.join(values)}` in `{column or name}`; there are {there}"
+                f"no row has `{'` or `'.join(values)}` in `{column or name}`; values found: {there}"
             )
-        self.leave_out((row for row, kept in enumerate(is_kept) if not kept), "by `where`")
+        self.leave_out((row for row, kept in enumerate(is_kept) if not kept), "filtered by `where`")
         return column or name
 
     def _meanings(self, usual: Meanings = ()) -> Meanings:

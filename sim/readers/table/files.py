@@ -65,8 +65,8 @@ def read_table(
     path = as_input(source.file)
     unknown = [role for role in source.columns or () if role not in (*roles, "unit")]
     if unknown or path.content is None:
-        problems = [f"`columns` has no role `{role}`; {hint(role, roles)}" for role in unknown]
-        problems += [path.problem or "a folder, not a file"] if path.content is None else []
+        problems = [f"unknown role `{role}` in `columns`; {hint(role, roles)}" for role in unknown]
+        problems += [path.problem or "is a folder, not a file"] if path.content is None else []
         raise TableErrors([error_at(source, 0, 0, problem) for problem in problems])
     split = partial(
         grid_of,

@@ -27,7 +27,7 @@ FIRST_ROWS = 40
 _FENCE = re.compile(r"^(?:```|~~~)[ \w]*$", re.MULTILINE)
 _PING = re.compile(r"([0-9.]+)/([0-9.]+)/([0-9.]+)/([0-9.]+)(?: ms)?:(\S+)")
 _NOT_READ = {
-    rb"\xd0\xcf\x11\xe0": "an xls workbook, or one with a password",
+    rb"\xd0\xcf\x11\xe0": "an xls or password-protected workbook",
     rb"BZh[1-9]1AY": "a bzip2 archive",
     rb"\xfd7zXZ": "an xz archive",
     rb"\x28\xb5\x2f\xfd": "a Zstandard archive",
@@ -38,9 +38,9 @@ _NOT_READ = {
     rb"\x89PNG|\xff\xd8\xff": "an image",
     rb"(?i:(?:\xef\xbb\xbf)?\s*<(?:!doctype html|html|table\b))": "an HTML page",
     rb"(?:\xef\xbb\xbf)?\s*<(?:\?xml|testResults)": "an XML file",
-    rb"# (?:HELP|TYPE) \w+ ": "a single scrape of Prometheus metrics",
+    rb"# (?:HELP|TYPE) \w+ ": "a single Prometheus scrape",
     rb"(?:#.*\n|---\n|\n)*(?:[\w-]+:\n *)*(?:- [\w-]+: |[\w-]+:\n +[\w-]+: )": "YAML",
-    rb"version https://git-lfs": "a Git LFS pointer in place of the file",
+    rb"version https://git-lfs": "a Git LFS pointer",
 }
 """How the formats begin that people bring, but that are not read."""
 
@@ -69,7 +69,7 @@ def grid_of(
         return workbook_grid(content, sheet)
     for begin, kind in _NOT_READ.items():
         if re.match(begin, content[:400]):
-            refuse(f"{kind}, which is not read; give the table as CSV, JSON, Parquet or xlsx")
+            refuse(f"cannot read {kind}; provide the table as CSV, JSON, Parquet or xlsx")
     text = None if content.startswith(b"PAR1") else text_of(content, encoding)
     if text is not None and re.match(r'\s*(?://.*\s*)*(?:\{|\[\s*[\[\]{"0-9])', text):
         return json_grid(text, sheet, within, recognise)
@@ -101,9 +101,9 @@ def _decompress(content: bytes) -> bytes:
     try:
         content = gzip.GzipFile(fileobj=io.BytesIO(content)).read(MAX_BYTES + 1)
     except (OSError, EOFError, zlib.error):
-        refuse("a gzip archive that is damaged or incomplete")
+        refuse("the gzip archive is corrupt or truncated")
     if len(content) > MAX_BYTES:
-        refuse(f"larger than {MAX_BYTES >> 20} MiB when unpacked")
+        refuse(f"larger than {MAX_BYTES >> 20} MiB when decompressed")
     return content
 
 
@@ -112,16 +112,15 @@ def text_of(content: bytes, encoding: str | None) -> str:
     try:
         text = decode_text(content)
     except TextError as error:
-        if "code page" not in error.flaws[0].message:
+        if not (flaw := error.flaws[0]).is_legacy:
             raise
-        flaw = error.flaws[0]
         if encoding is None:
-            advice = ". Or name the code page, as in `encoding: Windows-1252`"
+            advice = ", or set the code page, as in `encoding: Windows-1252`"
             refuse(flaw.message + advice, flaw.line, flaw.column)
         try:
             text = content.decode(encoding)
         except UnicodeDecodeError:
-            refuse("neither UTF-8 nor text in the code page that `encoding` names")
+            refuse("the file is not valid in either UTF-8 or the given `encoding`")
     text = text.replace("\r\n", "\n").replace("\r", "\n")
     return _FENCE.sub("", text) if "```" in text or "~~~" in text else text
 
@@ -153,7 +152,7 @@ def split_at(text: str, separator: str) -> Grid:
             grid.add(line, row)
             line = reader.line_num + 1
     except csv.Error:
-        refuse("a quote in this row is not closed at the end of its cell", line, 1)
+        refuse("a quoted cell in this row is not closed properly", line, 1)
     return grid
 
 
@@ -196,8 +195,8 @@ def _parquet(content: bytes) -> Grid:
             texts = frame.select(pl.col(pl.String, pl.Categorical, pl.Enum).cast(pl.String))
             size = sum(int(each.str.len_bytes().cast(pl.Int64).sum()) for each in texts)
             if size + frame.drop(texts.columns).estimated_size() > MAX_BYTES:
-                refuse(f"larger than {MAX_BYTES >> 20} MiB when unpacked")
+                refuse(f"larger than {MAX_BYTES >> 20} MiB when decompressed")
         frame = printable_columns(frame).with_columns(pl.all().cast(pl.String).fill_null(""))
     except (pl.exceptions.PolarsError, pl.exceptions.PanicException, OSError) as error:
-        refuse(f"a Parquet file that cannot be read: {str(error).partition(chr(10))[0]}")
+        refuse(f"cannot read this Parquet file: {str(error).partition(chr(10))[0]}")
     return Grid.counted([frame.columns, *frame.iter_rows()])

@@ -17,8 +17,10 @@ Row: TypeAlias = Sequence[str]
 UNCALCULATED = "a formula without a stored value"
 CHANGING = "a value that changes over time"
 UNKNOWN_CELLS = {
-    UNCALCULATED: "this formula was never calculated; recalculate the workbook in a spreadsheet "
-    "program and save it, or write the value in its place",
+    UNCALCULATED: (
+        "this formula has no calculated value; recalculate and save the workbook in a spreadsheet "
+        "program, or replace the formula with its value"
+    ),
     CHANGING: "this value changes over time; choose a time with `snapshot: TIME`",
 }
 """The texts that stand for values which a file leaves open, and the error if one is needed."""

@@ -33,7 +33,7 @@ def folded(name: str) -> str:
 
 def choose(role: str, header: str = "HEADER") -> str:
     """Return the advice that gives a role to a column."""
-    return f"name its column with `columns: {{{role}: {flow_text(header)}}}`"
+    return f"select the column with `columns: {{{role}: {flow_text(header)}}}`"
 
 
 def clean(cell: str) -> str:

@@ -16,7 +16,7 @@ from sim.settings.input_files import NAMING_KEYS
 from sim.settings.quantities import plural
 
 _NOT_STRUCTURE = bytes(set(range(256)) - set(b'"[]{},'))
-_TOO_DEEP = "JSON that is nested too deeply to be a table"
+_TOO_DEEP = "the JSON is nested too deeply to be a table"
 
 
 class Recognised(NamedTuple):
@@ -45,7 +45,7 @@ def json_grid(
             rows = under(value, key)
             grid = Grid.counted(_json_rows(rows))
             grid.remarks += [
-                f"`{other}` ({plural(size, 'item')}) is not used without `sheet: {key} + {other}`"
+                f"`{other}` ({plural(size, 'item')}) is ignored without `sheet: {key} + {other}`"
                 for other, size in lists_like(value, rows).items()
             ]
         else:
@@ -123,7 +123,7 @@ def _object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     if len(found) < len(pairs):
         keys = sorted(key for key, _ in pairs)
         twice = next(key for key, other in pairwise(keys) if key == other)
-        refuse(f"the key `{twice}` stands twice in one object")
+        refuse(f"duplicate key `{twice}` in one object")
     return found
 
 
@@ -152,12 +152,12 @@ def _json_rows(value: Any) -> Iterable[Row]:
     lists = [item for item in value.values() if isinstance(item, list) and item]
     if len(lists) == len(value) and not any(isinstance(item[0], list | dict) for item in lists):
         if len({len(item) for item in lists}) > 1:
-            refuse("the lists of this object differ in length, so they are not columns")
+            refuse("the lists in this object differ in length, so they cannot be columns")
         return [list(value), *([json_cell(c) for c in row] for row in zip(*lists, strict=True))]
     if len(inner) > 1:
         sizes = ", ".join(f"`{key}` ({plural(len(inner[key]), 'item')})" for key in inner)
-        advice = "choose one with `sheet`, or join lists with `sheet: KEY + KEY`"
-        refuse(f"several keys may hold the table: {sizes}; {advice}")
+        advice = "choose one with `sheet`, or concatenate lists with `sheet: KEY + KEY`"
+        refuse(f"several keys could contain the table: {sizes}; {advice}")
     return _json_rows(*inner.values())
 
 

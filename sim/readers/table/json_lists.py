@@ -23,14 +23,14 @@ def select_sheet(value: Any, sheet: str) -> Any:
     if found := under(value, sheet) or _inside_lists(value, sheet):
         return found
     if PLUS not in sheet:
-        refuse(f"`sheet` names the key `{sheet}`, which has no list or object here")
+        refuse(f"`sheet` refers to `{sheet}`, but no list or object has that key")
     lists = {}
     for path in sheet.split(PLUS):
         found = under(value, path) or _inside_lists(value, path)
         if not found and outermost(value, path.rpartition(".")[2], may_be_empty=True) == []:
             found = []
         elif not (found and isinstance(found, list) and all(isinstance(it, dict) for it in found)):
-            refuse(f"`sheet` names the key `{path}`, which has no list of objects here")
+            refuse(f"`sheet` refers to `{path}`, but no list of objects has that key")
         lists[path] = found
     return join_lists(lists)
 

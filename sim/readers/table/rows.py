@@ -71,7 +71,7 @@ def page_sign(around: Mapping[str, str], rows: int, text: str) -> str | None:
     `text` is the title and the last row.
     """
     if found := re.search(_PAGE_TEXT, text):
-        return f"it says `{found[0]}`"
+        return f"it contains `{found[0]}`"
     for path, value in around.items():
         key = _key_of(path)
         # GraphQL puts `pageInfo` beside its list, however deep that is.
@@ -79,11 +79,11 @@ def page_sign(around: Mapping[str, str], rows: int, text: str) -> str | None:
         if is_unrelated or value.lower() in ("", "false", "null", "0"):
             continue
         if re.fullmatch(_COUNT, key) and re.fullmatch("[0-9]{1,7}", value) and int(value) > rows:
-            return f"it has {rows:,} of {int(value):,} rows, as `{path}` says"
+            return f"it has {rows:,} of the {int(value):,} rows that `{path}` reports"
         if re.fullmatch(_PAGES, key) and value.isdecimal() and value != "1":
             return f"`{path}` is {value}"
         if re.fullmatch(_NEXT, key):
-            return f"`{path}` points to a further page"
+            return f"`{path}` points to another page"
     return None
 
 

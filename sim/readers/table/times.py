@@ -44,7 +44,7 @@ _NUMBER = re.compile(r"[-+]?[0-9][0-9.,' ]*(?:[eE][-+]?[0-9]+)?")
 _FIRST_UNIX_TIME = 10**8
 """Smaller numbers (before 1973) are not taken for Unix times."""
 _LAST_NS = 2**62
-_ZONE_ADVICE = "name it with a key such as `time_zone: Europe/Berlin` or `time_zone: UTC+1`"
+_ZONE_ADVICE = "set the zone, as in `time_zone: Europe/Berlin` or `time_zone: UTC+1`"
 
 
 @settings
@@ -86,7 +86,7 @@ class TimeReader:
         self._stated = source.time_zone
         self._parts = [f"(?:{each})s?" if is_series else each for each in _PARTS]
         if self._stated and zone_named(self._stated) is None:
-            table.fail(f"`time_zone`: `{self._stated}` is not known; write it like `Europe/Berlin`")
+            table.fail(f"unknown `time_zone` `{self._stated}`; use a name such as `Europe/Berlin`")
         self.is_calendar = bool(columns)
         self._sources = {column: self._with_partners(column) for column in columns}
         self._texts = {column: self._join_columns(each) for column, each in self._sources.items()}
@@ -138,7 +138,7 @@ class TimeReader:
             if len(each_ns) > 1:
                 self._later_ns[column][row] = each_ns[1]
         if self.is_local and self._has_zones:
-            self._table.complain_of_file(f"some times lack a zone, unlike others; {_ZONE_ADVICE}")
+            self._table.complain_of_file(f"only some times have a time zone; {_ZONE_ADVICE}")
         return self._describe_range(column, found)
 
     def ends_ns(
@@ -173,7 +173,7 @@ class TimeReader:
             at = second_pass(firsts_ns) if series else None
             if at is None:
                 local = self._moment(later_ns[rows[0]]).isoformat(" ")
-                problem = "the clocks go back and show this time twice; write it with its offset"
+                problem = "this time occurs twice when daylight saving ends; add its UTC offset"
                 self._table.complain(rows[0], column, f"{problem}, as in `{local}`")
             # A table that begins in a single pass goes on without a gap, so it is the second.
             is_first = at == len(rows) and min(firsts_ns) == min(known) and len(known) > len(rows)
@@ -221,7 +221,7 @@ class TimeReader:
             dates = [each for each in dates if _stem(each) == stem] or dates
             date = table.find("date") if "date" in (table.source.columns or ()) else None
             if date is None and len(dates) != 1:
-                table.fail(f"the times in `{column}` need a column of dates; {choose('date')}")
+                table.fail(f"the times in `{column}` need a date column; {choose('date')}")
             found = [date or dates[0], column]
         elif self._has_only(column, _DATE) and not table.heading(column).of:
             alike = [each for each in table.headers if _stem(each) in (stem, "")]
@@ -281,13 +281,13 @@ class TimeReader:
         self.is_calendar = first * scale >= _FIRST_UNIX_TIME * 10**9
         if not unit and not self.is_calendar:
             self._table.fail(
-                f"the times in `{column}`, such as {first}, could be seconds or a spreadsheet's "
-                "serial dates; format them as dates, or name their unit, as in "
+                f"the times in `{column}`, such as {first}, could be seconds or spreadsheet serial "
+                "dates; format them as dates, or set their unit, as in "
                 f"`units: {{{flow_text(column)}: s}}`"
             )
         found = [None if number is None else int(number * scale) for number in numbers]
         if _find_columns(self._table, ["months?"]) and not self.is_calendar:
-            self._table.fail("join the parts of the date in one column, such as `2024-11-21`")
+            self._table.fail("combine the date parts into one column, as in `2024-11-21`")
         for each in self._table.others() if folded(column) in _SIZES_NS else ():
             if size_ns := _SIZES_NS.get(folded(each)):
                 self._table.describe(each, f"part of `{column}`")
@@ -309,7 +309,7 @@ class TimeReader:
                 bare, zone = own.groups()
             moment = _iso(bare) or _iso(self._rewritten(bare))
         if moment is None or not 1970 < moment.year < 2116:
-            raise ValueError(f"`{text:.60}` is not a time like `2024-11-21 09:15:00`")
+            raise ValueError(f"`{text:.60}` is not a timestamp such as `2024-11-21 09:15:00`")
         found = []
         if moment.tzinfo:
             found = [moment]
@@ -321,13 +321,13 @@ class TimeReader:
             self._unclear |= set() if found else {zone}
             if not self._stated or len(self._unclear) > 1:
                 self._table.fail(
-                    f"the time zone `{zone:.40}` is unclear at `{text:.60}`; "
-                    + ("write the times with offsets" if self._stated else _ZONE_ADVICE)
+                    f"the time zone `{zone:.40}` is ambiguous at `{text:.60}`; "
+                    + ("write the times with UTC offsets" if self._stated else _ZONE_ADVICE)
                 )
         self._has_zones |= bool(found)
         self.is_local |= not (found or self._stated)
         if not (found := found or passes(moment, self._zone)):
-            raise ValueError(f"the clocks of {self._zone} skip `{text:.60}`; check `time_zone`")
+            raise ValueError(f"`{text:.60}` does not exist in {self._zone}; check `time_zone`")
         return list(map(_since_epoch_ns, found))
 
     def _rewritten(self, text: str) -> str:
@@ -339,8 +339,7 @@ class TimeReader:
         elif date := _DAY_AND_MONTH.match(text):
             if self._is_day_first is None and int(date[1]) != int(date[3]):
                 self._table.fail(
-                    f"`{date[0]}` can be read in two ways; add `dates: day_first` or "
-                    "`dates: month_first`"
+                    f"`{date[0]}` is ambiguous; add `dates: day_first` or `dates: month_first`"
                 )
             year, month, day = date.group(4, 3, 1) if self._is_day_first else date.group(4, 1, 3)
         elif (date := _WITH_MONTH.match(text)) and date[2].lower() in _MONTHS:

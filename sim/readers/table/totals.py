@@ -42,13 +42,13 @@ def total_rows(
     named = [at for at, label in enumerate(labels) if is_summary(label) or _TOTAL.search(label)]
     totals, doubts = sums.of_named(named if len(named) < len(table) else [])
     doubts |= dict.fromkeys(sums.of_unnamed(totals | doubts.keys()), "is the sum of other rows")
-    doubts |= dict.fromkeys(sums.statistics(totals | doubts.keys()), "is a statistic of other rows")
+    doubts |= dict.fromkeys(sums.statistics(totals | doubts.keys()), "is a summary of other rows")
     rest = (at for at, it in enumerate(labels) if _REST.fullmatch(it) or _COUNT.fullmatch(it))
-    doubts |= dict.fromkeys(rest, "seems to stand for several rows")
+    doubts |= dict.fromkeys(rest, "appears to aggregate several rows")
     if table.source.totals is not None:
         return totals | doubts.keys() if table.source.totals == "drop" else totals
     for at, why in doubts.items():
-        advice = "add `totals: drop` to leave such rows out, or `totals: keep` to use them"
+        advice = "add `totals: drop` to exclude such rows, or `totals: keep` to use them"
         table.complain(at, column, f"`{labels[at] or amounts[at]:.60}` {why}; {advice}")
     return totals
 
@@ -92,11 +92,11 @@ class _Sums:
             if is_met and (value > largest or is_plain):
                 totals.add(at)
             elif value > before[-1]:
-                doubts[at] = "is more than the rows add up to, so rows may be missing"
+                doubts[at] = "exceeds the sum of the rows, so rows may be missing"
             elif is_summary(label) and (is_apart or value > largest):
                 totals.add(at)
             elif is_met or is_summary(label) or (is_apart and value > min(filter(None, parts))):
-                doubts[at] = "has the name of a total, but may be data"
+                doubts[at] = "is labelled as a total, but may be data"
         return totals, doubts
 
     def of_unnamed(self, known: set[int]) -> Iterator[int]:

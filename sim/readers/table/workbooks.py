@@ -35,7 +35,7 @@ def workbook_grid(content: bytes, wanted: str | None) -> Grid:
     except TextError:
         raise
     except (*_DAMAGE, ValueError):
-        refuse("a damaged workbook or ZIP archive")
+        refuse("the workbook or ZIP archive is corrupt")
     filled = [name for name, sheet in read.items() if sheet.rows]
     # A sheet of remarks beside the data has only one column.
     filled = [name for name in filled if max(map(len, read[name].rows.values())) > 1] or filled
@@ -49,7 +49,7 @@ def _tabs(package: Package) -> list[Tab]:
         return list(xlsx.tabs(package, path))
     if ods.CONTENT not in package:
         parts = ", ".join(package.names[:3])
-        refuse(f"a ZIP archive ({parts}), which is not read; give xlsx or CSV")
+        refuse(f"cannot read a ZIP archive ({parts}); provide xlsx or CSV")
     return list(ods.tabs(package))
 
 
@@ -77,9 +77,9 @@ def _grid(sheet: Sheet) -> Grid:
         cells_of_row = sheet.rows.pop(line)
         grid.add(line, [str(cells_of_row.get(at, "")) for at in span])
     if any(m[2] > m[0] for m in merged):
-        grid.remarks.append("merged cells count for each of their rows")
+        grid.remarks.append("merged cells apply to every row that they span")
     if sheet.hidden:
-        grid.remarks.append(f"{plural(sheet.hidden, 'hidden row')} read too")
+        grid.remarks.append(f"{plural(sheet.hidden, 'hidden row')} included")
     return grid
 
 
@@ -103,8 +103,8 @@ def _settle_scaled(sheet: Sheet, lines: list[int]) -> list[str]:
         if described[column]:
             sheet.put(line, column, Number(text.shown))
     remarks = {
-        True: "numbers that their format scales are read as shown, in the unit of their heading",
-        False: "numbers that their format scales are read as stored, since no heading has a unit",
+        True: "numbers scaled by their cell format are read as displayed, in the header's unit",
+        False: "numbers scaled by their cell format are read as stored, as no header has a unit",
     }
     return [remarks[each] for each in dict.fromkeys(described.values())]
 

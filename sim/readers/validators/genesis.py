@@ -15,7 +15,7 @@ _ADDRESS_BYTES = 20
 _VANITY_BYTES = 32
 _SEAL_BYTES = 65
 _BFT_PROTOCOLS = ("qbft", "ibft2", "ibft", "istanbul")
-_ASK_THE_CHAIN = "give the answer of the RPC method `qbft_getValidatorsByBlockNumber` instead"
+_ASK_THE_CHAIN = "use the response of the `qbft_getValidatorsByBlockNumber` RPC method instead"
 _FIELDS = {
     "name": ("description.moniker",),
     "stake": ("value.amount", "amount.amount", "delegation.amount"),
@@ -45,8 +45,8 @@ def created_validators(genesis: Any) -> Objects:
     validators = _created_validators(messages)
     if validators and under(genesis, "staking.delegations"):
         refuse(
-            "`staking.delegations` of this genesis names stake that its transactions do not "
-            "create; give the started chain's answer of `/validators` instead"
+            "`staking.delegations` in this genesis file lists stake that its transactions do not "
+            "create; use the running chain's `/validators` response instead"
         )
     return _with_delegations(validators, messages, "address", "stake")
 
@@ -113,7 +113,7 @@ def _has_type(message: dict[str, str], name: str) -> bool:
 
 def _whole_amount(text: str | None) -> int:
     if text is None or not re.fullmatch("[0-9]{1,78}", text):
-        refuse("an amount in the transactions of this genesis is not a whole number")
+        refuse("a transaction amount in this genesis file is not a whole number")
     return int(text)
 
 
@@ -136,8 +136,8 @@ def extra_data_validators(genesis: Any) -> Objects:
         options = _lower_keys(config.get(protocol))
         if options.get("validatorcontractaddress") or _is_contract_mode(options):
             refuse(
-                f"`{protocol}` of this genesis lets a contract select the validators, so "
-                f"`extraData` does not decide who votes; {_ASK_THE_CHAIN}"
+                f"in this genesis file, `{protocol}` lets a contract select the validators, so "
+                f"`extraData` does not determine who votes; {_ASK_THE_CHAIN}"
             )
     written = _lower_keys(genesis).get("extradata")
     is_clique = "clique" in config
@@ -147,11 +147,13 @@ def extra_data_validators(genesis: Any) -> Objects:
         data = bytes.fromhex(str(written).lower().removeprefix("0x"))
         addresses = _signers(data) if is_clique else _bft_validators(data)
     except ValueError:
-        refuse("`extraData` should hold the validators of this genesis, but it cannot be decoded")
+        refuse("cannot decode the validators in `extraData` of this genesis file")
     changes = _transitions(config)
     sets = {"0": [f"0x{each.hex()}" for each in addresses]} | changes
     if not sets["0"]:
-        refuse(f"this genesis has no validators, as when a contract selects them; {_ASK_THE_CHAIN}")
+        refuse(
+            f"this genesis file has no validators (a contract may select them); {_ASK_THE_CHAIN}"
+        )
     return [
         {"address": each, "from_block": block} if changes else {"address": each}
         for block, listed in sets.items()

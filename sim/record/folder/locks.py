@@ -178,7 +178,7 @@ def _dead_owner(path: Path) -> _Owner | None:
     alive = _is_alive(owner, path)
     if alive is None and (wait_s := _time_to_expiry_s(owner)) > 0:
         if owner.host:
-            text = "waiting up to %.0f s to see whether process %d on %r still works on this run"
+            text = "waiting up to %.0f s to see whether process %d on %r is still using this run"
             log.warning(text, wait_s, owner.pid, owner.host)
         end_s = time.monotonic() + wait_s
         while (now := _read(path)) == owner and time.monotonic() < end_s:

@@ -41,7 +41,7 @@ def fresh_folder(parent: Path, stem: str) -> Path:
             continue
         sync_folder(parent)
         return path
-    raise FileExistsError(f"{parent.name}: 9,999 runs of one scenario in one second")
+    raise FileExistsError(f"{parent.name}: over 9,999 runs of one scenario in one second")
 
 
 def write_new_file(path: Path, text: str) -> Path:

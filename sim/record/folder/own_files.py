@@ -64,7 +64,7 @@ def damaged_copies(folder: Path, manifest: Mapping[str, Any]) -> Iterator[str]:
     for name, entry in manifest.get("own", {}).items():
         copy = folder / COPIES / name
         if not has_digest(copy, entry["sha256"]):
-            yield f"{copy} is not the file that the run has used"
+            yield f"{copy} differs from the file that the run used"
 
 
 def changed_originals(folder: Path, manifest: Mapping[str, Any]) -> Iterator[str]:

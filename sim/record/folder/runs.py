@@ -194,7 +194,7 @@ def read_result(folder: Path) -> StoredResult | None:
         return None
     schema = value.get("schema") if isinstance(value, dict) else None
     if schema != _RESULT_SCHEMA:
-        raise RunError(f"{name}: schema {schema!r}; this version reads {_RESULT_SCHEMA!r}")
+        raise RunError(f"{name}: has schema {schema!r}; this version reads {_RESULT_SCHEMA!r}")
     try:
         fields: dict[str, Any] = {key: int(value[key]) for key in _FIGURES}
         fields |= {key: str(value[key]) for key in _TEXT_COLUMNS}
@@ -209,9 +209,9 @@ def read_result(folder: Path) -> StoredResult | None:
         identity = str(value["identity"])
         digest = value["digest"]
     except (KeyError, TypeError, ValueError, AttributeError) as error:
-        raise RunError(f"{name}: damaged: {type(error).__name__}: {error}") from None
+        raise RunError(f"{name}: corrupt: {type(error).__name__}: {error}") from None
     if digest != result.digest:
-        raise RunError(f"{name}: damaged: its digest does not match those of its tables")
+        raise RunError(f"{name}: corrupt: its digest does not match its table digests")
     return StoredResult(result, lines, identity, remarked, has_ranges="ranges" in value)
 
 
@@ -219,7 +219,7 @@ def _read_json(file: Path) -> Any:
     try:
         return json.loads(file.read_bytes())
     except ValueError as error:
-        raise RunError(f"{short_name(file)}: not JSON: {error}") from None
+        raise RunError(f"{short_name(file)}: not valid JSON: {error}") from None
 
 
 def _remarks_in(lines: Sequence[tuple[str, str, str]]) -> tuple[int, ...]:
@@ -346,7 +346,7 @@ class Run:
         """The content of summary.json. Raises RunError before the run has ended."""
         value = _read_json(self._final_file("summary.json"))
         if not isinstance(value, dict) or not isinstance(value.get("replicates"), list):
-            raise RunError(f"{self.path.name}/summary.json: this is not the summary of a run")
+            raise RunError(f"{self.path.name}/summary.json: not a run summary")
         return value
 
     def _final_file(self, name: str) -> Path:
@@ -355,7 +355,7 @@ class Run:
             return file
         if self.state == "complete" or not self.path.is_dir():
             raise RunError(f"{file}: this file is missing; the run has been moved or damaged")
-        raise RunError(f"{self.path.name}: no {name} yet, the run {self.standing}")
+        raise RunError(f"{self.path.name}: there is no {name} yet; the run {self.standing}")
 
     def replicates(self) -> tuple[tuple[int, int], ...]:
         """Return the sorted (point, replicate) pairs. A run without a sweep has only point 0.
@@ -388,7 +388,7 @@ class Run:
         listed = self._listed.get((point, replicate))
         if stored is None and listed is not None:
             missing = next((each for each in file.parents[1::-1] if not each.is_dir()), file)
-            raise RunError(f"{short_name(missing)} is missing; copy the run again, or repeat it")
+            raise RunError(f"{short_name(missing)} is missing; copy the run again, or rerun it")
         if stored is None:
             return None
         is_other = (stored.result.point, stored.result.replicate) != (point, replicate)
@@ -438,12 +438,12 @@ class Run:
         table = table_of(name)
         if not self._keeps(table):
             raise NotRecorded(
-                f"table {name!r} needs detail {table.detail!r} or higher; "
-                f"this run was recorded with {self.detail!r}: run it with --detail {table.detail}"
+                f"table {name!r} requires detail {table.detail!r} or higher, but this run was "
+                f"recorded with {self.detail!r}: rerun it with --detail {table.detail}"
             )
         if self._predates(name):
             raise NotRecorded(
-                f"table {name!r} was not recorded: an earlier version made this run; run it again"
+                f"table {name!r} was not recorded: this run is from an older version; rerun it"
             )
         if name == "runs":
             return self._runs(point, replicate)
@@ -515,8 +515,8 @@ def check_resumable(run: Run) -> None:
         raise RunError(f"{name}: the run is complete; there is nothing to resume")
     if other := machine.changed_versions(run.manifest["versions"]):
         raise RunError(
-            f"{name}: made with another version of {', '.join(other)}; its results stay "
-            "readable. Install the same versions to finish it, or start a new run"
+            f"{name}: created with a different version of {', '.join(other)}; its results are "
+            "still readable. Install the original versions to finish it, or start a new run"
         )
 
 
@@ -539,12 +539,12 @@ def open_run(path: str | Path) -> Run:
         raise RunError(f"{folder}: no such directory; `creto-sim run` prints the path of its run")
     if not file.exists():
         inside = sorted(child.name for child in folder.iterdir() if (child / file.name).exists())
-        hint = f"; it holds the runs {inside[-5:]}" if inside else ""
+        hint = f"; it contains the runs {inside[-5:]}" if inside else ""
         if (folder / "search.json").exists():
-            hint = "; it is the folder of a search or an experiment, which `creto-sim show` prints"
-        raise RunError(f"{folder}: not a run directory, it has no manifest.json{hint}")
+            hint = "; it contains a search or an experiment, which `creto-sim show` can display"
+        raise RunError(f"{folder}: not a run directory (no manifest.json){hint}")
     manifest = _read_json(file)
     schema = manifest.get("schema") if isinstance(manifest, dict) else None
     if schema != SCHEMA:
-        raise RunError(f"{file}: schema {schema!r}; this version reads {SCHEMA!r}")
+        raise RunError(f"{file}: has schema {schema!r}; this version reads {SCHEMA!r}")
     return Run(folder, manifest)

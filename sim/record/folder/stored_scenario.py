@@ -27,7 +27,7 @@ def recorded_scenario(run: Run) -> Scenario:
     Raises RunError if the scenario or a copy of an input is not what the manifest states.
     """
     if damaged := "; ".join(damaged_copies(run.path, run.manifest)):
-        raise RunError(f"{damaged}: get an undamaged copy of the run, or run the scenario again")
+        raise RunError(f"{damaged}: get an intact copy of the run, or run the scenario again")
     _check_digest(run, scenario := checked_scenario(run))
     return scenario
 
@@ -47,7 +47,7 @@ def checked_scenario(run: Run) -> Scenario:
 
 def _check_digest(run: Run, scenario: Scenario) -> None:
     if scenario.digest != run.manifest["scenario"]["digest"]:
-        raise RunError(f"{run.path.name}: scenario.yaml is not the scenario of the manifest")
+        raise RunError(f"{run.path.name}: scenario.yaml does not match the manifest")
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,8 +96,8 @@ def check_simulated(run: Run) -> None:
     """Raise RunError if a run was collected from real validators, as no simulation repeats it."""
     if run.is_collected:
         raise RunError(
-            f"{run.path}: this run was collected from real validators, so no simulation can repeat "
-            "it; simulate its scenario.yaml with `creto-sim run`, and `compare` the two runs"
+            f"{run.path}: this run was collected from real validators, so it cannot be reproduced; "
+            "simulate its scenario.yaml with `creto-sim run`, and `compare` the two runs"
         )
 
 
@@ -115,9 +115,9 @@ def scenario_to_simulate(run: Run, *, checkpoints: bool = False) -> Scenario:
         whose = "" if code.is_own else " (not signed by you)"
         log.warning("run %s%s: about to %s", run.path.name, whose, code)
         if other := ", ".join(_other_installed_files(run, scenario)):
-            text = f"{run.path.name}: the installed {other} is not what the run has used"
+            text = f"{run.path.name}: the installed {other} differs from the one that the run used"
             if checkpoints:
-                raise RunError(f"{text}; install the version in its folder {COPIES}/ to resume it")
+                raise RunError(f"{text}; to resume, install the version in its {COPIES}/ folder")
             log.warning("%s, so the results may differ", text)
     return scenario
 
@@ -128,7 +128,7 @@ def _other_installed_files(run: Run, scenario: Scenario) -> list[str]:
         files = input_files(scenario)
     except ImportError as error:
         raise RunError(
-            f"{run.path.name}: {error}; install the package that its scenario names"
+            f"{run.path.name}: {error}; install the package that its scenario uses"
         ) from None
     listed = run.manifest.get("own", {})
     return [

@@ -19,7 +19,7 @@ from sim.record.tables.definitions import TableDefinition
 from sim.record.tables.digests import digest_sorted
 
 _ADVICE = (
-    "Copy the run again, or repeat it. Other tables can still be read, as can other replicates "
+    "Copy the run again, or rerun it. Other tables are still readable, as are other replicates "
     "(select one with point= and replicate=). `creto-sim verify` lists the damaged tables"
 )
 
@@ -86,7 +86,7 @@ def _row_count(file: Path, columns: Sequence[str]) -> int:
     except pl.exceptions.PolarsError:
         raise RunError(f"{short_name(file)}: not a complete Parquet file. {_ADVICE}") from None
     if not names.issuperset(columns):
-        raise RunError(f"{short_name(file)}: this file holds another table. {_ADVICE}")
+        raise RunError(f"{short_name(file)}: this file contains a different table. {_ADVICE}")
     return rows
 
 

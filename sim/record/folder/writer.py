@@ -85,11 +85,11 @@ class RunWriter:
         Raises OSError if `root` cannot be written, and RunError if its name is not valid UTF-8.
         """
         if detail not in DETAILS:
-            raise ValueError(f"detail is one of {list(DETAILS)}, not {detail!r}")
+            raise ValueError(f"detail must be one of {list(DETAILS)}, not {detail!r}")
         if not is_text(root := user_path(root)):
             raise RunError(
-                f"{root}: Parquet files need a folder whose name is UTF-8; use another folder, or "
-                "set PYTHONUTF8=1 where the locale is not UTF-8"
+                f"{root}: Parquet files need a UTF-8 folder name; use another folder, or set "
+                "PYTHONUTF8=1 if the locale is not UTF-8"
             )
         started = datetime.now(UTC)
         name = folder_name(scenario_name)
@@ -140,8 +140,7 @@ class RunWriter:
             lock = RunLock(run.path / "RUNNING")
         except LockHeld as holder:
             raise RunError(
-                f"{run.path.name}: the run is running; there is nothing to resume while {holder} "
-                "works on it"
+                f"{run.path.name}: cannot resume, because the run is still in progress in {holder}"
             ) from None
         try:
             run = open_run(run.path)  # Another process may have finished it before we had the lock.
@@ -160,8 +159,8 @@ class RunWriter:
         """Raise RunError if this process has lost its lock. The check is cheap to repeat."""
         if self._lock.lost:
             raise RunError(
-                f"{self.path.name}: another process has taken this run over, or its folder was "
-                "removed; this process stops without finishing it"
+                f"{self.path.name}: another process has taken over this run, or its folder was "
+                "removed; stopping without finishing it"
             )
 
     def mark_collected(self) -> None:
@@ -192,7 +191,7 @@ class RunWriter:
         process has taken the run over.
         """
         if state not in _STATES:
-            raise ValueError(f"state is one of {list(_STATES)}, not {state!r}")
+            raise ValueError(f"state must be one of {list(_STATES)}, not {state!r}")
         results = self._results
         results.sort(key=lambda r: (r.point, r.replicate))
         total = run_digest((r.point, r.replicate, r.digest) for r in results)

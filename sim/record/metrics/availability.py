@@ -230,13 +230,13 @@ def _worst_region_ppm(shared: SharedMetricData) -> int | None:
 
 MEASURES: dict[str, tuple[str, str, Measure]] = {
     "agent_availability_ppm": (
-        "availability for agents",
+        "agent availability",
         "share of online agents that were served, averaged over the run; at each moment, this is "
         "the share of newly offered honest requests that were served within `request_deadline`",
         SharedFigure(partial(_of_service, "share_ppm")),
     ),
     "worst_region_availability_ppm": (
-        "availability for agents in the worst region",
+        "agent availability in the worst region",
         "`agent_availability` of the region in which it was lowest",
         SharedFigure(_worst_region_ppm),
     ),
@@ -256,7 +256,7 @@ MEASURES: dict[str, tuple[str, str, Measure]] = {
         partial(_of_gateways, "stranded"),
     ),
     "agent_recovery_time_ns": (
-        "time for agents to be served again",
+        "agent recovery time",
         "longest period in which more than 1 % of a region's requests were not served; a lower "
         "bound if the end of that period was not observed",
         SharedFigure(partial(_of_service, "recovery_ns")),

@@ -175,7 +175,7 @@ _LATENCIES = {
     **_latencies(
         "delivery_latency", f"time from sending a direct message until its delivery, {_ADMITTED}"
     ),
-    **_latencies("lookup_latency", f"time from a lookup by id until its answer, {_ADMITTED}"),
+    **_latencies("lookup_latency", f"time from a lookup by id until its response, {_ADMITTED}"),
     **_latencies(
         "registration_latency",
         f"time from a registration or renewal until its confirmation, {_ADMITTED}",
@@ -192,13 +192,13 @@ _HONEST_COPIES: dict[str, Stated] = {
 }
 _OF_HONEST_USERS: dict[str, Stated] = {
     "served_in_time_ppm": (
-        "honest requests served in time",
+        "honest requests served within the deadline",
         "share of honest requests served within `request_deadline`",
         in_time(*GROUPS),
     ),
     **{
         f"{group}_served_in_time_ppm": (
-            f"honest {group} served in time",
+            f"honest {group} served within the deadline",
             f"share of honest {group} served within `request_deadline`",
             in_time(group),
         )
@@ -251,7 +251,7 @@ METRICS: tuple[RunMetric, ...] = (
             None,
         ),
         messages_released=(
-            "held messages sent on",
+            "held messages forwarded",
             "held messages that were forwarded when their recipients returned",
             of_requests("messages", lambda requests: requests.released),
         ),
@@ -278,7 +278,7 @@ METRICS: tuple[RunMetric, ...] = (
         **_OUTCOMES["lookups"],
         **_OUTCOMES["registrations"],
         messages_dropped=(
-            "requests given up",
+            "requests abandoned",
             "requests of all kinds that were refused, expired or failed",
             total("traffic", "messages", lane="agents", outcome="dropped"),
         ),
@@ -334,7 +334,7 @@ METRICS: tuple[RunMetric, ...] = (
             distinct("evidence", ["offender"], event="accused"),
         ),
         offenders_punished=(
-            "validators punished",
+            "validators penalised",
             "validators slashed or jailed for an offence on the committed chain",
             distinct("evidence", ["offender"], event="punished"),
         ),
@@ -344,12 +344,12 @@ METRICS: tuple[RunMetric, ...] = (
             stake_slashed,
         ),
         level_ups=(
-            "increases of the quorum",
+            "quorum increases",
             "number of times the quorum level rose",
             row_count("levels", _RISE > 0),
         ),
         level_downs=(
-            "decreases of the quorum",
+            "quorum decreases",
             "number of times the quorum level fell",
             row_count("levels", _RISE < 0),
         ),
@@ -389,7 +389,7 @@ METRICS: tuple[RunMetric, ...] = (
             None,
         ),
         quorum_weight_ppm=(
-            "least weight that reaches the quorum",
+            "minimum weight for a quorum",
             "smallest weight of any validator set that forms a quorum at the end, to within 0.001 "
             "%; with five equal validators and a 67 % or two-thirds quorum, it is 80 %",
             None,
@@ -452,7 +452,7 @@ METRICS: tuple[RunMetric, ...] = (
             None,
         ),
         victim_served_in_time_ppm=(
-            "share of the requests to victims served in time",
+            "share of requests to victims served within the deadline",
             "share of `victim_requests` served within `request_deadline`; this is a range if some "
             "are still pending within their deadline",
             None,
@@ -537,7 +537,7 @@ METRICS: tuple[RunMetric, ...] = (
             ),
         ),
         stale_answers_ppm=(
-            "share of stale directory answers",
+            "share of stale directory reads",
             "share of directory reads that did not return the latest version",
             share_of("registry", "count", pl.col("event") == "stale", pl.col("event") == "read"),
         ),
@@ -552,12 +552,12 @@ METRICS: tuple[RunMetric, ...] = (
             total("registry", "count", event="lost_write"),
         ),
         agents_re_homed=(
-            "moves of agents to another gateway",
+            "agent moves to another gateway",
             "number of times an agent moved to another gateway",
             total("registry", "count", event="re_homed"),
         ),
         agents_failed_over=(
-            "moves of agents in a failover",
+            "agent failovers",
             "agent failovers to a new gateway because their own did not serve them",
             total("registry", "count", event="failed_over"),
         ),
@@ -609,7 +609,7 @@ METRICS: tuple[RunMetric, ...] = (
             longest_unreachable,
         ),
         replicas_bytes=(
-            "memory of the DHT's replicas",
+            "DHT replica memory",
             "peak memory used by the replicas of all agent records",
             replicas_bytes,
         ),
@@ -775,7 +775,7 @@ METRICS: tuple[RunMetric, ...] = (
             longest_request("access", "export"),
         ),
         withdrawal_max_ns=(
-            "longest time to apply a withdrawal of consent",
+            "longest time to apply a consent withdrawal",
             "longest time from a withdrawal of consent until it reached the last replica",
             longest_request("withdrawal"),
         ),
@@ -785,7 +785,7 @@ METRICS: tuple[RunMetric, ...] = (
             largest("processing", pl.col("lag_ns"), outcome="late"),
         ),
         acts_stale_max_ns=(
-            "longest use of a revoked right",
+            "longest use of a revoked permission",
             "longest time that a permission was still used after its revocation",
             largest("access", pl.col("lag_ns"), decision="stale"),
         ),
@@ -895,7 +895,7 @@ METRICS: tuple[RunMetric, ...] = (
             row_count("recovery", step="promoted"),
         ),
         validators_moved_back=(
-            "returns from a standby site",
+            "failbacks from a standby site",
             "number of times a validator failed back to its own region",
             row_count("recovery", step="moved_back"),
         ),

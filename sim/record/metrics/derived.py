@@ -50,8 +50,10 @@ _MEANS = {
         median,
         name=median.name.replace("_p50_", "_mean_"),
         title=median.title.replace("median", "mean", 1),
-        meaning=f"mean of the latencies behind `{median.name}`, excluding unfinished ones; it is "
-        "a lower bound if the 99th percentile is a lower bound",
+        meaning=(
+            f"mean of the latencies used for `{median.name}`, excluding unfinished requests or "
+            "blocks; it is a lower bound if the 99th percentile is a lower bound"
+        ),
         measure=None,
     )
     for median in METRICS

@@ -31,7 +31,7 @@ _POWERS_OF_TWO = 1 << np.arange(63)
 def bucket_of(value_ns: int) -> int:
     """Return the bucket of a value; raises ValueError below 0."""
     if value_ns < 0:
-        raise ValueError(f"a latency is never negative: {value_ns} ns")
+        raise ValueError(f"a latency cannot be negative, got {value_ns} ns")
     return latency_buckets.bucket_of(value_ns)
 
 
@@ -55,7 +55,7 @@ def edges_of(buckets: Any, bits: int = SUB_BITS) -> tuple[Any, Any]:
 def bucket_edges(bucket: int) -> tuple[int, int]:
     """Return the least and the largest value (ns, inclusive) of a bucket."""
     if not 0 <= bucket < BUCKETS:
-        raise ValueError(f"buckets are 0 to {BUCKETS - 1}: {bucket}")
+        raise ValueError(f"the bucket must be 0 to {BUCKETS - 1}, got {bucket}")
     return edges_of(bucket)
 
 

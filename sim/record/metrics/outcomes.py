@@ -85,8 +85,7 @@ def has_attack_traffic(tables: Tables) -> bool:
     if has_rows(tables, "machines") or not has_rows(tables, "faults", kind=FLOODS):
         return False
     raise NotRecorded(
-        "the attackers' requests were not recorded apart: an earlier version made this run; "
-        "run it again"
+        "attack requests were not recorded separately: this run is from an older version; rerun it"
     )
 
 

@@ -48,7 +48,7 @@ def chunk_of(
         raise RecordError(f"table {table.name!r}: missing {missing}, unknown {unknown}")
     lengths = {n: len(v) for n, v in columns.items() if not isinstance(v, int | str)}
     if len(set(lengths.values())) != 1:
-        raise RecordError(f"table {table.name!r}: expected columns of one length, not {lengths}")
+        raise RecordError(f"table {table.name!r}: expected columns of equal length, not {lengths}")
     length = next(iter(lengths.values()))
     chunk = []
     for column in table.columns:

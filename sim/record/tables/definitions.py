@@ -128,4 +128,4 @@ def table_of(name: str) -> TableDefinition:
     try:
         return TABLES[name]
     except KeyError:
-        raise KeyError(f"no table {name!r}; there are {sorted(TABLES)}") from None
+        raise KeyError(f"unknown table {name!r}; the tables are {sorted(TABLES)}") from None

@@ -281,7 +281,7 @@ class Recorder:
     ) -> None:
         for each in (detail,) if window is None else (detail, window.detail):
             if each not in DETAILS:
-                raise ValueError(f"detail is one of {list(DETAILS)}, not {each!r}")
+                raise ValueError(f"detail must be one of {list(DETAILS)}, not {each!r}")
         self.directory = directory
         self.detail = detail
         self._vocabularies = dict(vocabularies or {})

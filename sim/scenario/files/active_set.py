@@ -80,12 +80,12 @@ def other_periods(table: CellTable, export: ChainExport) -> list[int]:
         major = re.match("v?([0-9]{1,9})", next(versions, ""))
         if major is None:
             table.fail(
-                f"without `api_version`, the present `{column}` may be {present} or, from version "
-                f"{export.past_since} on, {ordered[1]}; choose one, as in "
+                f"without `api_version`, the current `{column}` could be {present} or, from "
+                f"version {export.past_since} on, {ordered[1]}; choose one, as in "
                 f"`where: {{{column}: {ordered[1]}}}`"
             )
         present = ordered[int(major[1]) >= export.past_since]
-    table.remarks.append(f"`{column}` is {present}, unless `where` chooses another")
+    table.remarks.append(f"using `{column}` = {present} (select another with `where`)")
     return [row for row, period in enumerate(periods) if period != present]
 
 
@@ -93,8 +93,8 @@ def change_doubts(table: CellTable, export: ChainExport) -> Iterator[str]:
     """Yield a warning if an export changes its validators later, and no period was chosen."""
     if table.changes and table.header(export.earliest) not in table.filtered:
         yield (
-            f"the first validators are used, but {some(table.changes)}; choose a listed set with "
-            f"`where: {{{export.earliest}: NUMBER}}`, or give the running chain's validators"
+            f"using the initial validators, but {some(table.changes)}; select a listed set with "
+            f"`where: {{{export.earliest}: NUMBER}}`, or export the running chain's validators"
         )
 
 
@@ -172,8 +172,8 @@ def _unclear(table: CellTable, column: str, stakes: Stakes) -> str:
     choices += ["..."] * (len(rows) > _MOST_CHOICES)
     exclusion = ", or exclude one with `not VALUE`" if None in rows else ""
     return (
-        f"it is not clear which values of `{column}` mean active: {', '.join(choices)}; list "
-        f"those with `where: {{{flow_text(column)}: [VALUE, ...]}}`{exclusion}"
+        f"cannot determine which values of `{column}` mean active: {', '.join(choices)}; list the "
+        f"active values with `where: {{{flow_text(column)}: [VALUE, ...]}}`{exclusion}"
     )
 
 
@@ -198,8 +198,8 @@ def missing_status_doubts(
     own = export.status if export else ""
     if own and table.header(own) is None and "status" not in (table.source.columns or ()):
         yield (
-            f"all rows are kept, but none has the `{own}` that says whether it votes; if all do, "
-            "add `columns: {status: none}`"
+            f"all rows are kept, because there is no `{own}` to show which validators vote; if all "
+            "of them do, add `columns: {status: none}`"
         )
     settled = [*table.filtered, *map(table.header, export.voting if export else ())]
     for column in (each for each in free if each not in settled and _is_status(table, each)):
@@ -210,8 +210,8 @@ def missing_status_doubts(
         if lines and is_needed:
             values = ", ".join(map(flow_text, active)) or "VALUE"
             yield (
-                f"`{column}` is empty in {some(lines)}; such rows are kept, unless `where: "
-                f"{{{flow_text(column)}: [{values}]}}` leaves them out"
+                f"`{column}` is empty in {some(lines)}; these rows are kept unless you add "
+                f"`where: {{{flow_text(column)}: [{values}]}}`"
             )
 
 
@@ -230,8 +230,8 @@ def check_unmarked(table: CellTable, free: Sequence[str]) -> None:
         if marks:
             values = ", ".join(flow_text(f"not {cell}") for cell in marks)
             table.complain_of_file(
-                f"`{column}` marks rows as `{marks[0]}`; leave them out with `where: "
-                f"{{{flow_text(column)}: [{values}]}}`, or keep them with "
+                f"`{column}` marks some rows as `{marks[0]}`; exclude them with "
+                f"`where: {{{flow_text(column)}: [{values}]}}`, or keep them with "
                 "`columns: {status: none}`"
             )
 
@@ -246,7 +246,7 @@ def commented_rows(table: CellTable, amounts: Sequence[Decimal]) -> list[int]:
         return []
     unclear = [row for row, cell in marked.items() if amounts[row] and cell[1:2].strip()]
     for row in unclear if totals is None else ():
-        advice = "add `totals: drop` to leave such rows out, or `totals: keep` to use them"
+        advice = "add `totals: drop` to exclude such rows, or `totals: keep` to use them"
         table.complain(row, first, f"`{marked[row]:.60}` may be commented out; {advice}")
     return [row for row in marked if totals == "drop" or row not in unclear]
 
@@ -257,7 +257,7 @@ def penalty_remarks(table: CellTable, free: Sequence[str]) -> Iterator[str]:
         cells = enumerate(table.texts(column))
         lines = [table.line(row) for row, it in cells if it and not re.fullmatch(_NO_PENALTY, it)]
         if lines and column not in table.filtered:
-            yield f"`{column}` marks {some(lines)}, kept unless `where` leaves them out"
+            yield f"`{column}` flags {some(lines)}, kept unless excluded with `where`"
 
 
 def check_no_heading(table: CellTable, amounts: Sequence[Decimal]) -> None:
@@ -267,7 +267,7 @@ def check_no_heading(table: CellTable, amounts: Sequence[Decimal]) -> None:
         is_heading = re.fullmatch(f"(?:{_OUT}|candidates?)(?:validators|set)?", folded(cell or ""))
         if row and is_heading and not amounts[row] and amounts[row + 1]:
             rows = f'"< {table.line(row).split()[1]}"'
-            advice = f"leave them out with `where: {{line: {rows}}}`"
+            advice = f"exclude them with `where: {{line: {rows}}}`"
             table.complain(row, first, f"the rows below `{cell}` are not active; {advice}")
 
 
@@ -298,8 +298,8 @@ def repeat_doubts(table: CellTable, export: ChainExport) -> Iterator[str]:
     repeats = sorted(row for cell, of in rows.items() if cell for row in of[1:])
     if repeats:
         yield (
-            f"a validator counts more than once, because the `{column}` of an earlier row is "
-            f"repeated in {some([table.line(row) for row in repeats])}; remove the repeated rows"
+            f"a validator is counted more than once: the `{column}` of an earlier row is repeated "
+            f"in {some([table.line(row) for row in repeats])}; remove the duplicate rows"
         )
 
 
@@ -308,8 +308,8 @@ def header_doubts(table: CellTable) -> Iterator[str]:
     cells = [it for it in table.headers if re.fullmatch(_NUMBER_OR_ADDRESS, it)]
     for cell in (cells or (() if table.has_known_header else table.headers))[:1]:
         yield (
-            f"the row with `{cell:.60}` is taken for the header; if it is a validator, put a "
-            "header such as `name,stake` above it"
+            f"the row with `{cell:.60}` was read as the header; if it is a validator, add a header "
+            "such as `name,stake` above it"
         )
 
 
@@ -319,7 +319,7 @@ def check_one_metric(table: CellTable) -> None:
         names = _values_of(table, "__name__")
         if len(names) > 1:
             advice = f"choose one, as in `where: {{__name__: {flow_text(names[0])}}}`"
-            table.fail(f"the result has the metrics {some(names)}; {advice}")
+            table.fail(f"the query result contains several metrics ({some(names)}); {advice}")
 
 
 def check_listed_once(table: CellTable, names: Sequence[str], free: Sequence[str]) -> None:
@@ -343,7 +343,7 @@ def check_listed_once(table: CellTable, names: Sequence[str], free: Sequence[str
             last = max(values, key=lambda cell: (len(cell), cell)) if is_ordered else cells[-1]
             table.complain_of_file(
                 f"the validators are listed for {len(values):,} values of `{column}`; choose one, "
-                f"as in `where: {{{flow_text(column)}: {flow_text(last)}}}`, or list all"
+                f"as in `where: {{{flow_text(column)}: {flow_text(last)}}}`, or list them all"
             )
             return
     has_address = any(re.search("address|key|identity", each.lower()) for each in names)
@@ -355,6 +355,7 @@ def check_listed_once(table: CellTable, names: Sequence[str], free: Sequence[str
         table.complain(
             row,
             names[0],
-            f"{table.line(seen[keys[row]])} has this validator too; choose rows, as in `where: "
-            f"{{line: {rows}}}`, or add `columns: {{name: none}}` if each row is a validator",
+            f"duplicates the validator in {table.line(seen[keys[row]])}; select rows, as in "
+            f"`where: {{line: {rows}}}`, or add `columns: {{name: none}}` if each row is a "
+            "validator",
         )

@@ -57,11 +57,11 @@ def active_stakes(
         rows.leave_out_totals()
         table.leave_out(commented_rows(table, rows.amounts), "commented out")
     else:
-        table.leave_out(other_periods(table, export), "of other periods")
+        table.leave_out(other_periods(table, export), "from other periods")
     whole = exact_sum(rows.amounts)
     rows.leave_out_inactive(export, free)
     if not any(rows.amounts):
-        table.fail(f"0 validators have stake; there may be 1 to {MAX_VALIDATORS:,}")
+        table.fail(f"no validator has stake; expected 1 to {MAX_VALIDATORS:,} with stake")
     table.leave_out((row for row, stake in enumerate(rows.amounts) if not stake), "without stake")
     check_listed_once(table, _identities(table, name, free), free)
     if export is None or not export.all_seated:
@@ -169,8 +169,8 @@ class _StakeRows:
         if beside and beside not in self._parts and (stakes := stakes_if_any(table, beside)):
             found[f"the total of `{beside}`"] = total = exact_sum(stakes)
             table.remarks.append(
-                f"`{beside}` ({amount_text(total)} in total) is not the voting weight, unless "
-                f"`columns: {{stake: {beside}}}` makes it so"
+                f"`{beside}` ({amount_text(total)} in total) is not used as the voting weight; to "
+                f"use it, add `columns: {{stake: {beside}}}`"
             )
         if self._parts:
             found["the total of the active set"] = exact_sum(self.amounts)

@@ -117,8 +117,8 @@ def read_incidents(setting: IncidentSetting) -> IncidentList:
     up = None if ends_ns else table.find("up")
     if not ends_ns and up is None:
         table.fail(
-            f"no column is called `until`, `end`, `duration` or the like; {choose('until')} for "
-            "times, or with `columns: {duration: HEADER}` for lengths"
+            "no column is named `until`, `end`, `duration` or similar; for end times, "
+            f"{choose('until')}, or for durations, use `columns: {{duration: HEADER}}`"
         )
     effects = _effects(table)
     targets = _Targets(table, setting, clock.zone_column, is_series=up is not None)
@@ -169,8 +169,8 @@ def _check_unused(table: CellTable, column: str) -> None:
     if column in table.filtered:
         return
     if found := [cell for key, cell in cells.items() if key in harmless]:
-        advice = f"`where: {{{flow_text(column)}: not {found[0]}}}`, or list all its values there"
-        table.complain_of_file(f"`{column}` marks rows as `{found[0]}`; add {advice}")
+        advice = f"`where: {{{flow_text(column)}: not {found[0]}}}`, or list every value there"
+        table.complain_of_file(f"`{column}` marks some rows as `{found[0]}`; add {advice}")
     is_effect = {"slow", "cutoff", "partition"} & cells.keys() and cells.keys() <= _EFFECTS.keys()
     if is_effect and not table.find("effect") and "effect" not in (table.source.columns or ()):
         advice = f"{choose('effect', column)}, or add `columns: {{effect: none}}`"
@@ -199,7 +199,7 @@ def _ends_ns(
             ends_ns[row] = begin_ns + length_ns
         if begin_ns is not None and (end_ns := ends_ns[row]) is not None and end_ns < begin_ns:
             advice = f"correct it, or add `where: {{{table.line(row).replace(' ', ': not ')}}}`"
-            problem = f"the incident does not end after it begins; {advice}"
+            problem = f"the incident ends before it starts; {advice}"
             table.complain(row, until or begin, problem)
     return ends_ns
 
@@ -253,7 +253,7 @@ def _effects(table: CellTable) -> list[tuple[str, int]]:
         if not effect:
             table.complain(row, column, f"`{text}` is not one of: crash, cut_off, slow")
         elif effect == "slow" and (factor is None or not 1 <= factor <= 1000):
-            table.complain(row, column, "`slow` needs a column `factor`, from 1 to 1000")
+            table.complain(row, column, "`slow` requires a `factor` column, from 1 to 1000")
         found.append((effect, int((factor or 0) * 10**6)))
     return found
 
@@ -297,8 +297,9 @@ class _Targets:
             self.columns = {own: "validator"}
         if not self.columns:
             table.fail(
-                "no column says what failed; call one `validator`, `region`, `zone`, `provider` "
-                "or like a label of the validators, or name it with `columns: {where: HEADER}`"
+                "no column identifies what failed; name one `validator`, `region`, `zone`, "
+                "`provider` or after a validator label, or select it with "
+                "`columns: {where: HEADER}`"
             )
         self._texts = {column: table.texts(column) for column in self.columns}
         self._known: dict[tuple[str | None, ...], _Match] = {}
@@ -345,7 +346,7 @@ class _Targets:
         nodes = frozenset.intersection(*(each.nodes for each in found)) if found else frozenset()
         is_refused = not nodes and self._setting.source.unmatched != "skip"
         if is_refused and not found:
-            problem = "the row does not say what failed; fill it in, or add `unmatched: skip`"
+            problem = "the row does not specify what failed; fill it in, or add `unmatched: skip`"
             self._table.complain(row, next(iter(self.columns)), problem)
         elif is_refused:
             column = next(

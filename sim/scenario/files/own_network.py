@@ -18,8 +18,8 @@ from sim.settings.spellings import flag
 from sim.world.network.latency_tables import LatencyTable, read_latencies
 
 _TEXT = """\
-# creto-sim check FILE says what was read from the data files, creto-sim run FILE simulates the
-# network, and creto-sim resilience FILE finds the fewest losses that halt it.
+# creto-sim check FILE shows what was read from the data files, creto-sim run FILE simulates the
+# network, and creto-sim resilience FILE finds the fewest failures that halt it.
 schema: creto-sim/2
 title: My own network
 question: Does this network stay safe and keep committing?
@@ -28,10 +28,10 @@ duration: 30 s
 validators: {validators}
 
 network:
-  bandwidth: 1 Gbit/s         # of each validator, unless a column `bandwidth` gives its own
+  bandwidth: 1 Gbit/s         # per validator, unless the file has a `bandwidth` column
   delays: {delays}
 
-# A usual proof-of-stake chain: everybody votes, by stake alone, with a fixed quorum of 67 % and
+# A typical proof-of-stake chain: all validators vote by stake, with a fixed quorum of 67 % and
 # small signatures. Remove these four lines to get the Phase 7 design instead. For another protocol,
 # such as `protocol: {{kind: tendermint}}`, remove the first three.
 ledger: {{min_stake: 1}}
@@ -39,18 +39,18 @@ ledger: {{min_stake: 1}}
 quorum: {{adaptive: false}}
 signatures: {{kind: bls}}
 
-# These are assumptions. Replace them with the values of your chain.
+# These are assumptions. Replace them with your chain's values.
 consensus:
   timer_base: {timer:15} # how long validators wait for a leader
   min_block_interval: 200 ms
-  # leader_reputation: {{}}     # skips leaders whose turn has failed
+  # leader_reputation: {{}}     # skips leaders that recently failed
 clients: {{rate: 100 /s}}
 
 expect:
   - safety: held
   - liveness: {{commit_within: 10 s}}
 
-# To lose some validators, uncomment these lines:
+# To crash some validators, uncomment these lines:
 # faults:
 #   - {{kind: crash, nodes: {nodes}, at: 10 s}}
 """

@@ -93,21 +93,21 @@ def _key_findings(stated: Collection[str]) -> Iterator[Finding]:
                 yield (*_SECTION, Key(key)), "has no effect without `file`"
         return
     if "count" in stated:
-        yield (*_SECTION, Key("count")), "`file` gives the number of validators; remove one of them"
+        yield (*_SECTION, Key("count")), "cannot be combined with `file`, which sets the count"
     if "placement" in stated:
-        advice = "use `unplaced` for the validators to which it gives no place"
-        yield (*_SECTION, Key("placement")), f"`file` gives the places; {advice}"
+        advice = "use `unplaced` for validators that have no location in the file"
+        yield (*_SECTION, Key("placement")), f"`file` already sets the locations; {advice}"
 
 
 def _stake_findings(roster: Roster, stated: Collection[str]) -> Iterator[Finding]:
     if roster.stake_column is not None and "stake" in stated:
         column = roster.stake_column
-        yield (*_SECTION, Key("stake")), f"the column `{column}` of `file` gives the stakes"
+        yield (*_SECTION, Key("stake")), f"the stakes come from column `{column}` of `file`"
     elif roster.stake_column is None and "stake" not in stated and not roster.has_equal_votes:
         yield (
             (*_SECTION, "file"),
-            "no column looks like the stake; name it with `columns: {stake: HEADER}`, or add "
-            f"`stake: {{kind: equal}}`; the other columns: {', '.join(roster.labels) or 'none'}",
+            "found no stake column; select one with `columns: {stake: HEADER}`, or add "
+            f"`stake: {{kind: equal}}`; other columns: {', '.join(roster.labels) or 'none'}",
         )
 
 
@@ -124,11 +124,11 @@ def _place_validators(
             unknown.setdefault(text, entry)
     advice = "give it a `latitude` and a `longitude`, in the file or under `network.regions`"
     findings: list[Finding] = [
-        ((*_SECTION, "file"), f"{validators.file}, {entry.line}: `{text}` is not known; {advice}")
+        ((*_SECTION, "file"), f"{validators.file}, {entry.line}: unknown place `{text}`; {advice}")
         for text, entry in list(unknown.items())[:MAX_ERRORS]
     ]
     if len(unknown) > MAX_ERRORS:
-        findings.append(((*_SECTION, "file"), f"and {len(unknown) - MAX_ERRORS:,} more places"))
+        findings.append(((*_SECTION, "file"), f"and {len(unknown) - MAX_ERRORS:,} more locations"))
     unplaced = tuple(index for index, home in enumerate(homes) if home is None)
     others = _spare_homes(validators, list(filter(None, homes)), len(unplaced))
     regions = [home or next(others) for home in homes]

@@ -49,7 +49,7 @@ def summed_stakes(table: CellTable, columns: Sequence[str]) -> tuple[list[Decima
         units |= {unit: column} if any(amounts) else {}
     if len(units) > 1:
         named = " and ".join(f"`{column}` in {unit or 'no unit'}" for unit, column in units.items())
-        table.fail(f"stakes cannot be added with {named}; give them one unit with `units`")
+        table.fail(f"cannot add stakes in different units ({named}); set one unit with `units`")
     return list(map(exact_sum, zip(*parts, strict=True))), next(iter(units), "")
 
 
@@ -63,8 +63,8 @@ def _check_same_denomination(table: CellTable, columns: Sequence[str]) -> None:
     for (column, part), (other, coin) in permutations(coins.items(), 2):
         if coin and part != coin and (factor := _FRACTIONS.get(part.removesuffix(coin))):
             table.fail(
-                f"stakes cannot be added, because `{column}` is in parts of the coin of `{other}`; "
-                f"multiply it by {factor}, and give both headers the same unit"
+                f"cannot add the stakes, because `{column}` is in a smaller denomination than "
+                f"`{other}`; multiply it by {factor}, and give both headers the same unit"
             )
 
 
@@ -104,7 +104,7 @@ def _written_stakes(table: CellTable, column: str) -> tuple[list[Decimal], str]:
     units = dict[str, int]()
     header = table.heading(column, _BILLIONS)
     if {"cumulative", "cum", "cumul"} & set(header.nouns):
-        table.fail(f"`{column}` adds up the stakes of several rows; {choose('stake')}")
+        table.fail(f"`{column}` is a cumulative total over several rows; {choose('stake')}")
     cells = table.written(column, lambda stated: stated.nouns or stated.multiple != 1, _BILLIONS)
     for row, cell in enumerate(cells):
         if not cell or not cell[0]:
@@ -114,10 +114,10 @@ def _written_stakes(table: CellTable, column: str) -> tuple[list[Decimal], str]:
         is_divided = any(term not in header.per or term[1] != 1 for term in stated.per)
         if stated.unclear or is_divided or any(kind != "share" for kind, _ in stated.of):
             remedy = "m: million" if stated.unclear == "m" else "stake: tokens"
-            advice = f"write it in full, or say what it means, as in `units: {{{remedy}}}`"
-            table.complain(row, column, f"the unit of this stake is not clear; {advice}")
+            advice = f"write the amount in full, or define the unit, as in `units: {{{remedy}}}`"
+            table.complain(row, column, f"the unit of this stake is ambiguous; {advice}")
         elif amount < 0:
-            table.complain(row, column, f"a stake cannot be negative, but this one is {amount}")
+            table.complain(row, column, f"a stake cannot be negative, got {amount}")
         else:
             amounts[row] = amount * Decimal(f"{100.0 * stated.of[0][1]:g}") if stated.of else amount
             units.setdefault("%" if stated.of else " ".join(stated.nouns) or stated.currency, row)
@@ -127,6 +127,6 @@ def _written_stakes(table: CellTable, column: str) -> tuple[list[Decimal], str]:
         usual, other = sorted(units, key=lambda each: (not each, len(each)))[:2]
         factor = _FRACTIONS.get(other.removesuffix(usual), "FACTOR")
         remedy = f"{flow_text(other)}: {factor} {usual}" if other else f"stake: {flow_text(usual)}"
-        problem = f"this stake is in {other or 'no unit'} and others are in {usual}"
-        table.complain(units[other], column, f"{problem}; add `units: {{{remedy}}}` or the like")
+        problem = f"this stake is in {other or 'no unit'}, but others are in {usual}"
+        table.complain(units[other], column, f"{problem}; convert it, as in `units: {{{remedy}}}`")
     return amounts, next(iter(units), "")

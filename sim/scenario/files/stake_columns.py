@@ -64,7 +64,7 @@ def _stated_part(table: CellTable, name: str) -> str:
     column = table.header(name)
     if column is None:
         near = hint(name, table.headers, f"columns: {', '.join(table.headers[:12])}")
-        table.fail(f"there is no column `{name}`, which `columns` names; {near}")
+        table.fail(f"`columns` refers to `{name}`, but there is no such column; {near}")
     return column
 
 
@@ -84,7 +84,7 @@ def _advice(table: CellTable, choices: Sequence[str]) -> str:
     if len(choices) == 1:
         advice = f"{shown} may be the stake; {choose('stake', choices[0])}"
     else:
-        advice = f"the stake could be {shown}; {choose('stake')}, or several as `A + B`"
+        advice = f"the stake could be {shown}; {choose('stake')}, or sum several with `A + B`"
     if key := next(filter(None, (_list_around(table, each) for each in choices)), None):
         return f"{_list_advice(table, key)}; if each row is one validator, {advice}"
     return advice
@@ -101,8 +101,8 @@ def _list_around(table: CellTable, column: str) -> str | None:
 def _list_advice(table: CellTable, key: str) -> str:
     """Return how to read the lists inside the rows as the validators."""
     return (
-        f"`{key}` is a list inside each of {plural(len(table), 'row')}; if it lists validators, "
-        f"as on the pages of an answer, add `sheet: {flow_text(key)}`"
+        f"`{key}` is a nested list in each of {plural(len(table), 'row')}; if it contains "
+        f"validators, as in a paginated response, add `sheet: {flow_text(key)}`"
     )
 
 
@@ -131,9 +131,9 @@ def rival_doubts(table: CellTable, column: str, stakes: Sequence[Decimal]) -> It
     if rivals:
         shown = dict(list(rivals.items())[:_MOST_CHOICES])
         yield (
-            f"the stake is {_choices_text({column: stakes})}, which leaves out "
-            f"{_choices_text(shown)}; to confirm or change that, {choose('stake')}, or several "
-            "as `A + B`"
+            f"using {_choices_text({column: stakes})} as the stake and ignoring "
+            f"{_choices_text(shown)}; to confirm or change this, {choose('stake')}, or sum several "
+            "with `A + B`"
         )
 
 
@@ -146,8 +146,8 @@ def delegation_doubts(table: CellTable, column: str) -> Iterator[str]:
         if re.fullmatch(_LISTS_STAKE, folded(key)) and key not in table.joined_lists:
             confirm = choose("stake", column)
             yield (
-                f"`{path}` ({plural(size, 'item')}) is not added to `{column}`; put its amounts "
-                f"into the validators' rows, or if the stake includes them, {confirm}"
+                f"`{path}` ({plural(size, 'item')}) is not added to `{column}`; add its amounts to "
+                f"the validators' rows or, if the stake already includes them, {confirm}"
             )
 
 

@@ -42,7 +42,7 @@ def totals_around(table: CellTable) -> dict[str, Decimal]:
         if is_total and is_near and amount:
             found[f"`{path}`"] = amount
         elif is_total and is_near and amount is None and value.lower() not in NO_VALUE:
-            table.remarks.append(f"`{path}` is not compared, since `{value:.60}` is no amount")
+            table.remarks.append(f"`{path}` is not compared: `{value:.60}` is not an amount")
     return found
 
 
@@ -68,11 +68,11 @@ def compare_totals(
     pairs = [(place, what) for what in ours for place in stated]
     for place, what in pairs:
         if stated[place] == ours[what]:
-            table.remarks.append(f"{place} confirms {what}")
+            table.remarks.append(f"{place} matches {what}")
             return ()
     for place, what in pairs:
         if _agree_roughly(stated[place], ours[what], len(table)):
-            table.remarks.append(f"{place} confirms {what}, apart from its unit or its rounding")
+            table.remarks.append(f"{place} matches {what}, apart from its unit or rounding")
             return ()
     if not pairs:
         return ()

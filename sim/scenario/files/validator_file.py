@@ -68,7 +68,7 @@ def read_roster(source: TableFile) -> Roster:
     active = active_stakes(table, export, parts, found["name"])
     stakes, exponent = whole_units(active.amounts)
     if len(table) > MAX_VALIDATORS:
-        table.fail(f"{len(table):,} validators have stake; there may be 1 to {MAX_VALIDATORS:,}")
+        table.fail(f"{len(table):,} validators have stake; expected 1 to {MAX_VALIDATORS:,}")
     nothing = [None] * len(table)
     region, city, machine = (
         nothing if (column := found[role]) is None else table.texts(column)
@@ -128,8 +128,9 @@ def _delinquent(table: CellTable, free: Sequence[str]) -> Iterator[str]:
         cells = [cell for cell in table.texts(column) if cell and cell.lower() in YES]
         if cells and column not in table.filtered:
             yield (
-                f"{len(cells):,} delinquent validators are kept, since their stake counts for the "
-                f"quorum (`where: {{{flow_text(column)}: not {cells[0]}}}` leaves them out)"
+                f"{len(cells):,} delinquent validators are kept, because their stake counts "
+                "towards the quorum (exclude them with "
+                f"`where: {{{flow_text(column)}: not {cells[0]}}}`)"
             )
 
 
@@ -172,7 +173,7 @@ def _points(
         if north is None or east is None:
             # The table has already noted a cell that holds something other than a number.
             if empty[east is None][row]:
-                table.complain(row, columns[east is None], "only one of two coordinates is given")
+                table.complain(row, columns[east is None], "the latitude or longitude is missing")
         elif abs(north) > 90:
             table.complain(row, columns[0], f"the latitude {north} is not between -90 and 90")
         elif abs(east) > 180:
@@ -199,7 +200,7 @@ def _bandwidths(table: CellTable, column: str) -> list[int | None]:
     rates = table.quantities(column, BANDWIDTH)
     for row, rate in enumerate(rates):
         if rate is not None and not _SLOWEST <= rate <= _FASTEST:
-            table.complain(row, column, "a bandwidth must be between 1 Mbit/s and 1 Tbit/s")
+            table.complain(row, column, "the bandwidth must be between 1 Mbit/s and 1 Tbit/s")
     return rates
 
 

@@ -144,7 +144,7 @@ def _data(text: str, folder: Path, *, typed: bool) -> InputPath:
     if os.path.exists(beside := resolve_latest(folder / text)):
         if not is_here:
             return InputPath.read(os.path.relpath(folder / text), beside)
-        log.warning("using %s in the working folder, not %s beside the scenario", text, beside)
+        log.warning("using %s in the working directory, not %s next to the scenario", text, beside)
     return InputPath.read(text, origin)
 
 
@@ -172,7 +172,7 @@ def _from_run(text: str, run: Path, listed: Mapping[str, Any], *, is_code: bool)
     for name in dict.fromkeys([*expected, *files]):
         digest = hashlib.sha256(files[name][1]).hexdigest() if name in files else "missing"
         if digest != listed.get(name, {}).get("sha256"):
-            found.problem = f"{run / COPIES / name} is not the file that the run has used"
+            found.problem = f"{run / COPIES / name} differs from the file that the run used"
     if isinstance(found, InputPath) and found.problem:
         found.content = None
     return found

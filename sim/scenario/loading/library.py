@@ -37,7 +37,7 @@ def find(scenario: str) -> Path:
         if file.exists() and not file.is_dir():
             return file
     if given.is_dir() or (name is not None and (shipped() / name).is_dir()):
-        message = f"is a folder; creto-sim list {scenario} shows what is in it"
+        message = f"is a folder; list its scenarios with creto-sim list {scenario}"
         raise IsADirectoryError(errno.EISDIR, message, scenario)
     message = f"no such scenario{suggestion(name or given.stem)}"
     raise FileNotFoundError(errno.ENOENT, message, scenario)
@@ -59,7 +59,7 @@ def find_folder(folder: str) -> Path:
         if found.is_dir():
             return found
     known = ", ".join(child.name for child in subfolders(shipped()))
-    message = f"no such folder; the shipped folders are {known}"
+    message = f"no such folder; the built-in folders are {known}"
     raise FileNotFoundError(errno.ENOENT, message, folder)
 
 
@@ -109,4 +109,4 @@ def suggestion(name: str) -> str:
     )
     found = list(dict.fromkeys(whole for key in close for whole in known[key]))[:_SUGGESTIONS]
     meant = f"; did you mean {' or '.join(found)}?" if found else ";"
-    return f"{meant} creto-sim list shows all"
+    return f"{meant} run creto-sim list to see all scenarios"

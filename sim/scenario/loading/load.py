@@ -281,7 +281,7 @@ def _parent(
     extends: YamlNode, file: str, family: tuple[str, ...], errors: list[ScenarioError]
 ) -> YamlNode | None:
     if not isinstance(extends.content, str):
-        errors.append(extends.place.error("`extends` must be one file or one scenario name"))
+        errors.append(extends.place.error("`extends` must be a single file or scenario name"))
         return None
     path = os.path.join(os.path.dirname(file), os.path.expanduser(extends.content))
     path = os.path.normpath(path)
@@ -295,7 +295,7 @@ def _parent(
         errors.append(extends.place.error(f"`{extends.content}`: no such scenario{meant}"))
         return None
     if os.path.realpath(path) in seen:
-        errors.append(extends.place.error(f"`{extends.content}` extends this file in turn"))
+        errors.append(extends.place.error(f"`{extends.content}` creates an `extends` cycle"))
         return None
     if len(family) > MAX_PARENTS:
         errors.append(
@@ -343,7 +343,7 @@ def _override(root: YamlNode, override: str, rank: int, errors: list[ScenarioErr
     path, equals, text = override.partition("=")
     place = SourcePlace("--set", rank, 1)
     if not equals or not path:
-        errors.append(place.error(f"`{override}` is not `a.b.c=value`"))
+        errors.append(place.error(f"`{override}` is not of the form `a.b.c=value`"))
         return
     value = read_value(text, rank, len(path) + 1, errors)
     if value is not None:
@@ -410,8 +410,8 @@ def _put(
                 _write(option, path, names[len(steps) :], value and value.copy(), place, errors)
         else:
             whole = ".".join(steps)
-            message = f"a point of the sweep replaces `{whole}`, so `{path}` cannot hold there"
-            errors.append(place.error(f"{message}; set `{whole}` as a whole"))
+            message = f"cannot set `{path}`, because a sweep point replaces `{whole}`"
+            errors.append(place.error(f"{message}; set all of `{whole}` instead"))
     # Outside the sweep, a swept section may be absent, or of a kind that lacks the key.
     if all(annotation and node_at(root, steps) for steps, _ in enclosing):
         _write(root, path, names, value, place, errors, is_known=annotation is not None)
@@ -437,7 +437,7 @@ def _write(
         elif isinstance(content, list) and name.isdecimal() and int(name) < len(content):
             step = int(name)
         else:
-            errors.append(place.error(f"`{path}` leads nowhere: there is no `{name}`"))
+            errors.append(place.error(f"invalid path `{path}`: there is no `{name}`"))
             return
         is_new = isinstance(content, dict) and name not in content
         if is_new and value is None:
@@ -499,7 +499,7 @@ def _sweep_errors(root: YamlNode, scenario: Scenario) -> list[ScenarioError]:
     if kind == "zip" and any(len(values) != sweep.size for _, values in sweep.axes):
         return [place.error("sweep.zip: all lists must have the same length")]
     if sweep.size > MAX_POINTS:
-        return [place.error(f"sweep: {sweep.size} points; at most {MAX_POINTS}")]
+        return [place.error(f"sweep: {sweep.size} points exceed the limit of {MAX_POINTS}")]
     try:
         _, wrong = checked_points(scenario)
     except QuantityError as error:

@@ -35,7 +35,7 @@ BASES: Mapping[str, type] = {
 }
 """The base class of the user's classes at each key."""
 _CLOCK = "reads the real clock: use `self.now_ns` for simulated time, and `self.timer` to wait"
-_RANDOMNESS = "differs from run to run: `self.coin(...)` gives random bits that follow the seed"
+_RANDOMNESS = "differs from run to run: use `self.coin(...)` for seeded random bits"
 _FORBIDDEN = dict.fromkeys(("time", "datetime"), _CLOCK) | dict.fromkeys(
     ("random", "secrets", "uuid", "urandom"), _RANDOMNESS
 )
@@ -132,7 +132,7 @@ def _missing_votes(made: type[Rules]) -> Iterator[str]:
     """Yield an error if a certified DAG would deliver its blocks without any certificate."""
     if issubclass(made, DagRules) and made.certified_by and made.received is DagRules.received:
         yield (
-            f"`{made.__name__}` has `certified_by`, but never votes: define `received`, or "
+            f"`{made.__name__}` sets `certified_by` but never votes: define `received`, or "
             "subclass `sim.protocol.baselines.narwhal.Narwhal`"
         )
 
@@ -148,18 +148,18 @@ def _uncalled_methods(made: type, base: type) -> Iterator[str]:
     own = {n: f for n, f in inspect.getmembers(made, inspect.isfunction) if n[0] != "_"}
     untouched = [name for name in called if own.get(name) is called[name]]
     if len(untouched) == len(called):
-        yield f"`{made.__name__}` has none of the methods {', '.join(called)}"
+        yield f"`{made.__name__}` must define at least one of the methods {', '.join(called)}"
     for name, method in own.items():
         if name not in called:
             for meant in get_close_matches(name, untouched, 1, 0.88):
-                yield f"nothing calls `{made.__name__}.{name}`; did you mean `{meant}`?"
+                yield f"`{made.__name__}.{name}` is never called; did you mean `{meant}`?"
             continue
         wanted = inspect.getfullargspec(called[name])
         try:
             inspect.signature(method).bind(*wanted.args, **dict.fromkeys(wanted.kwonlyargs))
         except TypeError:
             taken = ", ".join(wanted.args + wanted.kwonlyargs)
-            yield f"`{made.__name__}.{name}` must take ({taken})"
+            yield f"`{made.__name__}.{name}` must accept the arguments ({taken})"
 
 
 def _wrong_declarations(protocol: type[Rules]) -> Iterator[str]:
@@ -177,7 +177,7 @@ def _wrong_declarations(protocol: type[Rules]) -> Iterator[str]:
     if not isinstance(protocol.byzantine, bool | None):
         yield f"`{name}.byzantine` must be True or False"
     if protocol.reconfigurable and not protocol.chained:
-        yield f"`{name}.reconfigurable` needs a chain: the blocks of a DAG have no common height"
+        yield f"`{name}.reconfigurable` requires a chain: DAG blocks have no common height"
     leaders = protocol.honest_leaders
     if leaders is not None and (type(leaders) is not int or not 1 <= leaders <= 30):
         yield f"`{name}.honest_leaders` must be an integer from 1 to 30"
@@ -187,15 +187,15 @@ def _wrong_declarations(protocol: type[Rules]) -> Iterator[str]:
     ]
     if protocol.synchrony not in (None, *bounds):
         known = " or ".join(f'"{each}"' for each in bounds)
-        yield f"`{name}.synchrony` must name the bound on delays: {known}, or a new `_ns` setting"
+        yield f"`{name}.synchrony` must specify the delay bound: {known}, or a new `_ns` setting"
     if not isinstance(forgets, tuple | list):
         yield f'`{name}.forgets` must be a tuple, such as `("lock",)`'
         return
     for lost in forgets:
         if isinstance(lost, str) and not hasattr(protocol, lost):
-            yield f"`{name}` forgets `{lost}`, so the class must give it the value after a restart"
+            yield f"`{name}.forgets` lists `{lost}`, so the class must define its reset value"
         elif not isinstance(lost, str) and lost not in phases_of(protocol):
-            yield f"`{name}.forgets` may hold only names of attributes and phases, not {lost!r}"
+            yield f"`{name}.forgets` can contain only attribute names and phases, not {lost!r}"
 
 
 def _wrong_lanes(protocol: type[Rules]) -> Iterator[str]:
@@ -207,9 +207,9 @@ def _wrong_lanes(protocol: type[Rules]) -> Iterator[str]:
     if not isinstance(phases, tuple | list) or any(phase not in known for phase in phases):
         yield f"`{name}.lane_phases` must be a tuple of phases, such as `(Car, Stored)`"
     elif phases and not has_rules:
-        yield f"`{name}.lane_phases` needs the rules of these phases in `upon_lanes`"
+        yield f"`{name}.lane_phases` requires rules for these phases in `upon_lanes`"
     elif has_rules and not phases:
-        yield f"nothing calls `{name}.upon_lanes`: list its phases in `lane_phases`"
+        yield f"`{name}.upon_lanes` is never called: list its phases in `lane_phases`"
 
 
 def _mistakes(protocol: type[Rules], kind: OwnKind) -> Iterator[tuple[str, Any, str]]:
@@ -243,12 +243,10 @@ def _mistakes(protocol: type[Rules], kind: OwnKind) -> Iterator[tuple[str, Any, 
     # A message that holds a certificate delivers it, whether or not a rule reads the message.
     for name in [each.__name__ for each in phases_of(protocol) if each.holds is not Certificate]:
         if name in sent and name in classes and name not in read:
-            yield (
-                *sent[name],
-                f"`{name}` is sent, but no rule reads it: use `self.said({name}, ...)`",
-            )
+            message = f"`{name}` is sent, but no rule reads it: use `self.said({name}, ...)`"
+            yield *sent[name], message
     if protocol.__bases__ == (Rules,) and protocol.__name__ in classes:
         if protocol.upon is Rules.upon:
-            yield *classes[protocol.__name__], "has no method `upon`, which holds the rules"
+            yield *classes[protocol.__name__], "must define its rules in the method `upon`"
         elif "commit" not in read:
-            yield *classes[protocol.__name__], "no rule calls `self.commit`: no block can be final"
+            yield *classes[protocol.__name__], "no rule calls `self.commit`, so nothing commits"

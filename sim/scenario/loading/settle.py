@@ -244,7 +244,7 @@ def _duplicate(first: str, second: str, name: str, line: int) -> str:
     appears = f"already appears at line {line}" if line else "already appears"
     if second == name:
         return f"`{name}` {appears}, as `{first}`"
-    return f"`{second}` is `{name}`, which {appears}"
+    return f"`{second}` is another spelling of `{name}`, which {appears}"
 
 
 def format_of(root: YamlNode) -> object:

@@ -50,7 +50,7 @@ def attacker_warnings(scenario: Scenario) -> list[str]:
     for key, attack in attacks.items():
         found += [f"{key}.nodes: {text}" for text in _of_selection(scenario, attack.nodes)]
         if isinstance(attack, Twins) and frozenset() in _honest_sides(scenario, attack, attack):
-            found.append(f"{key}.sides: one side has only attackers, so nobody can be misled")
+            found.append(f"{key}.sides: one side has only attackers, so the attack cannot work")
     for (earlier, first), (key, second) in combinations(attacks.items(), 2):
         if first.kind == second.kind and are_allied(first, second):
             found += [f"{key}: {text}" for text in _of_pair(scenario, earlier, first, second)]
@@ -86,11 +86,11 @@ def _of_selection(scenario: Scenario, nodes: Any) -> Iterator[str]:
         choices = [up_to_share(amounts, stated_ppm, heaviest=isinstance(nodes, Heaviest))]
     shares_ppm = [_share_ppm(amounts, chosen) for chosen in choices]
     if differs(stated_ppm, min(shares_ppm)):
-        when = "" if min(shares_ppm) == max(shares_ppm) else " in some draws"
+        when = "" if min(shares_ppm) == max(shares_ppm) else " in some samples"
         yield (
-            f"validators are taken whole, so the attackers get {_percent(min(shares_ppm))}{when} "
-            f"instead of {SHARE.format(stated_ppm)}; `identities` gives them an exact share of "
-            "the stake"
+            "only whole validators can be selected, so the attackers get "
+            f"{_percent(min(shares_ppm))}{when} instead of {SHARE.format(stated_ppm)}; use "
+            "`identities` for an exact share of the stake"
         )
 
 
@@ -137,8 +137,8 @@ def _of_seats(scenario: Scenario, groups: list[Sybils]) -> Iterator[str]:
                 members(nodes, validators.regions(), validators.labels)
             ):
                 yield (
-                    f"{section}.{place}.nodes: a seated identity {replaces} validator "
-                    f"{min(common)}; this entry then strikes the attacker instead"
+                    f"{section}.{place}.nodes: a seated Sybil identity {replaces} validator "
+                    f"{min(common)}, so this entry would affect the attacker instead"
                 )
 
 
@@ -162,7 +162,7 @@ def _of_stake(scenario: Scenario, group: Sybils, stakes: list[int], own: range) 
     if differs(group.stake_ppm, held_ppm):
         yield (
             f"stakes are rounded up to whole units, so the identities get {_percent(held_ppm)} of "
-            f"the stake instead of {stated}; state the validators' stakes in smaller units"
+            f"the stake instead of {stated}; specify the validators' stakes in smaller units"
         )
     added = sum(each.amount for each in scenario.operations if each.kind in ("register", "top_up"))
     diluted_ppm = _share_ppm([*stakes, added], own)
@@ -177,11 +177,10 @@ def _of_minimum(scenario: Scenario, stakes: list[int], own: range) -> Iterator[s
     least = scenario.ledger.min_stake
     if small := [stakes[who] for who in own if stakes[who] < least]:
         affordable = sum(stakes[who] for who in own) // least
-        advice = f"this stake pays for {affordable:,}" if affordable else "give them more stake"
+        advice = f"this stake can fund {affordable:,}" if affordable else "give them more stake"
         yield (
-            f"{len(small):,} of {len(own):,} identities get no seat, and attack without a vote: "
-            f"each holds {max(small):,} stake units or fewer, and `ledger.min_stake` is "
-            f"{least:,}; {advice}"
+            f"{len(small):,} of {len(own):,} identities get no seat and cannot vote: each has at "
+            f"most {max(small):,} stake units, but `ledger.min_stake` is {least:,}; {advice}"
         )
 
 
@@ -198,15 +197,15 @@ def _of_weight(scenario: Scenario, group: Sybils, stakes: list[int], own: range)
         free_ppm = _share_ppm(voting_weights(unlimited, stakes), own)
         if weight_ppm < free_ppm and differs(free_ppm, weight_ppm):
             yield (
-                f"`{limit}` leaves the identities {_percent(weight_ppm)} of the voting weight "
-                f"instead of {_percent(free_ppm)}; another number of identities may get more"
+                f"`{limit}` limits the identities to {_percent(weight_ppm)} of the voting weight "
+                f"instead of {_percent(free_ppm)}; a different number of identities may get more"
             )
     join_ppm = scenario.ledger.max_join_ppm
     if not group.seated and join_ppm is not None and join_ppm < weight_ppm:
         yield (
-            f"`ledger.max_join` admits {SHARE.format(join_ppm)} of the voting weight in each "
-            f"epoch, so the identities have their full weight in epoch "
-            f"{1 + -(-weight_ppm // join_ppm)} at the earliest; `when` can make the attack wait"
+            f"`ledger.max_join` admits {SHARE.format(join_ppm)} of the voting weight per epoch, so "
+            f"the identities reach their full weight in epoch {1 + -(-weight_ppm // join_ppm)} at "
+            "the earliest; use `when` to delay the attack"
         )
 
 
@@ -221,19 +220,19 @@ def _of_pair(scenario: Scenario, earlier: str, first: Any, second: Any) -> Itera
         isinstance(each.nodes, Random | ByCount | DrawnShare) for each in (first, second)
     )
     if differ_only_in_nodes(first, second) and is_drawn:
-        yield f"may get the same validators as {earlier}, so their shares need not add up"
+        yield f"may select the same validators as {earlier}, so their shares may overlap"
     elif isinstance(first.nodes, Sybils) and first == second:
-        yield f"controls the same identities as {earlier}; a `name` in `nodes` gives it its own"
+        yield f"shares its identities with {earlier}; set `nodes.name` for a separate group"
     if not isinstance(first, Twins):
         return
     if first.when != second.when:
         yield (
-            f"has another trigger than {earlier}, and twins that wait for theirs link the two "
-            "sides, which can prevent a fork; give both the same `when`"
+            f"has a different trigger from {earlier}, so twins that are not yet active connect the "
+            "two sides, which can prevent a fork; give both the same `when`"
         )
     if first.chooses_sides and second.chooses_sides and not _split_alike(scenario, first, second):
         yield (
-            f"splits the network differently from {earlier}, which can prevent a fork; state the "
+            f"splits the network differently from {earlier}, which can prevent a fork; set the "
             "sides in only one of the entries"
         )
 

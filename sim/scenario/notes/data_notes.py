@@ -40,13 +40,13 @@ _PEERS_NAMED = 5
 _FROM_TABLE = [KINDS.index(kind) for kind in ("given", "mirrored", "nearby", "relayed")]
 _FILLED = {
     "mirrored": "from the opposite direction",
-    "nearby": f"from places of the table within {NEARBY_KM} km",
+    "nearby": f"from locations in the table within {NEARBY_KM} km",
     "measured": "from built-in measurements",
-    "proxy": "from built-in measurements of regions nearby",
+    "proxy": "from built-in measurements of nearby regions",
     "estimated": "from built-in estimates",
     "assumed": "by assumption",
-    "fitted": "by a fit to distance",
-    "relayed": "by the shortest path through a third place",
+    "fitted": "by estimating from distance",
+    "relayed": "by the shortest path through a third location",
 }
 
 
@@ -85,8 +85,8 @@ def latency_warnings(scenario: Scenario) -> list[str]:
     if not is_used.any():
         places = ", ".join(read_latencies(source).names[:3])
         found.append(
-            f"{source.short_name} has no effect, because no two places of the scenario are among "
-            f"its places ({places}, ...); use these names, or give their coordinates with "
+            f"{source.short_name} has no effect, because it covers no pair of the scenario's "
+            f"locations (it has {places}, ...); use those names, or give their coordinates with "
             "`places: {file: FILE}`"
         )
     elif (usual_ns := np.median(paths.p50_ns[is_used])) > _SLOWEST_NS:
@@ -96,8 +96,8 @@ def latency_warnings(scenario: Scenario) -> list[str]:
     # A few such pairs mean wrong coordinates, and many a wrong reading of the table.
     if faster > is_given.sum() // 20:
         found.append(
-            f"{plural(faster, 'pair')} would beat light in fibre; check `measures`, `unit` and "
-            "the coordinates"
+            f"{plural(faster, 'pair')} would be faster than light in fibre; check `measures`, "
+            "`unit` and the coordinates"
         )
     return [f"network.delays: {text}" for text in found]
 
@@ -112,7 +112,7 @@ def graph_warnings(scenario: Scenario) -> list[str]:
         names[_PEERS_NAMED:] = [f"{len(names) - _PEERS_NAMED:,} more"]
     return [
         f"consensus.dissemination.graph: {parts_text(peers, parts)}, so the chain halts unless one "
-        f"of them has a quorum; the smallest has {', '.join(names)}"
+        f"of them has a quorum; the smallest contains {', '.join(names)}"
     ]
 
 
@@ -120,16 +120,14 @@ def parts_text(peers: LinkGraph, parts: list[list[int]]) -> str:
     """Return a clause on a graph of peers that is in several parts."""
     part_of = {node: number for number, part in enumerate(parts) for node in part}
     is_one_way = any(part_of[a] != part_of[b] for a, b in peers.edges)
-    between = (
-        "paths between them in one direction at most" if is_one_way else "no path between them"
-    )
-    return f"the graph of peers has {len(parts):,} parts with {between}"
+    between = "at most one-way paths between them" if is_one_way else "no path between them"
+    return f"the peer graph has {len(parts):,} components with {between}"
 
 
 def _underlay(scenario: Scenario, source: Underlay) -> Iterator[str]:
     graph = read_graph(source)
     used = len(set(scenario.validators.regions()))
-    yield f"validators are at {used:,} of {plural(len(graph), 'node')}"
+    yield f"validators are placed at {used:,} of {plural(len(graph), 'node')}"
     yield from graph.graph["account"]
 
 
@@ -141,8 +139,8 @@ def _peers(scenario: Scenario) -> Iterator[str]:
     edges = peers.to_undirected(as_view=True)
     degrees = [degree for _, degree in edges.degree]
     parts = len(parts_of(peers))
-    text = f"{plural(edges.size(), 'edge')}, {min(degrees)} to {max(degrees)} at a node"
-    text += f"; the graph falls into {parts:,} parts" if parts > 1 else ""
+    text = f"{plural(edges.size(), 'edge')}, {min(degrees)} to {max(degrees)} per node"
+    text += f"; the graph has {parts:,} disconnected components" if parts > 1 else ""
     account = ()
     if isinstance(source := peer_source(how), GraphFile):
         graph = read_graph(source)
@@ -150,11 +148,11 @@ def _peers(scenario: Scenario) -> Iterator[str]:
         timed = sum("delay_ns" in own for _, _, own in edges.edges.data())
         text += f"; {timed:,} have a latency; validator 0 is `{peers.nodes[0]['name']}`"
         if validators.roster is None and "stake" in validators.computed_keys:
-            text += "; stakes are those of the nodes"
+            text += "; stakes are taken from the nodes"
         elif any("stake" in own for own in graph.nodes.values()):
-            text += "; the stakes of the nodes are not used"
+            text += "; the nodes' stakes are not used"
     if any(not group.seated for group in groups_of(scenario.adversaries)):
-        text += f"; each newcomer connects to {plural(newcomers_degree(peers), 'random node')}"
+        text += f"; each new identity connects to {plural(newcomers_degree(peers), 'random node')}"
     yield text
     yield from account
 
@@ -172,14 +170,14 @@ def _incidents(scenario: Scenario, source: Incidents) -> tuple[str, ...]:
     others = {
         "before the run": found.earlier,
         "after the run": len(found.injections) - len(within),
-        "without a validator": found.unmatched,
-        "of no length": found.instant,
+        "matching no validator": found.unmatched,
+        "of zero duration": found.instant,
     }
     left_out = ", ".join(f"{count:,} {why}" for why, count in others.items() if count)
     text = f"{source.short_name} from {found.start}: "
-    text += f"{len(within):,} in the run, on {struck}"
+    text += f"{len(within):,} during the run, affecting {struck}"
     unused = ", ".join(found.unused_columns)
-    text += (left_out and f"; left out: {left_out}") + (unused and f"; columns not used: {unused}")
+    text += (left_out and f"; excluded: {left_out}") + (unused and f"; columns not used: {unused}")
     return *found.account, text
 
 
@@ -187,7 +185,7 @@ def _fitted_links(scenario: Scenario) -> Iterator[str]:
     shares = links_by_kind(scenario.network, homes(scenario.validators))
     if shares.get("fitted", 0) < _NOTABLY_FITTED:
         return
-    text = f"latency: {_percent(shares.pop('fitted'))} of the links between validators are fitted"
+    text = f"latency: {_percent(shares.pop('fitted'))} of inter-validator links are estimated"
     others = ", ".join(f"{_percent(share)} {kind}" for kind, share in shares.items())
     text += " from distance" + (others and f" ({others})")
     yield text
@@ -199,7 +197,7 @@ def _latency_table(scenario: Scenario, source: LatencyTable) -> Iterator[str]:
     has = int((~np.isnan(table.p50_ns)).sum() - (~np.isnan(table.p50_ns.diagonal())).sum())
     what = "round trips" if table.measures == "round_trip" else "one-way delays"
     text = f"{source.short_name} has {what} for {has:,} of the {pairs:,} directed pairs of its "
-    repeated = f"; {plural(table.repeated, 'pair')} with several rows got their median"
+    repeated = f"; the median is used for {plural(table.repeated, 'pair')} with several rows"
     yield text + plural(len(table.names), "place") + (repeated if table.repeated else "")
     yield from table.account
     kinds = _paths_in_use(scenario).kind
@@ -210,7 +208,7 @@ def _latency_table(scenario: Scenario, source: LatencyTable) -> Iterator[str]:
     yield f"{len(kinds):,} pairs in use, {missing if filled else 'none missing'}"
     share = links_by_kind(scenario.network, homes(scenario.validators)).get("fitted", 0)
     if share >= _NOTABLY_FITTED:
-        yield f"{_percent(share)} of the links between validators are fitted from distance"
+        yield f"{_percent(share)} of inter-validator links are estimated from distance"
     how = scenario.consensus.dissemination
     if table.bits_per_s is not None and isinstance(how, Mesh) and how.graph is None:
         yield "the table's bandwidths do not limit broadcasts over a mesh"

@@ -79,8 +79,9 @@ def memory_shortage(scenario: Scenario, available_bytes: int) -> str | None:
         return None
     agents = 0 if largest.agents is None else largest.agents.count
     return (
-        f"agents.count: {agents:,} agents need at least {needed / 2**30:.1f} GiB, this machine "
-        f"has {available_bytes / 2**30:.1f} GiB: run fewer agents, or use a larger machine"
+        f"agents.count: {agents:,} agents need at least {needed / 2**30:.1f} GiB, but this "
+        f"machine has {available_bytes / 2**30:.1f} GiB: simulate fewer agents, or use a larger "
+        "machine"
     )
 
 
@@ -250,7 +251,7 @@ def compile_advice(*scenarios: Scenario, times: int = 1) -> str | None:
     if now_s - then_s <= max(_WORTH_SAVING_S, _WORTH_SAVING_SHARE * now_s):
         return None
     gain = round(now_s / then_s, 1 if now_s < 2 * then_s else 0)
-    return f"`creto-sim compile`, run once, would make this about {gain:g} times as fast"
+    return f"run `creto-sim compile` once to make this about {gain:g} times as fast"
 
 
 def memory_excess(scenario: Scenario) -> str | None:
@@ -264,7 +265,7 @@ def memory_excess(scenario: Scenario) -> str | None:
         return None
     fewer = "validators" if scenario.agents is None else "agents, requests or validators"
     return (
-        f"this run needs roughly {_rough(needed, _SIZES)} of memory, and this machine has "
+        f"this run needs roughly {_rough(needed, _SIZES)} of memory, but this machine has "
         f"{_rough(available_bytes, _SIZES)}: simulate fewer {fewer}, or use a larger machine"
     )
 
@@ -297,7 +298,7 @@ def estimate_text(scenario: Scenario) -> str:
         extras += f"plus {_time_text(KERNELS_S)} to compile kernels once, "
     has_suspects = any(point.faults or point.adversaries for point in points)
     if has_suspects and FEWEST_RERUNS * min(one.cpu_s for one in each) <= RERUNS_S:
-        extras += f"plus up to {_time_text(RERUNS_S)} if it tests causes, "
+        extras += f"plus up to {_time_text(RERUNS_S)} if it reruns to find causes, "
     memory = max(one.memory_bytes for one in each)
     available = machine_memory_bytes()
     over = f" (this machine has only {_rough(available, _SIZES)})" if memory > available else ""

@@ -64,7 +64,7 @@ def excesses(scenario: Scenario) -> list[UntoleratedFault]:
         found += [
             UntoleratedFault(key, reason, from_ns) for key, _, from_ns in _byzantine(scenario)
         ]
-        reason = "erases the data of validators, but the protocol tolerates only crashes"
+        reason = "erases validators' data, but the protocol tolerates only crashes"
         for each in _stated_faults(scenario):
             if each.effects.has(FaultEffect.DATA_LOST):
                 found.append(each.untolerated(reason))
@@ -94,7 +94,7 @@ def excuse(scenario: Scenario, time_ns: int) -> str:
 def fault_model_warnings(scenario: Scenario) -> list[str]:
     """Return a warning for each part of a scenario that lies outside the fault model."""
     return [
-        f"{each.key}: {each.reason}; a violation will not count against it"
+        f"{each.key}: {each.reason}; a violation will not count as a protocol bug"
         for each in excesses(scenario)
     ]
 
@@ -169,7 +169,7 @@ def _on_links(scenario: Scenario, entry: Any, rules: Sequence[LinkRule], slack_n
         if _spares_honest(scenario, *ends):
             return ""
     if any(rule.verdict in (DROP, CORRUPT) for rule in rules):
-        return "loses messages"
+        return "drops messages"
     delays_ns = [rule.delay_ns + rule.jitter_ns for rule in rules if rule.verdict == DELAY]
     return "delays messages" if any(delay_ns > slack_ns for delay_ns in delays_ns) else ""
 
@@ -179,8 +179,8 @@ def _on_validators(effects: FaultEffects) -> str:
     if effects.restarts:
         return "restarts validators that have missed messages"
     if effects.has(FaultEffect.FROZEN):
-        return "lets messages wait at frozen validators"
-    return "changes the clocks that measure delays" if effects.has(FaultEffect.WRONG_CLOCK) else ""
+        return "delays messages at frozen validators"
+    return "skews the clocks that measure delays" if effects.has(FaultEffect.WRONG_CLOCK) else ""
 
 
 def _late_in_lockstep(scenario: Scenario, bound_ns: int) -> Iterator[UntoleratedFault]:
@@ -192,7 +192,7 @@ def _late_in_lockstep(scenario: Scenario, bound_ns: int) -> Iterator[Untolerated
     for index, action in enumerate(lockstep.deeds):
         if action.does in ("early", "hasty") and not _spares_honest(scenario, [action.node]):
             key = f"lockstep.deeds.{index} ({action.does})"
-            yield UntoleratedFault(key, "lets a timer expire early", action.round * round_ns)
+            yield UntoleratedFault(key, "makes a timer expire early", action.round * round_ns)
     for index, rule in enumerate(lockstep.script or ()):
         is_late = rule.does == "drop" or (1 + (rule.rounds or 0)) * round_ns > bound_ns
         if (
@@ -200,5 +200,5 @@ def _late_in_lockstep(scenario: Scenario, bound_ns: int) -> Iterator[Untolerated
             and rule.does != "deliver"
             and not _spares_honest(scenario, rule.source, rule.target)
         ):
-            reason = "loses messages" if rule.does == "drop" else "delays messages"
+            reason = "drops messages" if rule.does == "drop" else "delays messages"
             yield UntoleratedFault(f"lockstep.script.{index}", reason)

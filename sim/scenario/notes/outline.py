@@ -48,7 +48,7 @@ def outline(scenario: Scenario) -> dict[str, list[str]]:
         if scenario.consensus.leader_seed == "vrf":
             protocol.append("leaders seeded by a VRF")
         if scenario.weights.one_vote_each:
-            protocol.append("one vote each")
+            protocol.append("one vote per validator")
         if scenario.quorum.liveness_guard:
             protocol.append("liveness guard on")
     timer = f"view timer {DURATION.format(scenario.consensus.timer_base_ns)}"
@@ -121,7 +121,7 @@ def _expectation(check: Any) -> str:
     if isinstance(check, LivenessCheck):
         bound = plain["liveness"]
         after = f" after {bound['after']}" if "after" in bound else ""
-        return f"no more than {bound['commit_within']} without a commit{after}"
+        return f"at most {bound['commit_within']} without a commit{after}"
     subject, bounds = (
         ("quorum level", plain["level"]) if "level" in plain else (check.metric, plain)
     )

@@ -55,12 +55,12 @@ def file_notes(scenario: Scenario) -> list[str]:
     if roster.stake_column is not None:
         scale = f" times 10^{roster.stake_exponent}" if roster.stake_exponent else ""
         notes.append(
-            f"stakes are the column `{roster.stake_column}` of {validators.file}{scale}; the "
+            f"stakes come from the `{roster.stake_column}` column of {validators.file}{scale}; the "
             f"largest {over_a_third(stakes)} hold over a third of the stake"
         )
         if knows_weights(scenario):
             fewest = over_a_third(voting_weights(scenario, stakes))
-            notes[0] += f", and the largest {fewest} over a third of the voting weight"
+            notes[0] += f", and the largest {fewest} hold over a third of the voting weight"
     notes += roster.account
     counts = {
         label: len(set(map(fold_label, values)) - {""}) for label, values in roster.labels.items()
@@ -94,9 +94,9 @@ def _listed_by_region(validators: Validators) -> Iterator[str]:
         held[region] += stake
     if is_reweighted(list(held.values()), [regions.count(region) for region in held]):
         yield (
-            f"validators.stake: listed stakes fill one region after the other, so {regions[0]} "
-            f"gets the first {first}, which are {_share(stakes[:first], stakes)} of the stake; to "
-            "give each stake its own place, use `validators.file`"
+            f"validators.stake: listed stakes are assigned region by region, so {regions[0]} gets "
+            f"the first {first}, or {_share(stakes[:first], stakes)} of the total stake; use "
+            "`validators.file` to place each validator individually"
         )
 
 
@@ -108,16 +108,16 @@ def _assumed_places(
     if not _matter([stakes[index] for index in placement.unplaced], stakes):
         return
     if len(placement.unplaced) == validators.count:
-        what = "gives no places, so the validators take turns in the five default regions"
+        what = "has no locations, so validators are spread evenly over the five default regions"
         if placement.roster.labels.keys() - {"name"}:
-            what += "; `columns: {latitude: HEADER, longitude: HEADER}` names columns of places"
+            what += "; set coordinates with `columns: {latitude: HEADER, longitude: HEADER}`"
     else:
         held = _share([stakes[index] for index in placement.unplaced], stakes)
         what = (
-            f"gives no place to {plural(len(placement.unplaced), 'validator')} with {held} of the "
-            "stake, so they are put where the others are"
+            f"has no location for {plural(len(placement.unplaced), 'validator')} with {held} of "
+            "the stake, so they are placed alongside the others"
         )
-    yield f"validators.file: {what}; `validators.unplaced` names other regions"
+    yield f"validators.file: {what}; set `validators.unplaced` to choose the regions"
 
 
 def _doubtful_rows(roster: Roster) -> Iterator[str]:
@@ -126,7 +126,7 @@ def _doubtful_rows(roster: Roster) -> Iterator[str]:
         yield f"validators.file: an empty stake counts as 0 in {some(roster.unknown_stake)}"
     names = Counter(filter(None, roster.labels.get("name", ())))
     if twice := [f"`{name}`" for name, count in names.items() if count > 1]:
-        yield f"validators.file: each row is a validator, but rows share the name {some(twice)}"
+        yield f"validators.file: several rows share the name {some(twice)}; each is a validator"
 
 
 def _weight_warnings(scenario: Scenario, stakes: Sequence[int]) -> Iterator[str]:
@@ -135,9 +135,9 @@ def _weight_warnings(scenario: Scenario, stakes: Sequence[int]) -> Iterator[str]
     weights = scenario.weights
     if _matter(small := [stake for stake in stakes if stake < least], stakes):
         yield (
-            f"ledger.min_stake: no vote for {plural(len(small), 'validator')} with "
-            f"{_share(small, stakes)} of the stake, below {least:,} stake units each; "
-            "`ledger: {min_stake: 1}` admits them all"
+            f"ledger.min_stake: {plural(len(small), 'validator')} with {_share(small, stakes)} of "
+            f"the stake cannot vote, as the minimum is {least:,} stake units; add "
+            "`ledger: {min_stake: 1}` to admit every validator"
         )
     if weights.rule is not None:
         return
@@ -148,15 +148,15 @@ def _weight_warnings(scenario: Scenario, stakes: Sequence[int]) -> Iterator[str]
     if not is_reweighted(voters, voting):
         return
     if weights.one_vote_each or weights.combine == "raw_scores":
-        yield f"weights: the number of validators counts for more than their stake, so {has}"
+        yield f"weights: voting weight depends more on validator count than on stake, so {has}"
     elif weights.combine == "additive" and weights.stake_ppm == Weights().stake_ppm:
         flat = SHARE.format(PPM - weights.stake_ppm)
         yield (
-            f"weights: {flat} of the voting weight is shared equally, whatever the stake, so "
-            f"{has}; for weight by stake alone, add `{BY_STAKE}`"
+            f"weights: {flat} of the voting weight is shared equally, regardless of stake, so "
+            f"{has}; to weight by stake alone, add `{BY_STAKE}`"
         )
     elif weights.cap_ppm == Weights().cap_ppm and max(stakes) * PPM > weights.cap_ppm * sum(stakes):
-        yield f"weights.cap: {has}; `cap: 100 %` lifts the cap"
+        yield f"weights.cap: {has}; set `cap: 100 %` to remove the cap"
 
 
 def _matter(part: Sequence[int], stakes: Sequence[int]) -> bool:

@@ -57,8 +57,8 @@ def warnings_of(scenario: Scenario) -> list[str]:
     found += graph_warnings(scenario) + attacker_warnings(scenario)
     if scenario.protocol.kind == "autobahn" and scenario.clients and not scenario.clients.batches:
         found.append(
-            "clients: without `batches`, transactions travel inside the leader's blocks and not in "
-            "Autobahn's lanes, so its throughput is too low; add `clients.batches`"
+            "clients: without `batches`, transactions are sent in the leader's blocks instead of "
+            "Autobahn's lanes, which understates its throughput; add `clients.batches`"
         )
     return found + _demand(scenario) + machine_warnings(scenario)
 
@@ -68,10 +68,10 @@ def _look_alikes(key: str, text: str) -> list[str]:
     if re.search(r"[^\W\d_]\u00a0[^\W\d_]", text):
         what = "no-break spaces (U+00A0) between words"
     elif unicodedata.normalize("NFC", text) != text:
-        what = "accents as characters of their own (Unicode's NFD)"
+        what = "combining accents (Unicode NFD)"
     else:
         return []
-    return [f"{key}: has {what}; if it is retyped it looks the same, but gives another digest"]
+    return [f"{key}: contains {what}; retyping it would look the same but change the digest"]
 
 
 def _effective_cap(scenario: Scenario) -> list[str]:
@@ -95,8 +95,8 @@ def _effective_cap(scenario: Scenario) -> list[str]:
     if effective <= weights.cap_ppm:
         return []
     return [
-        f"weights.cap: {SHARE.format(weights.cap_ppm)} cannot hold for {members} members, whose "
-        f"weights add up to 100 %; the effective cap is {SHARE.format(effective)}"
+        f"weights.cap: {SHARE.format(weights.cap_ppm)} is too low for {members} members, whose "
+        f"weights must add up to 100 %; the effective cap is {SHARE.format(effective)}"
     ]
 
 
@@ -107,7 +107,7 @@ def _cap_on_rule(scenario: Scenario) -> list[str]:
     if not is_reweighted(voting_weights(uncapped, stakes), voting_weights(scenario, stakes)):
         return []
     cap = SHARE.format(scenario.weights.cap_ppm)
-    return [f"weights.cap: the default of {cap} changes the rule's weights; `cap: 100 %` lifts it"]
+    return [f"weights.cap: the {cap} default alters the rule's weights; `cap: 100 %` disables it"]
 
 
 def _unsafe_quorum(scenario: Scenario) -> list[str]:
@@ -118,7 +118,7 @@ def _unsafe_quorum(scenario: Scenario) -> list[str]:
     overlap = f"overlap in only {SHARE.format(limit_ppm)}" if limit_ppm > 0 else "need not overlap"
     return [
         f"quorum.levels: two quorums of {SHARE.format(quorum.levels_ppm[lowest])} {overlap}; the "
-        "invariant `quorum_overlap` demands more than a third of the weight, even without a fork"
+        "`quorum_overlap` invariant requires over a third of the weight, even without a fork"
     ]
 
 
@@ -132,9 +132,9 @@ def _liveness(scenario: Scenario) -> list[str]:
     if away <= limit:
         return []
     return [
-        "expect: liveness is expected, but validators that are Byzantine or down until the end "
-        f"hold {SHARE.format(away)} of the voting weight at genesis; at this level the chain is "
-        f"sure to stay live only up to {SHARE.format(limit)} (1 - q)"
+        "expect: liveness is expected, but validators that are Byzantine or permanently down hold "
+        f"{SHARE.format(away)} of the voting weight at genesis; this quorum level guarantees "
+        f"liveness only up to {SHARE.format(limit)} (1 - q)"
     ]
 
 
@@ -148,9 +148,9 @@ def _unstable(scenario: Scenario) -> list[str]:
     if mean_round_trip_ns(scenario.network, homes) <= 2 * allowed_ns:
         return []
     return [
-        f"consensus.stable_from: assumes that a message takes at most {DURATION.format(allowed_ns)}"
-        ", a sixteenth of `timer_base`, but the mean link is slower; a breach of `bounded_waits` "
-        "then shows no fault of the protocol"
+        f"consensus.stable_from: assumes a message delay of at most {DURATION.format(allowed_ns)} "
+        "(`timer_base` / 16), but the mean link delay is longer, so a `bounded_waits` violation "
+        "would not indicate a protocol bug"
     ]
 
 

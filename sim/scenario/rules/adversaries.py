@@ -61,9 +61,9 @@ def _attacks_agree(
         )
         if whom is None:
             return None
-        advice = "give them other validators or other times"
+        advice = "use different validators or times"
         if isinstance(first.nodes, Sybils) and first.nodes == second.nodes:
-            advice = "give them other times, or give one group of identities a `name`"
+            advice = "use different times, or give one group of identities a `name`"
         return whom, f" both control {shared}; {advice}", "nodes"
 
     yield from _contradictions(adversaries, ValidatorAttack, contradiction, consensus)
@@ -77,12 +77,12 @@ def _attacks_on_agents_agree(
 
     def contradiction(first: Any, second: Any) -> tuple[str, str, str] | None:
         key = "nodes"
-        what = "a node of the DHT may be"
+        what = "a DHT node may be"
         if isinstance(first, TablePoisoning) and isinstance(second, TablePoisoning):
-            return "the tables of the DHT are", _OTHERS, key
+            return "the DHT routing tables are", _OTHERS, key
         if isinstance(first, LyingHost) and isinstance(second, LyingHost):
             key = "hosts"
-            what = "a host of the registry may be"
+            what = "a registry host may be"
             apart = first.lie == second.lie
         else:
             nodes = isinstance(first, ON_NODES) and isinstance(second, ON_NODES)
@@ -94,7 +94,7 @@ def _attacks_on_agents_agree(
     yield from _contradictions(adversaries, AgentAttack, contradiction, consensus)
 
 
-_OTHERS = "; give them other targets or other times"
+_OTHERS = "; use different targets or times"
 
 
 def _contradictions(
@@ -184,7 +184,7 @@ def _selections_choose_somebody(
                 "stake": f"every validator holds more than {share} of the stake",
                 "weight": f"every validator holds more than {share} of the weight",
             }.get(key, f"the {key} validator holds more than {share} of the weight")
-            yield (*path, key), f"chooses nobody: {reason}"
+            yield (*path, key), f"selects no validators: {reason}"
 
 
 @needs("adversaries", "consensus")
@@ -199,14 +199,12 @@ def _triggers_can_fire(adversaries: Any) -> Iterator[Finding]:
     for path, adversary in each("adversaries", adversaries):
         when = adversary.when
         if isinstance(when, ByLevel) and when.level.at_least > when.level.at_most:
-            yield (
-                (*path, "when", "level"),
-                "`at_least` is above `at_most`: the attack would never act",
-            )
+            message = "`at_least` is greater than `at_most`, so the attack would never start"
+            yield (*path, "when", "level"), message
         for place, numbers in inside((*path, "when"), when):
             last = numbers.highest if isinstance(numbers, Range) else None
             if last is not None and last < numbers.lowest:
-                yield place, "`to` is before `from`: the attack would never act"
+                yield place, "`to` is less than `from`, so the attack would never start"
 
 
 @needs("adversaries", "validators", "weight_rules", "ledger")
@@ -222,8 +220,8 @@ def _attacks_can_be(
             if reputation_ppm is not None and reputation_ppm > ceiling_ppm:
                 yield (
                     (*path, "until_reputation"),
-                    f"{SHARE.format(reputation_ppm)} is above the ceiling of reputation, "
-                    f"{SHARE.format(ceiling_ppm)}: the sleeper would never wake",
+                    f"{SHARE.format(reputation_ppm)} is above the reputation ceiling of "
+                    f"{SHARE.format(ceiling_ppm)}, so the attack would never start",
                 )
         elif isinstance(attack, LevelThenSilence):
             count = len(_members(attack.nodes, validators, weight_rules) or ())
@@ -231,7 +229,7 @@ def _attacks_can_be(
             if 0 < count <= attack.provokers:
                 yield (
                     (*path, "provokers"),
-                    f"{attack.provokers} of {count} attackers provoke: none is left to fall silent",
+                    f"{attack.provokers} provokers among {count} attackers leave none to go silent",
                 )
 
 
@@ -272,10 +270,10 @@ def _identities_can_join(
             message = f"{seats} of {validators.count} seats would leave no honest validator"
             found.append(((*path, "identities"), message))
         if len(validators.regions()) + newcomers > selection.MAX_VALIDATORS:
-            message = f"a run has at most {selection.MAX_VALIDATORS:,} validators in all"
+            message = f"a run supports at most {selection.MAX_VALIDATORS:,} validators"
             found.append(((*path, "identities"), message))
         if stake_ppm >= _WHOLE:
-            message = f"the attackers would hold {SHARE.format(stake_ppm)} of the stake in all"
+            message = f"the attackers would hold {SHARE.format(stake_ppm)} of the total stake"
             found.append(((*path, "stake"), message))
     yield from found
     if found or not paths:
@@ -291,14 +289,14 @@ def _identities_can_join(
         if not min(amounts):
             yield (
                 (*paths[group], "identities"),
-                "an identity would hold no stake unit: give them more stake, or use at most "
-                f"{sum(amounts):,}",
+                f"an identity would have no stake: add stake, or use at most {sum(amounts):,} "
+                "identities",
             )
         elif group.seated and min(amounts) < least and voters < LEAST_VALIDATORS:
             yield (
                 (*paths[group], "identities"),
-                f"identities below the minimum stake of {least:,} have no vote, and consensus "
-                f"needs at least {LEAST_VALIDATORS} members: give them more stake",
+                f"identities below the minimum stake of {least:,} cannot vote, and consensus needs "
+                f"at least {LEAST_VALIDATORS} members: give them more stake",
             )
         elif ledger.max_stake and max(amounts) > ledger.max_stake:
             yield (
@@ -312,16 +310,16 @@ def _group_findings(
     path: Path, group: Sybils, homes: list[str], protocol: str, start_from: Any
 ) -> Iterator[Finding]:
     if start_from is not None:
-        yield path, "`start_from` fixes all accounts: select validators, or list `operations`"
+        yield path, "not supported with `start_from`: select validators, or use `operations`"
     if not group.seated and protocol != "creto":
-        yield path, f"`{protocol}` has a fixed membership, so none can register: add `seated: true`"
+        yield path, f"`{protocol}` has a fixed membership, so no one can join: add `seated: true`"
     if group.regions == ():
-        yield (*path, "regions"), "names no region"
+        yield (*path, "regions"), "must list at least one region"
     elif group.regions and group.seated:
-        yield (*path, "regions"), "seated identities run where the validators that they replace ran"
+        yield (*path, "regions"), "seated identities use the regions of the replaced validators"
     for rank, region in enumerate(group.regions or ()):
         if region not in homes:
-            meant = hint(region, homes, f"they are in {', '.join(homes)}", cutoff=0.6)
+            meant = hint(region, homes, f"validators are in {', '.join(homes)}", cutoff=0.6)
             yield (*path, "regions", rank), f"there are no validators in `{region}`; {meant}"
 
 
@@ -337,7 +335,7 @@ def _struck(adversaries: Any, faults: Any) -> Iterator[tuple[Path, Any]]:
 @needs("agents", maybe=("adversaries", "faults"))
 def _there_are_agents(agents: Any, adversaries: Any, faults: Any) -> Iterator[Finding]:
     for path, item in _struck(adversaries, faults) if agents is None else ():
-        yield (*path, "kind"), f"`{item.kind}` affects agents, and there are none: add `agents`"
+        yield (*path, "kind"), f"`{item.kind}` affects agents, but there are none: add `agents`"
 
 
 @needs("adversaries", "agents", "validators")
@@ -375,19 +373,19 @@ def _check_pick(
     match who:
         case selection.AgentIds(ids=ids):
             if not ids:
-                yield (*path, "ids"), "names nobody"
+                yield (*path, "ids"), "must list at least one agent"
             for rank, number in enumerate(ids):
                 if number >= count:
-                    message = f"there is no agent {number}: {count:,} agents, 0 to {count - 1}"
+                    message = f"there is no agent {number}: expected 0 to {count - 1}"
                     yield (*path, "ids", rank), message
         case selection.InRegion(region=region):
             yield from _check_region((*path, "region"), region, agents)
         case selection.RandomAgents(random=number) if number > count:
-            yield (*path, "random"), f"{number:,} of {count:,} {what}"
+            yield (*path, "random"), f"cannot select {number:,} of {count:,} {what}"
         case selection.AtGateways(gateways=gateways):
             known = _listed_validators(agents.gateways, validators) or range(validators.count)
             if not gateways:
-                yield (*path, "gateways"), "names nobody"
+                yield (*path, "gateways"), "must list at least one gateway"
             for rank, gateway in enumerate(gateways):
                 if gateway not in known:
                     message = f"validator {gateway} is not a gateway for agents"
@@ -405,21 +403,21 @@ def _nodes(path: Path, who: Any, agents: Any, validators: Any) -> Iterator[Findi
     if isinstance(routing, OneHop):
         yield (
             path,
-            "a `one_hop` directory asks hosts directly and has no DHT nodes to attack: set "
+            "a `one_hop` directory queries hosts directly and has no DHT nodes to attack: set "
             "`agents.directory.routing` to `kademlia` or `hierarchical`",
         )
         return
     count = dht_nodes(agents, validators)
     if isinstance(who, selection.InRegion) and not isinstance(routing.nodes, AgentNodes):
         if who.region not in validators.placement.each(validators.count):
-            yield (*path, "region"), f"no node of the DHT lies in `{who.region}`"
+            yield (*path, "region"), f"there are no DHT nodes in `{who.region}`"
     elif isinstance(who, selection.NearKey):
         if who.near >= agents.count:
-            yield (*path, "near"), f"there is no agent {who.near}: {agents.count:,} agents"
+            yield (*path, "near"), f"there is no agent {who.near}: expected 0 to {agents.count - 1}"
         if who.nodes >= count:
             yield (*path, "nodes"), f"{who.nodes:,} of {count:,} nodes would leave no honest node"
     else:
-        yield from _check_pick(path, who, agents, validators, count, "nodes of the DHT")
+        yield from _check_pick(path, who, agents, validators, count, "DHT nodes")
 
 
 def _check_region(path: Path, region: str, agents: Any) -> Iterator[Finding]:
@@ -427,7 +425,7 @@ def _check_region(path: Path, region: str, agents: Any) -> Iterator[Finding]:
     amounts = placement.amounts or (1,) * len(placement.regions)
     homes = [name for name, amount in zip(placement.regions, amounts, strict=True) if amount]
     if region not in homes:
-        yield path, f"no agent lives in `{region}`: they live in {', '.join(homes)}"
+        yield path, f"there are no agents in `{region}`; agents are in {', '.join(homes)}"
 
 
 @needs("agents!", "validators", maybe=("adversaries", "faults"))
@@ -439,14 +437,14 @@ def _there_is_an_aim(
     for path, item in _struck(adversaries, faults):
         match item:
             case on_agents.AgentSpam(what="transactions") if item.target:
-                message = "transactions have no receiver: leave it out, or send `messages`"
+                message = "transactions have no recipient: remove this key, or send `messages`"
                 yield (*path, "to"), message
             case on_agents.RegistrationFlood() if item.shard is not None:
                 yield from _shards((*path, "shard"), (item.shard,), agents, validators)
             case LyingHost(lie="stale") if not versions:
                 yield (
                     (*path, "lie"),
-                    "records have no older version that a host could show: set "
+                    "with one replica, a host has no stale version to return: set "
                     "`agents.directory.replicas` to 2 or more, or use `lie: deny`",
                 )
             case on_agents.WithholdBatches() if not (
@@ -463,7 +461,7 @@ def _there_is_an_aim(
                 if item.hosts is None and shards is None:
                     yield path, "would lose every shard on every host: add `hosts` or `shards`"
                 if shards == ():
-                    yield (*path, "shards"), "names no shard"
+                    yield (*path, "shards"), "must list at least one shard"
                 where = (*path, "kind" if shards is None else "shards")
                 yield from _shards(where, shards or (0,), agents, validators)
 
@@ -472,7 +470,7 @@ def _shards(path: Path, shards: tuple[int, ...], agents: Any, validators: Any) -
     if not isinstance(agents.directory.routing, OneHop):
         yield (
             path,
-            f"a `{agents.directory.routing.kind}` directory has no shards: leave it out, or use "
+            f"a `{agents.directory.routing.kind}` directory has no shards: remove this key, or use "
             "`one_hop`",
         )
         return
@@ -480,7 +478,7 @@ def _shards(path: Path, shards: tuple[int, ...], agents: Any, validators: Any) -
     count = min(agents.directory.shards or gateways, gateways)
     for shard in shards:
         if shard >= count:
-            yield path, f"there is no shard {shard}: {count} shards, 0 to {count - 1}"
+            yield path, f"there is no shard {shard}: expected 0 to {count - 1}"
 
 
 def _bursts(path: Path, fault: OverloadBurst, load: Any) -> Iterator[Finding]:

@@ -31,10 +31,10 @@ def _shares_add_up(agents: Any) -> Iterator[Finding]:
         yield ("agents", "placement"), message
     total = sum(each.share_ppm for each in agents.access)
     if total != _WHOLE:
-        message = f"the shares of the classes add up to {SHARE.format(total)}, not 100 %"
+        message = f"the class shares add up to {SHARE.format(total)}, not 100 %"
         yield ("agents", "access"), message
     if len(agents.access) > 255:
-        yield ("agents", "access"), f"{len(agents.access)} classes; at most 255"
+        yield ("agents", "access"), f"{len(agents.access)} classes exceed the limit of 255"
 
 
 @needs("agents!", "validators")
@@ -42,15 +42,13 @@ def _fits_the_validators(agents: Any, validators: Any) -> Iterator[Finding]:
     shards = agents.directory.shards
     fanout = agents.transaction_fanout
     if shards is not None and shards > validators.count:
-        yield (
-            (*_WHERE, "shards"),
-            f"{shards} shards are more than the {validators.count} validators that can host them",
-        )
+        message = f"{shards} shards exceed the {validators.count} validators that can host them"
+        yield (*_WHERE, "shards"), message
     if fanout is not None and fanout >= validators.count:
-        message = f"{fanout} is not below the number of validators, {validators.count}"
+        message = f"{fanout} must be less than the number of validators ({validators.count})"
         yield ("agents", "transaction_fanout"), message
     if fanout is not None and agents.transaction_relays is not None:
-        message = "batches cannot also follow a relay tree: leave `transaction_fanout` out"
+        message = "cannot combine a relay tree with `transaction_fanout`: remove one of them"
         yield ("agents", "transaction_relays"), message
 
 
@@ -68,15 +66,15 @@ def _next_hop(agents: Any, validators: Any) -> Iterator[Finding]:
     where = ("agents", "next_hop")
     gateways, regions = gateways_and_regions(agents, validators)
     if regions < 2:
-        yield where, "all gateways are in one region, so no message enters another: use `direct`"
+        yield where, "all gateways are in one region, so no message crosses regions: use `direct`"
     elif gateways <= regions:
         yield (
             where,
-            f"{gateways} gateways in {regions} regions: a message enters a region at the only "
-            "gateway there, and is not forwarded: use `direct`, or more gateways",
+            f"with {gateways} gateways in {regions} regions, each region has only one, so messages "
+            "are never forwarded within a region: use `direct`, or add gateways",
         )
     if agents.workload.messages is None:
-        yield where, "there are no messages: add `workload.messages`, or leave it out"
+        yield where, "there are no messages: add `workload.messages`, or remove this key"
 
 
 @needs("agents!", "validators")
@@ -86,12 +84,12 @@ def _failover(agents: Any, validators: Any) -> Iterator[Finding]:
     if rules is None:
         return
     if rules.max_ns < rules.timeout_ns:
-        message = f"is below `timeout`, {DURATION.format(rules.timeout_ns)}: raise `max`"
+        message = f"must be at least `timeout` ({DURATION.format(rules.timeout_ns)})"
         yield (*where, "max"), message
     sites = dict.fromkeys(_gateway_places(agents, validators)[1])
     for index, region in enumerate(rules.regions or ()):
         if region not in sites:
-            message = f"{region} has no gateway to move to; gateways are in {', '.join(sites)}"
+            message = f"{region} has no gateway to fail over to; gateways are in {', '.join(sites)}"
             yield (*where, "regions", index), message
 
 
@@ -117,7 +115,7 @@ def _sessions(agents: Any) -> Iterator[Finding]:
 @needs("agents", "record")
 def _batches(agents: Any, record: Any) -> Iterator[Finding]:
     if record.batches and (agents is None or agents.workload.messages is None):
-        yield ("record", "batches"), "there are no messages between gateways: leave it out"
+        yield ("record", "batches"), "there are no messages between gateways: remove this key"
 
 
 def flows_of(load: Any) -> Mapping[tuple[str, ...], Any]:
@@ -132,40 +130,37 @@ def flows_of(load: Any) -> Mapping[tuple[str, ...], Any]:
 def _arrivals(agents: Any) -> Iterator[Finding]:
     flows = flows_of(agents.workload)
     if all(flow is None for flow in flows.values()):
-        yield ("agents", "workload"), "the agents do nothing; add a workload or leave them out"
+        yield ("agents", "workload"), "the agents are idle: add a workload, or remove `agents`"
     for path, flow in flows.items():
         where = ("agents", "workload", *path)
         arrivals = getattr(flow, "arrivals", None)
         if isinstance(arrivals, Bursts) and arrivals.burst_rate_nhz <= arrivals.rate_nhz:
             message = (
-                "the rate of a burst must be above the normal rate, "
-                f"{RATE.format(arrivals.rate_nhz)}"
+                f"the burst rate must be above the normal rate ({RATE.format(arrivals.rate_nhz)})"
             )
             yield (*where, "arrivals", "burst_rate"), message
         if isinstance(arrivals, Diurnal) and arrivals.peak_ns >= arrivals.period_ns:
-            message = f"must be below the period, {DURATION.format(arrivals.period_ns)}"
+            message = f"must be less than the period ({DURATION.format(arrivals.period_ns)})"
             yield (*where, "arrivals", "peak"), message
         if getattr(flow, "signature_bytes", 0) > getattr(flow, "size_bytes", 0):
-            yield (*where, "signature"), "is longer than the message"
+            yield (*where, "signature"), "cannot be larger than the message"
 
 
 @needs("agents!")
 def _waits(agents: Any) -> Iterator[Finding]:
     if agents.retries.max_ns < agents.retries.timeout_ns:
-        yield ("agents", "retries", "max"), "is below `timeout`"
+        yield ("agents", "retries", "max"), "must be at least `timeout`"
     renewals = agents.workload.renewals is not None
     returns = getattr(agents.sessions, "renew_within_ns", 0) > 0
     if agents.directory.lease_ns and not renewals and not returns:
         yield (
             (*_WHERE, "lease"),
-            "leases expire and no agent renews them: add `workload.renewals`, or "
+            "leases expire, but no agent renews them: add `workload.renewals` or "
             "`sessions.renew_within`",
         )
     if agents.directory.registered_ppm < _WHOLE and agents.workload.registrations is None:
-        yield (
-            (*_WHERE, "registered"),
-            "some agents are not registered and never will be: add `workload.registrations`",
-        )
+        message = "unregistered agents would never register: add `workload.registrations`"
+        yield (*_WHERE, "registered"), message
 
 
 # -- directory: copies that fit the regions, ids that suffice, nothing ignored --------------------
@@ -204,29 +199,27 @@ def _replicas(agents: Any, validators: Any) -> Iterator[Finding]:
     if not has_dht and directory.replicas > regions:
         yield (
             (*_WHERE, "replicas"),
-            f"{directory.replicas} replicas, but gateways are in {regions} "
-            f"region{'s' if regions != 1 else ''} and no two copies share one: ask for at most "
-            f"{regions}, place gateways in more regions, or use a DHT",
+            f"{directory.replicas} replicas each need a separate region, but gateways are in only "
+            f"{regions} region{'s' if regions != 1 else ''}: use at most {regions}, place gateways "
+            "in more regions, or use a DHT",
         )
     elif not has_dht and directory.replicas > _SHARD_REPLICAS:
-        message = f"a shard has at most {_SHARD_REPLICAS} replicas: ask for fewer, or use a DHT"
+        message = f"a shard can have at most {_SHARD_REPLICAS} replicas: use fewer, or use a DHT"
         yield (*_WHERE, "replicas"), message
     if directory.replicas == 1:
         moves = directory.record_size_bytes is not None and not has_dht
         lags = directory.replication_lag_ns > 0 and not directory.replicas_per_region
         for name, stated, why in (
-            ("reads", directory.reads == "quorum", "a quorum of one replica is that replica"),
-            ("writes", directory.writes == "quorum", "a quorum of one replica is that replica"),
-            ("replication_lag", lags, "there is no copy to send"),
-            ("record_size", moves, "no record moves to another host"),
+            ("reads", directory.reads == "quorum", "a quorum has no effect with one replica"),
+            ("writes", directory.writes == "quorum", "a quorum has no effect with one replica"),
+            ("replication_lag", lags, "there is no other replica to update"),
+            ("record_size", moves, "records never move to another host"),
         ):
             if stated:
-                yield (*_WHERE, name), f"{why}: set `replicas` to 2 or more, or leave it out"
+                yield (*_WHERE, name), f"{why}: set `replicas` to 2 or more, or remove this key"
     elif directory.writes == "quorum" and directory.replication_lag_ns:
-        yield (
-            (*_WHERE, "replication_lag"),
-            "a quorum write sends its copies without lag: use `writes: one`, or leave it out",
-        )
+        message = "quorum writes have no replication lag: use `writes: one`, or remove this key"
+        yield (*_WHERE, "replication_lag"), message
     if directory.re_home and gateways < 2:
         yield (*_WHERE, "re_home"), "there is only one gateway, so agents cannot move to another"
 
@@ -238,13 +231,13 @@ def _limits(agents: Any, faults: Any) -> Iterator[Finding]:
     if limits is None:
         return
     if limits.gateway_rate_nhz is None and limits.rate_nhz is None:
-        yield where, "limits nothing: add `gateway_rate` or `rate`"
+        yield where, "sets no limit: add `gateway_rate` or `rate`"
     for rate, burst in (("gateway_rate", "gateway_burst"), ("rate", "burst")):
         if getattr(limits, burst) is not None and getattr(limits, f"{rate}_nhz") is None:
-            yield (*where, burst), f"a burst needs a rate: add `{rate}`"
+            yield (*where, burst), f"a burst requires a rate limit: add `{rate}`"
     reconnects = any(getattr(fault, "register", False) is True for fault in faults)
     if agents.workload.registrations is None and agents.failover is None and not reconnects:
-        yield where, "no agent registers: add `workload.registrations`, or leave the limits out"
+        yield where, "no agent registers: add `workload.registrations`, or remove the limits"
 
 
 @needs("agents!", "validators")
@@ -256,23 +249,21 @@ def _routing(agents: Any, validators: Any) -> Iterator[Finding]:
     if agents.directory.shards is not None:
         yield (
             (*_WHERE, "shards"),
-            f"a `{routing.kind}` directory has no shards, since each host stores the records "
-            "nearest to its nodes' ids: leave it out, or use `one_hop`",
+            f"a `{routing.kind}` directory has no shards, because each host stores the records "
+            "closest to its node ids: remove this key, or use `one_hop`",
         )
     if routing.style == "recursive" and routing.alpha is not None:
         yield (
             (*where, "alpha"),
-            "a recursive lookup has only one query in flight: use `iterative`, or leave it out",
+            "a recursive lookup has only one query in flight: use `iterative`, or remove this key",
         )
     if (routing.alpha or 1) > routing.k:
-        yield (
-            (*where, "alpha"),
-            f"{routing.alpha} is above k, {routing.k}: a bucket has only k contacts",
-        )
+        message = f"{routing.alpha} exceeds k ({routing.k}), the number of contacts in a bucket"
+        yield (*where, "alpha"), message
     if routing.disjoint_paths > routing.k:
         yield (
             (*where, "disjoint_paths"),
-            f"{routing.disjoint_paths} is above k, {routing.k}: each path must start at a "
+            f"{routing.disjoint_paths} exceeds k ({routing.k}): each path must start at a "
             "different contact",
         )
     nodes = dht_nodes(agents, validators)
@@ -280,8 +271,8 @@ def _routing(agents: Any, validators: Any) -> Iterator[Finding]:
     if nodes > 1 and needed > routing.id_bits:
         yield (
             (*where, "id_bits"),
-            f"{routing.id_bits} bits are too few for {nodes:,} nodes: 2^id_bits must reach 1,000 "
-            f"times the square of that, so use {needed} or more",
+            f"{routing.id_bits} bits are too few for {nodes:,} nodes: 2^id_bits must be at least "
+            f"1,000 times the square of the node count, so use {needed} or more",
         )
 
 

@@ -25,28 +25,26 @@ def _rules_can_be_evaluated(
         path = ("alerts", "rules", index)
         if rule.name in names:
             ships = rule.name in names[:shipped]
-            what = "is built in: change it under `changes`" if ships else "is defined twice"
-            yield (*path, "name"), f"a rule `{rule.name}` {what}"
+            what = "is built in: override it under `changes`" if ships else "is defined twice"
+            yield (*path, "name"), f"the rule `{rule.name}` {what}"
         names.append(rule.name)
         yield from _condition(path, rule)
         for key, name in (("metric", rule.metric), ("per", rule.per)):
             if name is not None and there[METRIC[name].part] is None:
-                yield (*path, key), f"`{name}` needs `{METRIC[name].part}`, which is left out"
+                yield (*path, key), f"`{name}` requires the `{METRIC[name].part}` section"
 
 
 def _condition(path: Path, rule: Any) -> Iterator[Finding]:
     metric = METRIC[rule.metric]
     if metric.counter and rule.over != "increase":
-        yield (*path, "over"), f"`{metric.name}` only grows: use `increase`"
+        yield (*path, "over"), f"`{metric.name}` is a counter: use `increase`"
     if not metric.counter and rule.over == "increase":
         yield (*path, "over"), f"`{metric.name}` is not a counter: use `last`, `max` or `min`"
     if rule.per is not None:
         for key, name in (("metric", rule.metric), ("per", rule.per)):
             if not METRIC[name].counter:
-                yield (
-                    (*path, key),
-                    f"`{name}` is not a counter: `per` divides one counter by another",
-                )
+                message = f"`{name}` is not a counter: `per` divides one counter by another"
+                yield (*path, key), message
     if rule.series and not metric.label:
         yield (*path, "series"), f"`{metric.name}` has only one series"
     yield from _whole((*path, "window"), rule.window_ns)
@@ -57,15 +55,15 @@ def _whole(path: Path, span_ns: int | None) -> Iterator[Finding]:
     if span_ns is not None and span_ns % SECOND_NS:
         yield (
             path,
-            f"{DURATION.format(span_ns)}: rules are evaluated once per second, so use whole "
-            "seconds",
+            f"must be a whole number of seconds, got {DURATION.format(span_ns)}; rules are "
+            "evaluated once per second",
         )
 
 
 @needs("alerts!")
 def _changes_change_something(alerts: Any) -> Iterator[Finding]:
     if not alerts.enabled and (alerts.changes or alerts.rules):
-        yield ("alerts", "enabled"), "alerting is off: rules and changes would be ignored"
+        yield ("alerts", "enabled"), "alerting is off, so `rules` and `changes` have no effect"
     changed = [change.rule for change in alerts.changes]
     for index, change in enumerate(alerts.changes):
         path = ("alerts", "changes", index)
@@ -74,4 +72,4 @@ def _changes_change_something(alerts: Any) -> Iterator[Finding]:
             yield (*path, "rule"), f"`{change.rule}` is changed twice"
         stated = to_plain(change).keys() - {"rule", "off"}
         if change.off == bool(stated):
-            yield path, "give either a `threshold` or a `for`, or else `off: true` alone"
+            yield path, "set `threshold` or `for`, or set only `off: true`"

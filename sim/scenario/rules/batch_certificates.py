@@ -27,14 +27,14 @@ def _certificates_are_carried(
     for path in certificate_keys(clients, agents):
         advice = f"set `{'.'.join(map(str, path))}` to null"
         if not isinstance(protocol, Creto):
-            yield path, f"only blocks of the main protocol contain such certificates: {advice}"
+            yield path, f"only the main protocol supports batch certificates: {advice}"
         if peer_source(consensus.dissemination) is not None:
-            yield path, f"these certificates do not travel over a graph of peers: {advice}"
+            yield path, f"batch certificates are not supported over a peer graph: {advice}"
 
 
 @needs("clients!")
 def _batches_are_acknowledged_once(clients: Any) -> Iterator[Finding]:
     batches = clients.batches
     if batches and batches.acknowledged and batches.certificates is not None:
-        message = "`certificates` have acknowledgements of their own: leave `acknowledged` out"
+        message = "`certificates` already include acknowledgements: remove `acknowledged`"
         yield ("clients", "batches", "acknowledged"), message

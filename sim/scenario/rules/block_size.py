@@ -20,13 +20,13 @@ _PATH = ("consensus", "max_block_size")
 @needs("consensus", "clients!")
 def _of_clients(consensus: Consensus, clients: Any) -> Iterator[Finding]:
     if not consensus.transactions_per_block(clients.size_bytes):
-        yield _PATH, "is too small for one transaction: use at least `clients.size`"
+        yield _PATH, "must fit one transaction: use at least `clients.size`"
 
 
 @needs("consensus", "lockstep!")
 def _of_scripts(consensus: Consensus, lockstep: Any) -> Iterator[Finding]:
     if lockstep.batches and not consensus.transactions_per_block(BATCH_BYTES):
-        yield _PATH, f"is too small for one of `lockstep.batches`: use at least {BATCH_BYTES} B"
+        yield _PATH, f"must fit one of `lockstep.batches`: use at least {BATCH_BYTES} B"
 
 
 @needs("consensus", "agents!", maybe=("adversaries",))
@@ -38,8 +38,8 @@ def _of_agents(consensus: Consensus, agents: Any, adversaries: Any) -> Iterator[
     batch_bytes = agents.transaction_batch.size_bytes + max(sizes)
     if batch_bytes > consensus.max_block_size_bytes:
         message = (
-            "is too small for a full batch of the agents and one more transaction: use at least "
-            f"{batch_bytes} B, or lower `agents.transaction_batch.size`"
+            f"must fit a full agent batch plus one transaction: use at least {batch_bytes} B, or "
+            "lower `agents.transaction_batch.size`"
         )
         yield _PATH, message
 

@@ -57,9 +57,8 @@ def _providers(clouds: Any, validators: Any) -> Iterator[Finding]:
         if region.partition(":")[0] not in PROVIDERS:
             yield (
                 ("validators", "placement"),
-                f"{region} does not belong to a provider for which deployment plans can be "
-                f"written ({', '.join(PROVIDERS)}): place validators elsewhere, or leave `clouds` "
-                "out",
+                f"deployment plans do not support the provider of {region} (supported: "
+                f"{', '.join(PROVIDERS)}): place the validators elsewhere, or remove `clouds`",
             )
 
 
@@ -73,24 +72,24 @@ def _networks(clouds: Any, validators: Any) -> Iterator[Finding]:
         where = ("clouds", "networks", region)
         unknown = refers_to_nobody(region, regions)
         if unknown or region not in regions:
-            yield where, unknown or f"`{region}` is a provider: networks belong to regions"
+            yield where, unknown or f"`{region}` is a provider, but networks are defined per region"
             continue
         blocks[region] = block
         zones = len(zones_of(region))
         if not has_enough_addresses(block, zones, regions[region]):
             yield (
                 where,
-                f"{block} does not hold {regions[region]} validators in {zones} "
-                f"zone{'s' if zones > 1 else ''}: each zone's subnet is a /28 to a /16 and loses 5 "
-                "addresses to the cloud; ask for a /22",
+                f"{block} cannot fit {regions[region]} validators in {zones} "
+                f"zone{'s' if zones > 1 else ''}: each zone needs a subnet from /28 to /16, in "
+                "which the provider reserves 5 addresses; use a /22",
             )
     for (region, block), (other, its) in combinations(blocks.items(), 2):
         if IPv4Network(block).overlaps(IPv4Network(its)):
             key = other if other in clouds.networks else region
             yield (
                 ("clouds", "networks", key),
-                f"{region} has {block} and {other} has {its}: they share addresses, and "
-                "neither peering nor tunnels could tell them apart; give one another block",
+                f"the address ranges of {region} ({block}) and {other} ({its}) overlap, so peering "
+                "and tunnels cannot route between them; change one of the ranges",
             )
 
 
@@ -112,13 +111,13 @@ def _allowances(clouds: Any, validators: Any) -> Iterator[Finding]:
                 if block == ANYWHERE:
                     yield (
                         (*where, "networks", place),
-                        f"{each.kind} may not come from everywhere: administrative ports are "
-                        "never open to the world; name the networks that they come from",
+                        f"{each.kind} traffic cannot be allowed from anywhere, because "
+                        "administrative ports must not be public; list the source networks",
                     )
     if not any(isinstance(each, ValidatorTraffic) for each in clouds.allow):
         yield (
             ("clouds", "allow"),
-            "no validator may talk to another one, so nothing could ever be agreed: add "
+            "no traffic between validators is allowed, so consensus is impossible: add "
             "`{kind: validators}`",
         )
     ports = clouds.ports
@@ -135,8 +134,8 @@ def _tunnels_are_used(clouds: Clouds | None, validators: Validators) -> Iterator
     if len(providers) == 1:
         yield (
             ("clouds", "tunnels"),
-            f"all validators are at {providers.pop()}, so no traffic crosses a tunnel between "
-            "providers: place some at another provider, or leave it out",
+            f"all validators run on {providers.pop()}, so no traffic crosses a tunnel between "
+            "providers: place some on another provider, or remove this key",
         )
 
 
@@ -149,19 +148,16 @@ def _replicas(clouds: Any, validators: Any) -> Iterator[Finding]:
         where = ("clouds", "replicas", region)
         unknown = refers_to_nobody(region, regions) or refers_to_nobody(target, regions)
         if unknown or region not in regions or target not in regions:
-            yield where, unknown or "both the source and the target of a copy must be regions"
+            yield where, unknown or "both the replication source and its target must be regions"
         elif region.startswith("az:"):
-            yield (
-                where,
-                f"Azure copies {region} to the region that it has paired with it: leave it out",
-            )
+            yield where, f"Azure always replicates {region} to its paired region: remove this entry"
         elif region == target:
-            yield where, f"a copy in {region} itself is lost with it: name another region"
+            yield where, f"a replica in {region} would fail with that region: choose another"
         elif partition_of(region) != partition_of(target):
             yield (
                 where,
-                f"{region} is in {partition_of(region)}, {target} in {partition_of(target)}: "
-                "storage is not copied across separate clouds; name a region of the same one",
+                f"{region} is in {partition_of(region)} and {target} in {partition_of(target)}, "
+                "but storage cannot be replicated across clouds; use a region in the same cloud",
             )
 
 
@@ -183,8 +179,8 @@ def _trails_have_records(
     if not wrong and not faults and not signed and compliance is None:
         yield (
             ("clouds", "audit", "delivery"),
-            "nothing in this run is recorded, so there is nothing to deliver: add faults, keys "
-            "in a service (`clouds.custody`) or `compliance`, or leave it out",
+            "this run produces no audit records to deliver: add faults, a key service "
+            "(`clouds.custody`) or `compliance`, or remove this key",
         )
 
 
@@ -194,8 +190,8 @@ def _trails_are_measured(clouds: Any, expect: Any) -> Iterator[Finding]:
         for path, metric in expecting(expect, needing("trails")):
             yield (
                 path,
-                f"`{metric}` measures the clouds' audit trails, and none is simulated: add "
-                "`clouds: {audit: {delivery: ...}}`, or leave it out",
+                f"`{metric}` requires a simulated cloud audit trail: add "
+                "`clouds: {audit: {delivery: ...}}`, or remove the expectation",
             )
 
 
@@ -215,8 +211,8 @@ def _services_are_used(clouds: Clouds | None, validators: Validators) -> Iterato
         if isinstance(custody, ServiceKeys) and custody.latency_p99_ns < custody.latency_ns:
             yield (
                 (*where, "latency_p99"),
-                f"{DURATION.format(custody.latency_p99_ns)} is less than the median, "
-                f"{DURATION.format(custody.latency_ns)}: set `latency_p99` to at least that",
+                f"must be at least the median ({DURATION.format(custody.latency_ns)}), got "
+                f"{DURATION.format(custody.latency_p99_ns)}",
             )
 
 
@@ -243,7 +239,7 @@ def _key_faults_meet_services(
                 local = ", ".join(region for region, held in remote.items() if not held)
                 yield (
                     where,
-                    f"may choose validators of {local}, which hold their own keys: select by "
+                    f"may select validators in {local}, which do not use a key service: select by "
                     "`region` or `provider`",
                 )
             struck = []
@@ -251,8 +247,8 @@ def _key_faults_meet_services(
             if not remote[region]:
                 yield (
                     where,
-                    f"validators of {region} hold their own keys, so they have no key service "
-                    "that could fail: select others, or change `clouds.custody`",
+                    f"validators in {region} do not use a key service, so this fault cannot affect "
+                    "them: select others, or change `clouds.custody`",
                 )
             elif effects.has(FaultEffect.SLOW_KEYS):
                 inside = sum(homes[n] == region for n in struck)
@@ -260,13 +256,13 @@ def _key_faults_meet_services(
                 if inside < all_of:
                     yield (
                         where,
-                        f"affects {inside} of {all_of} validators of {region}, which share one "
-                        "key service: select the whole region",
+                        f"affects only {inside} of the {all_of} validators in {region}, which "
+                        "share one key service: select the whole region",
                     )
         if isinstance(fault, KmsThrottle) and fault.quota_nhz and fault.per != "region":
             yield (
                 ("faults", index),
-                "the quota belongs to an account in a region, and its validators share it: add "
+                "a quota applies per account and region, so the region's validators share it: add "
                 "`per: region`",
             )
 
@@ -284,8 +280,8 @@ def _services_are_measured(
         for path, metric in expecting(expect, needing("keys")):
             yield (
                 path,
-                f"`{metric}` measures key services, and no validator keeps its key in one: add "
-                "`clouds: {custody: {aws: {kind: service}}}`, or leave it out",
+                f"`{metric}` requires a key service, but no validator uses one: add "
+                "`clouds: {custody: {aws: {kind: service}}}`, or remove the expectation",
             )
 
 
@@ -310,25 +306,21 @@ def _nothing_to_copy_to(clouds: Any) -> Iterator[Finding]:
         return
     recovery = clouds.recovery
     if recovery.sites and recovery.standby == "none":
-        yield (
-            (*_RECOVERY, "sites"),
-            "the sites have no standby: add `standby: warm` or `standby: backup`",
-        )
+        message = "the sites have no standby: add `standby: warm` or `standby: backup`"
+        yield (*_RECOVERY, "sites"), message
     elif recovery.standby == "none" and recovery.stream_bits_per_s != Recovery().stream_bits_per_s:
-        yield (*_RECOVERY, "stream"), "there is no standby: add `standby`, or leave it out"
+        yield (*_RECOVERY, "stream"), "there is no standby: add `standby`, or remove this key"
     for name, key in _ONLY_WITH_SITES:
         if not recovery.sites and getattr(recovery, name) != getattr(Recovery(), name):
-            yield (
-                (*_RECOVERY, key),
-                "applies to recovery sites, and there are none: add `sites`, or leave it out",
-            )
+            message = "has no effect without recovery sites: add `sites`, or remove this key"
+            yield (*_RECOVERY, key), message
     times = [each.at_ns for each in recovery.records]
     for place, (earlier, later) in enumerate(pairwise(times)):
         if later <= earlier:
             yield (
                 (*_RECOVERY, "records", place + 1, "at"),
-                f"{DURATION.format(later)} does not follow {DURATION.format(earlier)}: put them "
-                "in order of time",
+                f"{DURATION.format(later)} is not after {DURATION.format(earlier)}: list the "
+                "records in time order",
             )
 
 
@@ -339,19 +331,19 @@ def _sites_are_elsewhere(clouds: Any, validators: Validators) -> Iterator[Findin
         where = (*_RECOVERY, "sites", region)
         strange = next((name for name in (region, site) if name not in regions), None)
         if strange is not None:
-            meant = hint(strange, regions, f"they are in {', '.join(regions)}", cutoff=0.6)
+            meant = hint(strange, regions, f"validators are in {', '.join(regions)}", cutoff=0.6)
             yield (
                 where,
-                f"no validator is in `{strange}`, and sites use the links of the validators there: "
-                f"{meant}",
+                f"there are no validators in `{strange}`, and a site uses the links of the "
+                f"validators in its region; {meant}",
             )
         elif region == site:
-            yield where, f"a copy in {region} itself is lost with it: name another region"
+            yield where, f"a site in {region} would fail with that region: choose another"
         elif clouds.recovery.survives == "provider" and provider_of(region) == provider_of(site):
             yield (
                 where,
-                f"{site} is lost with {region} if {provider_of(region)} fails, and the copies "
-                "must survive a provider: name a region of another one",
+                f"{site} and {region} would both fail in an outage of {provider_of(region)}, which "
+                "the site must survive: choose a region of another provider",
             )
 
 
@@ -384,9 +376,9 @@ def _copies_outlast_what_they_are_for(
                 share = SHARE.format(left * _WHOLE // table.total)
                 yield (
                     (*_RECOVERY, "sites"),
-                    f"without {lost} {share} of the weight is left, which is not a quorum, and "
-                    f"{region} has no site: name one, or place the validators so that the rest is "
-                    "a quorum",
+                    f"an outage of {lost} leaves {share} of the weight, which is not a quorum, and "
+                    f"{region} has no recovery site: add one, or place the validators so that a "
+                    "quorum survives",
                 )
 
 
@@ -396,8 +388,8 @@ def _keys_move(clouds: Any) -> Iterator[Finding]:
         if isinstance(entry_at(clouds.custody, region), ServiceKeys):
             yield (
                 (*_RECOVERY, "sites", region),
-                f"the keys of {region} are in its own key service, and cannot be used in {site}: "
-                "let its validators hold them, or leave its site out",
+                f"the keys for {region} are in its regional key service and cannot be used in "
+                f"{site}: store them on the validators, or remove this site",
             )
 
 
@@ -411,19 +403,13 @@ def _only_validators_move(
     if agents is not None:
         yield (
             where,
-            "agents are not moved to a recovery site with their validators: leave `agents` out",
+            "agents cannot fail over to a recovery site with their validators: remove `agents`",
         )
     if adversaries:
-        yield (
-            where,
-            "Byzantine validators cannot be moved to a recovery site: leave `adversaries` out",
-        )
+        message = "Byzantine validators cannot fail over to a recovery site: remove `adversaries`"
+        yield where, message
     if compliance is not None:
-        yield (
-            where,
-            "compliance is not moved to a recovery site with its validators: leave `compliance` "
-            "out",
-        )
+        yield where, "compliance services cannot fail over to a recovery site: remove `compliance`"
 
 
 @needs("clouds", "consensus", "duration")
@@ -434,11 +420,11 @@ def _copies_are_whole(clouds: Any, consensus: Any, duration: int) -> Iterator[Fi
     kept = consensus.store_blocks
     if interval * kept < duration:
         blocks = f"{-(-duration // interval):,}" if interval else "any number"
-        advice = "set a `consensus.min_block_interval`"
+        advice = "set `consensus.min_block_interval`"
         if interval:
             advice = f"set `consensus.store_blocks: {-(-duration // interval)}`"
         yield (
             (*_RECOVERY, "sites"),
-            f"a validator at a recovery site needs all blocks of the run, but {blocks} may be "
-            f"committed in {DURATION.format(duration)}, and validators keep {kept:,}: {advice}",
+            f"a validator at a recovery site needs every block of the run, but {blocks} could be "
+            f"committed in {DURATION.format(duration)} and validators keep only {kept:,}: {advice}",
         )

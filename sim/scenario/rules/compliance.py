@@ -31,23 +31,23 @@ def _audit(compliance: Compliance | None, validators: Any) -> Iterator[Finding]:
     path = (_WHERE, "audit")
     if audit.keeper >= validators.count:
         last = validators.count - 1
-        yield (*path, "keeper"), f"there is no validator {audit.keeper} at genesis: 0 to {last}"
+        yield (*path, "keeper"), f"no genesis validator {audit.keeper}: expected 0 to {last}"
     for key in ("random", "count"):
         if (number := getattr(audit.witnesses, key, 0)) >= validators.count:
             yield (
                 (*path, "witnesses", key),
-                f"{number} witnesses beside the keeper, of {validators.count} "
-                f"validators: ask for at most {validators.count - 1}",
+                f"{validators.count} validators are too few for the keeper and {number} witnesses: "
+                f"use at most {validators.count - 1}",
             )
     if audit.rotate_at_ppm is not None and audit.capacity_bytes is None:
-        yield (*path, "rotate_at"), "is a share of the log's capacity: add `capacity`"
+        yield (*path, "rotate_at"), "is a share of the log's capacity, so it requires `capacity`"
     for index, insider in enumerate(compliance.insiders):
         archived = audit.rotate_at_ppm is not None or audit.retention_ns is not None
         if isinstance(insider, events.LogTampering | events.SplitView) and archived:
             yield (
                 (_WHERE, "insiders", index),
-                "cannot be combined with `rotate_at` or `retention`: the insider cannot rebuild "
-                "the Merkle tree over archived records; leave out one of them",
+                "cannot be combined with `rotate_at` or `retention`, because the insider cannot "
+                "rebuild the Merkle tree over archived records; remove the insider or that key",
             )
 
 
@@ -56,8 +56,8 @@ def _epochs_there(compliance: Compliance | None, protocol: Any) -> Iterator[Find
     if compliance is not None and protocol.kind != "creto":
         yield (
             (_WHERE,),
-            f"`{protocol.kind}` has no epochs, and the head of the audit log is signed at the "
-            "start of each epoch: leave the section out, or use `protocol: {kind: creto}`",
+            f"the audit log's head is signed at the start of each epoch, but `{protocol.kind}` has "
+            "no epochs: remove this section, or use `protocol: {kind: creto}`",
         )
 
 
@@ -68,22 +68,22 @@ def _stores(
     if protocol.kind != "creto":
         for key, value in (("storage", storage), ("start_from", start_from)):
             if value not in (None, "memory"):
-                yield (key,), f"`{protocol.kind}` has no stakes and reputations to keep"
+                yield (key,), f"`{protocol.kind}` has no stakes or reputations to store"
     if start_from is None:
         return
     earlier = as_input(start_from)
     if earlier.problem not in (None, os.strerror(errno.ENOENT)):
         yield ("start_from",), earlier.problem
     elif (earlier.origin / "RUNNING").exists():
-        yield ("start_from",), f"the run {earlier.origin.name} has not ended"
+        yield ("start_from",), f"the run {earlier.origin.name} has not finished"
     elif not (earlier.origin / "replicate=000" / "store").is_dir():
         yield (
             ("start_from",),
-            f"`{start_from}` has no store in it: name the directory of a run whose scenario says "
-            "`storage: rocksdb`, and no sweep",
+            f"`{start_from}` contains no store: use the directory of a run with `storage: rocksdb` "
+            "and no sweep",
         )
     if not isinstance(validators.stake, EqualStake):
-        yield ("validators", "stake"), "the stakes come from `start_from`: leave one of them out"
+        yield ("validators", "stake"), "cannot be combined with `start_from`, which sets the stakes"
 
 
 @needs("compliance")
@@ -126,29 +126,23 @@ def _people(compliance: Compliance | None) -> Iterator[Finding]:
     for key, items in everybody:
         for index, item in enumerate(items):
             if item.name in names:
-                yield (
-                    (_WHERE, key, index, "name"),
-                    f"`{item.name}` is already the name of another person or service",
-                )
+                message = f"`{item.name}` is already the name of another person or service"
+                yield (_WHERE, key, index, "name"), message
             names[item.name] = None
     for index, person in enumerate(compliance.people):
         for one, other in CONFLICTS:
             if one in person.roles and other in person.roles:
                 yield (
                     (_WHERE, "people", index, "roles"),
-                    f"one person cannot be both {one} and {other} (separation of duties): give "
-                    "one role to somebody else",
+                    f"one person cannot be both {one} and {other} (separation of duties): assign "
+                    "one role to someone else",
                 )
         if person.rate_nhz and not any(r in person.roles for r in ("operator", "auditor")):
-            yield (
-                (_WHERE, "people", index, "rate"),
-                "only operators and auditors have routine duties: leave it out",
-            )
+            message = "only operators and auditors have routine duties: remove this key"
+            yield (_WHERE, "people", index, "rate"), message
         if person.mistakes_ppm and not person.rate_nhz:
-            yield (
-                (_WHERE, "people", index, "mistakes"),
-                "is a share of the person's routine actions: add `rate`",
-            )
+            message = "is a share of the person's routine actions, so it requires `rate`"
+            yield (_WHERE, "people", index, "mistakes"), message
     roles = {role for person in compliance.people for role in person.roles}
     for role, why in _required_roles(compliance):
         if role not in roles:
@@ -159,13 +153,13 @@ def _required_roles(compliance: Compliance) -> Iterator[tuple[str, str]]:
     yield "auditor", "inspects the log"
     kinds = [event.kind for event in compliance.events]
     if compliance.data is not None:
-        yield "data_officer", "handles requests of data subjects"
+        yield "data_officer", "handles data subject requests"
     if compliance.response is not None or "revocation" in kinds:
-        yield "security_officer", "contains incidents and revokes rights"
+        yield "security_officer", "handles incident containment and revokes permissions"
     if compliance.audit.rotate_at_ppm is not None:
         yield "records_officer", "archives the log"
     if "hold" in kinds:
-        yield "legal", "places holds"
+        yield "legal", "places legal holds"
     if "deploy" in kinds or "roll_back" in kinds:
         yield "deployer", "deploys"
 
@@ -182,16 +176,16 @@ def _data(compliance: Compliance | None, validators: Any) -> Iterator[Finding]:
         return
     lived_in = dict.fromkeys(validators.placement.each(validators.count))
     if not data.purposes:
-        yield (*path, "purposes"), "personal data needs a purpose: name at least one"
+        yield (*path, "purposes"), "must list at least one purpose for the personal data"
     if not data.regions:
-        yield (*path, "regions"), "personal data needs a place: name at least one region"
+        yield (*path, "regions"), "must list at least one region for the personal data"
     for key, values in (("purposes", data.purposes), ("regions", data.regions)):
         for index, value in enumerate(values):
             if value in values[:index]:
-                yield (*path, key, index), f"`{value}` is named twice"
+                yield (*path, key, index), f"`{value}` is listed twice"
     for index, region in enumerate(data.regions):
         if region not in lived_in:
-            yield (*path, "regions", index), f"no genesis validator lives in `{region}`"
+            yield (*path, "regions", index), f"there are no genesis validators in `{region}`"
     for index, service in enumerate(compliance.services):
         where = (_WHERE, "services", index)
         if service.purpose not in data.purposes:
@@ -202,7 +196,8 @@ def _data(compliance: Compliance | None, validators: Any) -> Iterator[Finding]:
     if kept is not None and kept.kept_ns // kept.every_ns > MOST_BACKUPS:
         yield (
             (*path, "backups"),
-            f"{kept.kept_ns // kept.every_ns:,} backups at a time; at most {MOST_BACKUPS:,}",
+            f"would retain {kept.kept_ns // kept.every_ns:,} backups; the limit is "
+            f"{MOST_BACKUPS:,}",
         )
 
 
@@ -219,8 +214,8 @@ def _events(compliance: Compliance | None, duration: int) -> Iterator[Finding]:
             if item.at_ns >= duration:
                 yield (
                     (_WHERE, key, index, "at"),
-                    f"{DURATION.format(item.at_ns)} is not before the end of the run, "
-                    f"{DURATION.format(duration)}: it would never happen",
+                    f"{DURATION.format(item.at_ns)} is not before the end of the run "
+                    f"({DURATION.format(duration)}), so it would never happen",
                 )
             until = getattr(item, "until_ns", None)
             if until is not None and until <= item.at_ns:
@@ -250,8 +245,8 @@ def _event(path: tuple[Any, ...], event: Any, compliance: Compliance) -> Iterato
     if notifies and not event.high_risk:
         yield (
             (*path, "subjects_after"),
-            "data subjects are notified only of a high risk (GDPR article 34): add `high_risk: "
-            "true`, or leave it out",
+            "data subjects are notified only of high-risk breaches (GDPR article 34): add "
+            "`high_risk: true`, or remove this key",
         )
 
 
@@ -260,10 +255,8 @@ def _subjects(path: tuple[Any, ...], event: Any, data: Data) -> Iterator[Finding
     count = getattr(event, "subjects", 1)
     if first + count > data.subjects:
         key = "subject" if isinstance(event, events.Hold) else "subjects"
-        yield (
-            (*path, key),
-            f"subject {first + count - 1} is not known: there are {data.subjects}, from 0",
-        )
+        message = f"there is no subject {first + count - 1}: expected 0 to {data.subjects - 1}"
+        yield (*path, key), message
 
 
 def _insider(path: tuple[Any, ...], insider: Any, compliance: Compliance) -> Iterator[Finding]:
@@ -274,7 +267,7 @@ def _insider(path: tuple[Any, ...], insider: Any, compliance: Compliance) -> Ite
                 yield (*path, key), _unknown("person", name, names)
     elif isinstance(insider, events.ErasureEvasion):
         if compliance.data is None:
-            yield path, "evades the erasure of personal data: add `data`"
+            yield path, "erasure evasion requires personal data: add `data`"
         elif insider.region not in compliance.data.regions:
             yield (
                 (*path, "region"),

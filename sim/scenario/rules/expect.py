@@ -44,34 +44,34 @@ def _is_stable_in_time(
     path = ("consensus", "stable_from")
     if stable_ns >= duration:
         end = DURATION.format(duration)
-        yield path, f"is not before the end of the run, {end}: nothing would be checked"
+        yield path, f"must be before the end of the run ({end}), or nothing would be checked"
     ends = {f"faults.{index}": getattr(each, "until_ns", None) for index, each in enumerate(faults)}
     ends |= {f"network.rules.{index}": each.end_ns for index, each in enumerate(network.rules)}
     for name, end_ns in ends.items():
         if end_ns is None or end_ns > stable_ns:
-            advice = "end it by then, or state a lasting failure as the attack `silent`"
-            yield path, f"says that the network is stable while `{name}` lasts: {advice}"
+            advice = "end it by then, or model a permanent failure with the `silent` attack"
+            yield path, f"the network is declared stable while `{name}` is still active: {advice}"
 
 
 @needs("expect", "compliance")
 def _compliance_is_there(expect: Any, compliance: Any) -> Iterator[Finding]:
     if compliance is None:
         for path, metric in expecting(expect, needing("compliance")):
-            yield path, f"`{metric}` needs a `compliance` section, and there is none"
+            yield path, f"`{metric}` requires a `compliance` section"
 
 
 @needs("expect", "clouds")
 def _sites_are_there(expect: Any, clouds: Any) -> Iterator[Finding]:
     if clouds is None or not clouds.recovery.sites:
         for path, metric in expecting(expect, needing("sites")):
-            yield path, f"`{metric}` needs `sites` in `clouds.recovery`, and there are none"
+            yield path, f"`{metric}` requires `sites` in `clouds.recovery`"
 
 
 @needs("expect", "faults")
 def _rollouts_are_there(expect: Any, faults: Any) -> Iterator[Finding]:
     if not any(isinstance(fault, Rollout) for fault in faults):
         for path, metric in expecting(expect, needing("rollout")):
-            yield path, f"`{metric}` needs a rollout among the faults, and there is none"
+            yield path, f"`{metric}` requires a rollout in `faults`"
 
 
 def _check_metric(
@@ -80,9 +80,9 @@ def _check_metric(
     """Yield a finding if a metric about agents would not be measured."""
     submitted = clients is not None and traits_of(metric).subject in ("transactions", "requests")
     if agents is None and listed_metric(metric) in AGENT_METRICS and not submitted:
-        yield (*path, "metric"), f"`{metric}` needs agents, and there are none"
+        yield (*path, "metric"), f"`{metric}` requires an `agents` section"
     elif metric in needing("batches") and not record.batches:
-        yield (*path, "metric"), f"`{metric}` is not counted: add `record: {{batches: true}}`"
+        yield (*path, "metric"), f"`{metric}` is not recorded: add `record: {{batches: true}}`"
 
 
 @needs("until!", "replicates", "agents", "clients", "record")
@@ -92,10 +92,10 @@ def _pilot(
     if replicates < LEAST_PILOT:
         yield (
             ("until",),
-            f"needs a pilot of at least {LEAST_PILOT} replicates, `replicates` is {replicates}",
+            f"requires at least {LEAST_PILOT} pilot replicates, but `replicates` is {replicates}",
         )
     if until.max_replicates < replicates:
-        yield ("until", "max_replicates"), f"is below the pilot, `replicates: {replicates}`"
+        yield ("until", "max_replicates"), f"must be at least `replicates` ({replicates})"
     yield from _check_metric(("until",), until.metric, agents, clients, record)
 
 
@@ -107,15 +107,15 @@ def _can_be_met(
     for path, check in each("expect", expect):
         if isinstance(check, Level):
             if check.level.reached is None and check.level.returned is None:
-                yield (*path, "level"), "states neither `reached` nor `returned`"
+                yield (*path, "level"), "requires `reached` or `returned`"
         elif isinstance(check, LivenessCheck):
             yield from _liveness((*path, "liveness"), check, duration)
         elif not isinstance(check, Safety):
             low, high = bounds(check)
             if low is None and high is None:
-                yield path, f"states neither `at_least` nor `at_most` for {check.metric}"
+                yield path, f"{check.metric} requires `at_least` or `at_most`"
             elif low is not None and high is not None and low > high:
-                yield (*path, "at_most"), "is below `at_least`"
+                yield (*path, "at_most"), "cannot be less than `at_least`"
             if not (has_batches and check.metric == "transactions_committed"):
                 yield from _check_metric(path, check.metric, agents, clients, record)
 
@@ -141,14 +141,14 @@ def _regions_are_measured(
         if not is_regional(metric):
             yield (
                 where,
-                f"`{metric}` is measured only for the whole network; a region can be named for "
-                "requests, their latencies, bytes and utilisations",
+                f"`{metric}` is measured only for the whole network; `region` applies to requests, "
+                "their latencies, bytes and utilisations",
             )
         elif region not in homes:
-            meant = hint(region, homes, f"they are in {', '.join(homes)}", cutoff=0.6)
+            meant = hint(region, homes, f"{who} are in {', '.join(homes)}", cutoff=0.6)
             yield where, f"there are no {who} in `{region}`; {meant}"
         elif traits.is_timed and record.step_s > 1:
-            yield where, f"`{metric}` of one region needs rows per second: remove `record.step`"
+            yield where, f"a regional `{metric}` requires per-second rows: remove `record.step`"
 
 
 @needs("expect", "validators")
@@ -157,12 +157,10 @@ def _labels_are_there(expect: Any, validators: Any) -> Iterator[Finding]:
         if check.label is None:
             continue
         if check.metric not in UTILISATIONS:
-            yield (
-                (*path, "label"),
-                f"only a utilisation can name labels, and `{check.metric}` is none",
-            )
+            message = f"`label` applies only to utilisation metrics, not to `{check.metric}`"
+            yield (*path, "label"), message
         elif check.region is not None:
-            yield (*path, "label"), "name either a `region` or a `label`"
+            yield (*path, "label"), "set either `region` or `label`, not both"
         else:
             yield from unknown_labels((*path, "label"), check.label, validators)
 
@@ -172,20 +170,20 @@ def _liveness(path: Path, check: LivenessCheck, duration: int) -> Iterator[Findi
     after = check.liveness.after_ns or 0
     if after >= duration:
         message = (
-            f"is not before the end of the run, {DURATION.format(duration)}: nothing would be "
+            f"must be before the end of the run ({DURATION.format(duration)}), or nothing would be "
             "checked"
         )
         yield (*path, "after"), message
     elif within > duration - after:
-        left = "" if not after else f" of which {DURATION.format(duration - after)} are left"
-        message = f"is longer than the run, {DURATION.format(duration)}{left}"
+        left = "" if not after else f", of which {DURATION.format(duration - after)} remain"
+        message = f"is longer than the run ({DURATION.format(duration)}{left})"
         yield (*path, "commit_within"), message
 
 
 @needs("expect")
 def _says_something_once(expect: Any) -> Iterator[Finding]:
     if len(list(each("expect", expect, Safety))) > 1:
-        yield ("expect",), "states `safety` more than once"
+        yield ("expect",), "`safety` is listed more than once"
 
 
 @needs("expect", "adversaries", "faults", "validators", "weights", "quorum", "protocol", "ledger")
@@ -212,7 +210,7 @@ def _safety_can_hold(
     if share >= limit and not is_foreign(protocol) and overlaps_in_a_third(limit):
         yield (
             (*stated[0][0], "safety"),
-            f"validators that may sign twice hold {SHARE.format(share)} of the voting weight at "
-            f"genesis; two quorums overlap in {SHARE.format(limit)} (2q - 1), and safety holds "
-            "only below that: expect `violated`, or give the attackers less weight",
+            f"validators that can equivocate hold {SHARE.format(share)} of the voting weight at "
+            "genesis, but safety is guaranteed only below the quorum overlap of "
+            f"{SHARE.format(limit)} (2q - 1): expect `violated`, or give the attackers less weight",
         )

@@ -14,12 +14,15 @@ from sim.settings.alerting import OF_THE_LEDGER
 from sim.settings.errors import Path
 
 _NOT_FROZEN = {
-    "agents": "the gateways of `agents` cannot be paused: use `clients` as the load",
-    "compliance": "the services of `compliance` cannot be paused: leave that section out",
-    "standby": "the health checks and replication of standby sites cannot be paused: leave out "
-    "`clouds.recovery.sites`",
-    "lockstep": "every validator of a `lockstep` script acts in every round: delay its messages "
-    "in `lockstep.script`",
+    "agents": "agent gateways cannot be frozen: use `clients` as the load",
+    "compliance": "`compliance` services cannot be frozen: remove that section",
+    "standby": (
+        "standby health checks and replication cannot be frozen: remove `clouds.recovery.sites`"
+    ),
+    "lockstep": (
+        "under `lockstep`, every validator acts in every round: delay its messages in "
+        "`lockstep.script` instead"
+    ),
 }
 """The parts that would go on working on a frozen machine, each with its error."""
 
@@ -36,8 +39,8 @@ def _programs_have_sound_disks(faults: Any, protocol: Protocol) -> Iterator[Find
     if not isinstance(protocol, ProgramSettings):
         return
     message = (
-        "a program cannot be told that a write is slow or has failed: use `freeze` if it would "
-        "wait for its disk, or `crash` if it would exit"
+        "slow or failed writes cannot be injected into an external program: use `freeze` if it "
+        "would wait for its disk, or `crash` if it would exit"
     )
     for path in _with_effect(faults, FaultEffect.BAD_DISK, FaultEffect.NO_DISK):
         yield path, message
@@ -47,7 +50,7 @@ def _programs_have_sound_disks(faults: Any, protocol: Protocol) -> Iterator[Find
 def _scripts_keep_their_data(faults: Any, protocol: Protocol, lockstep: Any) -> Iterator[Finding]:
     if isinstance(protocol, Creto):
         return
-    message = "a `lockstep` script cannot erase the data of this protocol's validators: use `crash`"
+    message = "a `lockstep` script cannot erase validators' data for this protocol: use `crash`"
     for path in _with_effect(faults, FaultEffect.DATA_LOST):
         yield path, message
 
@@ -82,6 +85,6 @@ def _aborting_monitors_watch(faults: Any, protocol: Protocol, alerts: Any) -> It
         for key, rank, name in named:
             yield (
                 (*path, "abort_on", key, rank),
-                f"`{name}` watches only the main protocol, so it would never abort this "
-                "rollout: use the monitor `agreement`, or `no_commit_for`",
+                f"`{name}` monitors only the main protocol, so it would never abort this rollout: "
+                "use the `agreement` monitor or `no_commit_for`",
             )

@@ -66,7 +66,7 @@ def nobody_there(path: Path, end: Any, regions: list[str]) -> Iterator[Finding]:
     """Yield a finding for each place at an end of a link that has no validators."""
     key, names = names_of(end)
     if not names and key != "ids":
-        yield (*path, key), "names nobody"
+        yield (*path, key), "must not be empty"
     for rank, place in enumerate(places_of(end)):
         yield from empty_place((*path, key, rank), place, regions)
 
@@ -79,7 +79,7 @@ def empty_place(path: Path, place: Any, regions: list[str]) -> Iterator[Finding]
         return
     if isinstance(place, OfProvider):
         there = list(dict.fromkeys(provider_of(region) for region in regions))
-        yield path, f"no validator runs at `{place.provider}`; providers: {', '.join(there)}"
+        yield path, f"no validator runs on `{place.provider}`; providers: {', '.join(there)}"
         return
     name = place.zone if isinstance(place, InZone) else place.region
     region = name.rpartition("/")[0] if isinstance(place, InZone) else name
@@ -96,10 +96,10 @@ def _outages_strike_somebody(faults: Any, validators: Validators) -> Iterator[Fi
         key = names_of(fault)[0]
         places = places_of(fault)
         if not places:
-            yield (*path, key), "names no place"
+            yield (*path, key), "must list at least one location"
         for rank, place in enumerate(places):
             if place in places[:rank]:
-                yield (*path, key, rank), "is named twice"
+                yield (*path, key, rank), "is listed twice"
             yield from empty_place((*path, key, rank), place, regions)
 
 
@@ -119,12 +119,12 @@ def _faults_end(faults: Any, duration: int) -> Iterator[Finding]:
             yield path, fault.must_end
         if stated_effects(fault).has(FaultEffect.DATA_LOST):
             if fault.until_ns is None:
-                yield path, "never restarts, so it has nothing to forget: add `until`"
+                yield path, "the validator never restarts, so data loss has no effect: add `until`"
             elif fault.until_ns >= duration:
                 yield (
                     (*path, "until"),
-                    "is not before the end of the run: a validator that never restarts has "
-                    "nothing to forget",
+                    "must be before the end of the run: losing data has no effect unless the "
+                    "validator restarts",
                 )
 
 
@@ -147,15 +147,15 @@ def _rates_are_bounded(
         if times > MOST_OCCURRENCES:
             yield (
                 (*path, "every"),
-                f"begins about {times:,} times in the run; at most {MOST_OCCURRENCES:,}: "
-                "lengthen `every`",
+                f"would occur about {times:,} times in the run, above the limit of "
+                f"{MOST_OCCURRENCES:,}: increase `every`",
             )
 
 
 def unknown_figure(path: Path, drawn: Any) -> Iterator[Finding]:
     """Yield a finding if a distribution of kind `known` names no built-in distribution."""
     if isinstance(drawn, BuiltInDistribution) and drawn.figure not in figures():
-        yield (*path, "figure"), f"`{drawn.figure}` is not known; {hint(drawn.figure, figures())}"
+        yield (*path, "figure"), f"unknown figure `{drawn.figure}`; {hint(drawn.figure, figures())}"
 
 
 def _times_over(fault: Any, validators: Validators, weight_rules: WeightRules) -> int:
@@ -183,7 +183,7 @@ def _names_differ(faults: Any) -> Iterator[Finding]:
             first = names.index(name)
             yield (
                 ("faults", index, "name"),
-                f"`{name}` is the name of fault {first} too: they would share their random numbers",
+                f"fault {first} is also named `{name}`, so both would use the same random numbers",
             )
 
 
@@ -238,9 +238,9 @@ def which_links(path: Path, rule: Any) -> Iterator[Finding]:
     """Yield what is wrong with the ends of a link rule, or of a fault of links."""
     one_way = rule.source is not None or rule.target is not None
     if rule.between is not None and one_way:
-        yield path, "has both `between` and `from` or `to`"
+        yield path, "`between` cannot be combined with `from` or `to`"
     elif rule.between is None and not one_way:
-        yield path, "names no links: add `between`, `from` or `to`"
+        yield path, "selects no links: add `between`, `from` or `to`"
 
 
 # -- rollouts: plans that fit, what can call one off, and who has a bad version -------------------
@@ -258,21 +258,16 @@ def _rollouts_can_be(
         if ends_ns > duration and not noticed and fault.abort_on is None:
             yield (
                 (*path, "strategy"),
-                f"lasts until {DURATION.format(ends_ns)}, beyond the end of the run, "
-                f"{DURATION.format(duration)}: make waves larger, pauses or downtime shorter",
+                f"the rollout would end at {DURATION.format(ends_ns)}, after the run ends at "
+                f"{DURATION.format(duration)}: use larger waves, or shorter pauses or downtime",
             )
         wave = getattr(fault.strategy, "wave", 1)
         if wave > nodes:
-            yield (
-                (*path, "strategy", "wave"),
-                f"a wave of {wave} is more than the {nodes} validators",
-            )
+            yield (*path, "strategy", "wave"), f"a wave of {wave} exceeds the {nodes} validators"
         share = getattr(fault.strategy, "share_ppm", None)
         if share is not None and nodes < 2:
-            yield (
-                (*path, "strategy", "share"),
-                f"{SHARE.format(share)} of a single validator is the whole rollout",
-            )
+            message = f"{SHARE.format(share)} of a single validator is the whole rollout"
+            yield (*path, "strategy", "share"), message
 
 
 @needs("faults", "alerts", "agents", "compliance", "clouds")
@@ -286,21 +281,19 @@ def _aborts_can_come(
         path = (*place, "abort_on")
         abort = fault.abort_on
         if not abort.alerts and not abort.monitors and abort.no_commit_for_ns is None:
-            yield (
-                path,
-                "nothing would abort the rollout: add `alerts`, `monitors` or `no_commit_for`",
-            )
+            message = "nothing would abort the rollout: add `alerts`, `monitors` or `no_commit_for`"
+            yield path, message
         for rank, name in enumerate(abort.alerts):
             problem = _cannot_fire(name, alerts, there)
             if problem:
                 yield (*path, "alerts", rank), problem
         for rank, name in enumerate(abort.monitors):
             if name in _OF_AGENTS and agents is None:
-                yield (*path, "monitors", rank), f"`{name}` needs agents, and there are none"
+                yield (*path, "monitors", rank), f"`{name}` requires an `agents` section"
         for key, names in (("alerts", abort.alerts), ("monitors", abort.monitors)):
             twice = next((i for i, name in enumerate(names) if name in names[:i]), None)
             if twice is not None:
-                yield (*path, key, twice), f"`{names[twice]}` is named twice"
+                yield (*path, key, twice), f"`{names[twice]}` is listed twice"
 
 
 def _cannot_fire(name: str, alerts: Any, there: Mapping[str, Any]) -> str | None:
@@ -308,12 +301,12 @@ def _cannot_fire(name: str, alerts: Any, there: Mapping[str, Any]) -> str | None
     rules = {rule.name: rule for rule in rules_in_force(alerts)}
     if name in rules:
         part = METRIC[rules[name].metric].part
-        return f"`{name}` needs `{part}`, which is left out" if there[part] is None else None
+        return f"`{name}` requires the `{part}` section" if there[part] is None else None
     if not rules:
-        return f"`{name}` cannot fire: alerting is off"
+        return f"`{name}` cannot fire: alerting is disabled"
     if name in shipped_rules():
-        return f"`{name}` cannot fire: it is off, see `alerts.changes`"
-    return f"no rule is called `{name}`; {hint(name, rules)}"
+        return f"`{name}` cannot fire: it is disabled in `alerts.changes`"
+    return f"unknown alert rule `{name}`; {hint(name, rules)}"
 
 
 @needs("adversaries", "faults")
@@ -327,17 +320,17 @@ def _versions_come(adversaries: Any, faults: Any) -> Iterator[Finding]:
         where = (*path, "nodes", "rollout")
         fault = rollouts.get(nodes.rollout)
         if fault is None:
-            meant = hint(nodes.rollout, rollouts) if rollouts else "give a rollout that `name`"
-            yield where, f"no rollout is called `{nodes.rollout}`; {meant}"
+            meant = hint(nodes.rollout, rollouts) if rollouts else "set that `name` on a rollout"
+            yield where, f"unknown rollout `{nodes.rollout}`; {meant}"
         elif fault.bad_version is not None and fault.bad_version.factor_micro is None:
             yield (
                 where,
-                f"`{nodes.rollout}` fails to start, so no validator runs it: give its "
-                "`bad_version` a `factor`",
+                f"the new version in `{nodes.rollout}` fails to start, so no validator runs it: "
+                "add a `factor` to its `bad_version`",
             )
         elif isinstance(adversary, Twins) and adversary.cut:
             message = (
-                "a software version cannot cut links: set `cut: false`, and describe a partition "
-                "in `network.rules`"
+                "a software version cannot cut links: set `cut: false`, and add the partition to "
+                "`network.rules`"
             )
             yield (*path, "cut"), message

@@ -31,8 +31,8 @@ def _machines(validators: Validators) -> Iterator[Finding]:
         if machine_named(name, types) is None:
             yield path, _unknown(name, types)
         if place != EVERYWHERE and place not in places:
-            meant = hint(place, places, "name a region or a provider of `placement`")
-            yield (*_KEY, Key(place)), f"no validator is in `{place}`; {meant}"
+            meant = hint(place, places, "use a region or provider from `placement`")
+            yield (*_KEY, Key(place)), f"there are no validators in `{place}`; {meant}"
     entries = validators.roster.entries if validators.roster else ()
     rows = {entry.machine: entry.row for entry in reversed(entries) if entry.machine}
     for name, row in rows.items():
@@ -41,5 +41,5 @@ def _machines(validators: Validators) -> Iterator[Finding]:
 
 
 def _unknown(name: str, types: Mapping[str, Machine]) -> str:
-    otherwise = "`creto-sim machines` lists all, and `validators.machine_types` adds your own"
-    return f"machine type `{name}` is not known; {hint(name, types, otherwise)}"
+    otherwise = "see `creto-sim machines` for the list, or add yours in `validators.machine_types`"
+    return f"unknown machine type `{name}`; {hint(name, types, otherwise)}"

@@ -44,7 +44,7 @@ def _kinds_exist(adversaries: Any, protocol: Protocol, consensus: Consensus) -> 
 def _of_coding(path: Path, rule: MessageRule, consensus: Consensus) -> Iterator[Finding]:
     """Yield the errors of a rule that names the messages of coded blocks."""
     if consensus.dissemination.kind != "coded":
-        yield (*path, "message"), "no block is coded: set `consensus.dissemination` to `coded`"
+        yield (*path, "message"), "requires coded blocks: set `consensus.dissemination` to `coded`"
     else:
         yield from (((*path, *key), text) for key, text in rule.findings_if_carried())
 
@@ -53,9 +53,9 @@ def _of_coding(path: Path, rule: MessageRule, consensus: Consensus) -> Iterator[
 def _programs_are_opaque(adversaries: Any, protocol: Protocol) -> Iterator[Finding]:
     for path, rule in _rules(adversaries) if isinstance(protocol, ProgramSettings) else ():
         if rule.needs_leaders:
-            yield path, "only the program knows its leaders: select its messages by their label"
+            yield path, "a program does not report its leaders: select its messages by label"
         if rule.message is not None and rule.message != rule.message.lower():
-            yield (*path, "message"), "write the label as the table `traffic` does, in snake case"
+            yield (*path, "message"), "write the label in snake case, as in the `traffic` table"
 
 
 @needs("adversaries", "protocol", "consensus", "clients", "agents")
@@ -74,19 +74,19 @@ def _traffic_exists(
         if kind in kinds.OF_BATCHES and agents is None and batches is None:
             yield (
                 where,
-                "no batches travel apart from blocks: add `clients.batches` or `agents`",
+                "batches are not sent separately from blocks: add `clients.batches` or `agents`",
             )
         elif kind == kinds.BATCH_CERTIFICATE:
             key = "clients.batches.certificates" if agents is None else "agents.batch_certificates"
             yield where, f"batches have no certificates: set `{key}`"
         elif kind in kinds.OF_BATCHES and kind != kinds.BATCH and agents is not None:
-            yield where, "with `agents`, a rule acts on the whole link of the batches: use `batch`"
+            yield where, "with `agents`, a rule applies to all batch traffic on a link: use `batch`"
         elif kind == kinds.ACKNOWLEDGEMENT and batches is not None and not batches.acknowledged:
             yield where, "batches are not acknowledged: set `clients.batches.acknowledged`"
         elif kind == kinds.TRANSACTIONS and agents is None and clients is None:
             yield where, "there are no transactions: add `clients` or `agents`"
         elif kind == kinds.RELAYED and consensus.dissemination.kind == "star":
-            yield where, "nothing is relayed: choose another `consensus.dissemination`"
+            yield where, "`star` has no relays: choose another `consensus.dissemination`"
 
 
 @needs("expect", "adversaries", "clients", "agents")
@@ -95,4 +95,4 @@ def _waits_are_measured(
 ) -> Iterator[Finding]:
     for path, metric in expecting(expect, ["mean_honest_wait"]):
         if not any(_rules(adversaries)) or (clients is None and agents is None):
-            yield path, f"`{metric}` needs the attack `message_rules`, and `clients` or `agents`"
+            yield path, f"`{metric}` requires a `message_rules` attack, and `clients` or `agents`"

@@ -64,11 +64,11 @@ def _pairs_have_delays(
         return
     kinds = paths_between(network, names).kind
     gaps = kinds == KINDS.index("unknown")
-    advice = "add it to the table, or give both places coordinates in `places` or `network.regions`"
+    advice = "add it to the table, or set both coordinates in `places` or `network.regions`"
     if isinstance(network.delays, Underlay):
-        advice = "the graph needs a path in each direction; choose a `placement` within one part"
+        advice = "the graph needs a path in each direction; keep `placement` within one component"
         if (gaps != gaps.T).any():
-            advice = "the graph needs a path in each direction; add edges, or `directed: false`"
+            advice = "the graph needs a path in each direction; add edges, or set `directed: false`"
     elif network.delays.missing == "refuse":
         gaps = (kinds > KINDS.index("mirrored")) & ~np.eye(len(names), dtype=np.bool_)
         advice = "add it to the table, or remove `missing: refuse`"
@@ -76,12 +76,12 @@ def _pairs_have_delays(
     if len(pairs):
         a, b = (names[at] for at in pairs[0])
         more = f" (and {plural(len(pairs) - 1, 'more pair')})" if len(pairs) > 1 else ""
-        yield (*_DELAYS, "file"), f"there is no delay between `{a}` and `{b}`{more}; {advice}"
+        yield (*_DELAYS, "file"), f"no delay is known between `{a}` and `{b}`{more}; {advice}"
     for path, arrivals in inside(("agents",), agents):
         if isinstance(arrivals, Diurnal) and arrivals.clock:
             for name in agents.placement.regions:
                 if region_at(network, name) is None:
-                    yield (*path, "clock"), f"`{name}` has no coordinates, and so no local time"
+                    yield (*path, "clock"), f"local time requires coordinates for `{name}`"
 
 
 def _unmatched_names(graph: LinkGraph, names: Sequence[str]) -> Iterator[Finding]:
@@ -90,7 +90,7 @@ def _unmatched_names(graph: LinkGraph, names: Sequence[str]) -> Iterator[Finding
     if nodes_named(graph, names) is None and {*map(folded, nodes)} & {*map(folded, names)}:
         strangers = ", ".join(f"`{name}`" for name in sorted(nodes - set(names))[:5])
         absent = ", ".join(f"`{name}`" for name in sorted(set(names) - nodes)[:5])
-        text = f"some nodes have the names of validators, but not {strangers}"
+        text = f"some nodes are named after validators, but not {strangers}"
         yield (*_MESH, "graph", "file"), text + (f"; no node is named {absent}" if absent else "")
 
 
@@ -103,22 +103,22 @@ def _graph_of_peers(consensus: Consensus, validators: Validators) -> Iterator[Fi
     if isinstance(how, Mesh) and (how.fanout is None) == (graph is None):
         yield _MESH, "a mesh needs either `fanout` or `graph`"
     if graph is not None and consensus.fair_queueing is not None:
-        yield ("consensus", "fair_queueing"), "is not modelled for a `graph` of peers"
+        yield ("consensus", "fair_queueing"), "is not supported with a peer `graph`"
     if isinstance(graph, GraphFile):
         errors = list(table_findings(place, read_graph, graph))
         yield from errors
         if not errors and (nodes := len(read_graph(graph))) != count:
             yield (
                 (*place, "file"),
-                f"has {nodes:,} nodes for {count:,} validators; a graph of peers needs one for "
-                "each, and a graph of the underlying network belongs in `network.delays`",
+                f"has {nodes:,} nodes for {count:,} validators; a peer graph needs one node per "
+                "validator, and a graph of the underlying network belongs in `network.delays`",
             )
         elif not errors:
             yield from _unmatched_names(read_graph(graph), validators.labels.get("name", ()))
     elif isinstance(graph, GeneratedGraph):
         if graph.degree >= count:
-            yield (*place, "degree"), f"is not below the number of validators, {count}"
+            yield (*place, "degree"), f"must be less than the number of validators ({count})"
         elif graph.degree % 2 and (count % 2 or graph.generator != "regular"):
-            yield (*place, "degree"), "must be even, except in a regular graph of an even size"
+            yield (*place, "degree"), "must be even, except in a regular graph of even size"
         if graph.rewired_ppm is not None and graph.generator != "small_world":
-            yield (*place, "rewired"), "has no effect, except for `small_world`"
+            yield (*place, "rewired"), "applies only to `small_world`"

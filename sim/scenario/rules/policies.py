@@ -31,7 +31,7 @@ def _without_effect(
     """Yield a finding for each of some settings that differs from its default."""
     for name in names:
         if (getattr(section, name) or 0) != (getattr(type(section)(), name) or 0):
-            yield (key, yaml_key(name)), f"has no effect beside `{beside}`: leave one of them out"
+            yield (key, yaml_key(name)), f"has no effect when `{beside}` is set: remove one of them"
 
 
 @needs("weights")
@@ -57,7 +57,7 @@ def _thresholds_rise(quorum: Quorum) -> Iterator[Finding]:
             if low > high:
                 yield path, f"the threshold of level {level} is above that of level {level + 1}"
         if 0 in limits:
-            yield path, "a threshold must be above 0: to fix the level, use `adaptive: false`"
+            yield path, "thresholds must be above 0; for a fixed level, use `adaptive: false`"
     if quorum.stability is not None:
         path = ("quorum", "stability", "below")
         lists[path] = quorum.stability.below_ppm
@@ -69,7 +69,7 @@ def _thresholds_rise(quorum: Quorum) -> Iterator[Finding]:
     needed = quorum.top_level
     for path, limits in lists.items() if quorum.adaptive is not False else ():
         if not needed <= len(limits) <= max(needed, 2):
-            yield path, f"needs one value for each level above 0, and `levels` has {needed} of them"
+            yield path, f"requires one value per level above 0; `levels` has {needed} of those"
 
 
 @needs("quorum")
@@ -92,7 +92,7 @@ def _levels_exist(quorum: Quorum, expect: Any, adversaries: Any) -> Iterator[Fin
             named[*path, "level"] = attack.level
     for path, level in named.items():
         if level is not None and level > quorum.top_level:
-            yield path, f"{level} is above the highest of `quorum.levels`, {quorum.top_level}"
+            yield path, f"{level} exceeds the highest level in `quorum.levels` ({quorum.top_level})"
 
 
 @needs("consensus")

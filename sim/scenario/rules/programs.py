@@ -33,21 +33,21 @@ def _files(protocol: Protocol) -> Iterator[Finding]:
         path = ("protocol", "files", index)
         name = PurePath(file).name
         if file.content is None:
-            yield path, f"`{file}`: {file.problem or 'a folder, not a file'}; is it built yet?"
+            yield path, f"`{file}`: {file.problem or 'a folder, not a file'}; has it been built?"
         elif name in names:
-            yield path, f"two files are called `{name}`, but all are copied into one folder"
+            yield path, f"two files are named `{name}`, but all files are copied into one folder"
         names.append(name)
     twin = protocol.twin and protocol.twin.command
     for place, command in ((("command",), protocol.command), (("twin", "command"), twin)):
         if command == ():
-            yield ("protocol", *place), "is empty: name the program and its arguments"
+            yield ("protocol", *place), "must list the program and its arguments"
         for index, word in enumerate(command or ()):
             named = PurePath(word)
             is_file = word.startswith(("./", "../")) or (named.suffix == ".py" and not named.anchor)
             if is_file and named.as_posix() not in names:
                 message = (
-                    "the program runs in a folder that has only copies of `files`: list this file "
-                    f"there, and call it `./{named.name}` here"
+                    "the program runs in a folder that contains only copies of `files`: add this "
+                    f"file to `files`, and refer to it as `./{named.name}`"
                 )
                 yield ("protocol", *place, index), message
 
@@ -59,10 +59,10 @@ def _its_own(protocol: Protocol, consensus: Consensus, validators: Any) -> Itera
     usual = Consensus(timer_base_ns=consensus.timer_base_ns)
     for name in [item.name for item in fields(Consensus)]:
         if getattr(consensus, name) != getattr(usual, name):
-            message = "a program decides this itself: pass it a value in `protocol.settings`"
+            message = "the program controls this itself: pass the value in `protocol.settings`"
             yield ("consensus", yaml_key(name)), message
     if validators.process is not None:
-        yield ("validators", "process"), "these are the costs of our own processes, not a program's"
+        yield ("validators", "process"), "process costs do not apply to an external program"
 
 
 @needs("protocol", "clients", "lockstep", maybe=("agents",))
@@ -70,12 +70,12 @@ def _loads(protocol: Protocol, clients: Any, lockstep: Any, agents: Any) -> Iter
     if not isinstance(protocol, ProgramSettings):
         return
     if agents is not None:
-        yield ("agents",), "a program cannot fetch the agents' batches: use `clients`"
+        yield ("agents",), "an external program cannot fetch agent batches: use `clients`"
     if lockstep is not None:
-        yield ("lockstep",), "a script must read and copy messages, and a program's are opaque"
+        yield ("lockstep",), "a script must read and copy messages, but a program's are opaque"
     for key in ("batches", "costs", "mempool"):
         if getattr(clients, key, None) is not None:
-            yield ("clients", key), "a program spreads and holds transactions itself: leave it out"
+            yield ("clients", key), "a program manages transactions itself: remove this key"
 
 
 @needs("protocol", "expect", maybe=("adversaries",))
@@ -85,13 +85,13 @@ def _opaque(protocol: Protocol, expect: Any, adversaries: Any) -> Iterator[Findi
     for path, attack in each("adversaries", adversaries, ValidatorAttack):
         if attack.kind not in ON_PACKETS and not isinstance(attack, OwnAttack):
             message = (
-                "this attack must read or forge messages, and a program's are opaque: use "
-                f"{', '.join(ON_PACKETS)}, or give a twin other settings in `protocol.twin`"
+                "this attack must read or forge messages, but a program's messages are opaque: use "
+                f"{', '.join(ON_PACKETS)}, or give a twin different settings in `protocol.twin`"
             )
             yield (*path, "kind"), message
     for path, check in each("expect", expect):
         metric = getattr(check, "metric", "")
         traits = traits_of(metric)
         if metric in map(yaml_key, UNMEASURED) or (traits.subject == "blocks" and traits.is_timed):
-            message = f"`{metric}` cannot be measured, since a program reports only its commits"
+            message = f"`{metric}` cannot be measured, because a program reports only its commits"
             yield (*path, "metric"), message

@@ -42,10 +42,10 @@ from sim.world.crypto.schemes import figures_of
 _CONSENSUS: Mapping[str, str] = {
     "epoch_blocks": "no epochs",
     "leader_seed": "no epochs",
-    "stable_from_ns": "no argued bound on its waits",
-    "ask_to_return": "no jail",
+    "stable_from_ns": "no derived bound on its waits",
+    "ask_to_return": "no jailing",
     "fair_queueing": "no fair queueing by stake",
-    "shut_out_ns": "no rule for shutting peers out",
+    "shut_out_ns": "no peer banning",
     "late_vote_leaders": "no attendance",
     "max_block_operations": "no validator operations",
     "max_block_evidence": "no evidence",
@@ -57,22 +57,22 @@ _CONSENSUS: Mapping[str, str] = {
 }
 """Settings of the main protocol, each with the feature that the other protocols lack."""
 _BY_THE_CLOCK: Mapping[str, str] = {
-    "timer_backoff_ppm": "epochs of one length",
-    "timer_max_ns": "epochs of one length",
+    "timer_backoff_ppm": "fixed-length epochs",
+    "timer_max_ns": "fixed-length epochs",
     "min_block_interval_ns": "one block per epoch: set `timer_base`",
 }
 """Settings that Streamlet has no use for."""
 _VALIDATORS: Mapping[str, str] = {
     "initial_reputation_ppm": "no reputation",
     "initial_uptime_ppm": "no uptime",
-    "candidates": "no registration of validators",
+    "candidates": "no validator registration",
 }
 
 
 _SURROUNDINGS: Mapping[str, str] = {
-    "clouds": "no cloud around it",
-    "alerts": "no alert rules of its own",
-    "storage": "no ledger to keep",
+    "clouds": "no cloud model",
+    "alerts": "no built-in alert rules",
+    "storage": "no ledger to store",
     "start_from": "no ledger to start from",
     "compliance": "no audit log",
 }
@@ -99,7 +99,7 @@ def _asked_for(section: Any, kind: type[Any], names: Mapping[str, str]) -> Itera
 
 
 def _only(kind: str, has: str) -> str:
-    return f"`{kind}` has {has}; leave it out, or use `protocol: {{kind: creto}}`"
+    return f"`{kind}` has {has}; remove this key, or use `protocol: {{kind: creto}}`"
 
 
 @needs("protocol", "consensus")
@@ -110,11 +110,11 @@ def _consensus(protocol: Protocol, consensus: Consensus) -> Iterator[Finding]:
     if isinstance(protocol, StreamletSettings):
         has |= _BY_THE_CLOCK
     if isinstance(protocol, PbftSettings):
-        has["leader_reputation"] = "no leader reputation, since its primary stays until it fails"
+        has["leader_reputation"] = "no leader reputation, as it keeps its primary until that fails"
     elif isinstance(protocol, OwnProtocol):
         has["leader_reputation"] = "no leader reputation"
     elif consensus.leader_reputation not in (None, LeaderReputation()) and is_chained(protocol):
-        message = _only(protocol.kind, "no votes in its blocks, and goes by failed turns")
+        message = _only(protocol.kind, "no votes in its blocks, and counts failed turns instead")
         yield ("consensus", "leader_reputation", "blocks"), message
     for name in _asked_for(consensus, Consensus, has):
         yield ("consensus", yaml_key(name)), _only(protocol.kind, has[name])
@@ -123,7 +123,7 @@ def _consensus(protocol: Protocol, consensus: Consensus) -> Iterator[Finding]:
 @needs("network", "lockstep")
 def _connections_in_rounds(network: NetworkSettings, lockstep: Any) -> Iterator[Finding]:
     if lockstep is not None and network.connections is not None:
-        yield ("network", "connections"), "a script decides in which round a message arrives"
+        yield ("network", "connections"), "has no effect with `lockstep`, which sets all delays"
 
 
 @needs("protocol", "consensus", "lockstep")
@@ -132,9 +132,9 @@ def _first_leader(protocol: Protocol, consensus: Consensus, lockstep: Any) -> It
         return
     path = ("consensus", "first_leader")
     if isinstance(protocol, Creto):
-        yield path, "the main protocol changes its leader with every view: leave it out"
+        yield path, "the main protocol rotates its leader in every view: remove this key"
     elif lockstep is not None:
-        yield path, "a script chooses its own leaders: use `lockstep.leaders`"
+        yield path, "the script selects the leaders: use `lockstep.leaders`"
 
 
 @needs("protocol", "validators", "weights", "quorum", "ledger", maybe=("operations",))
@@ -152,8 +152,8 @@ def _no_ledger(
     for name in _asked_for(validators, Validators, _VALIDATORS):
         yield ("validators", yaml_key(name)), _only(kind, _VALIDATORS[name])
     for path, section, default, has in (
-        ("weights", weights, Weights(), "voting weights equal to the stakes"),
-        ("quorum", quorum, Quorum(), "one quorum, n - f"),
+        ("weights", weights, Weights(), "stake-based voting weights"),
+        ("quorum", quorum, Quorum(), "a fixed quorum of n - f"),
         ("ledger", ledger, LedgerSettings(), "no ledger"),
         ("operations", operations, (), "no validator operations"),
     ):
@@ -168,15 +168,15 @@ def _changes(protocol: Protocol, validators: Validators, consensus: Consensus) -
     path = ("validators", "changes")
     seen = set[tuple[int, int]]()
     if isinstance(protocol, Creto):
-        yield path, "the main protocol changes its validators by `operations`"
+        yield path, "the main protocol changes its validator set through `operations`"
     elif not _is_reconfigurable(protocol):
         message = (
-            "this protocol does not say which validators decide a block after a change: use "
-            "`tendermint`, or a protocol of your own that declares `reconfigurable = True`"
+            "this protocol does not support validator set changes: use `tendermint`, or a custom "
+            "protocol that declares `reconfigurable = True`"
         )
         yield path, message
     elif consensus.leader_reputation is not None:
-        yield ("consensus", "leader_reputation"), "needs a fixed set: remove `validators.changes`"
+        yield ("consensus", "leader_reputation"), "cannot be combined with `validators.changes`"
     for index, change in enumerate(validators.changes):
         if change.validator >= validators.count:
             yield (*path, index, "validator"), f"expected 0 to {validators.count - 1}"
@@ -186,7 +186,7 @@ def _changes(protocol: Protocol, validators: Validators, consensus: Consensus) -
     if all(change.validator < validators.count for change in validators.changes):
         for height, stakes in validators.later_sets(genesis_stakes(validators)):
             if (members := len(stakes) - stakes.count(0)) < 4:
-                yield path, f"leaves {members} validators with stake at height {height}: keep 4"
+                yield path, f"leaves {members} staked validators at height {height}; 4 are needed"
 
 
 def _is_reconfigurable(protocol: Protocol) -> bool:
@@ -214,15 +214,13 @@ def _foes(protocol: Protocol, adversaries: Any) -> Iterator[Finding]:
         if kind == "mute_leader" and protocol.kind != "program":
             if protocol.kind not in NEXT_LEADER_COLLECTS:
                 message = (
-                    f"not available for `{protocol.kind}`, in which the next leader is not known "
-                    "to collect the votes: use `withhold` with `what: [proposals]`"
+                    f"not available for `{protocol.kind}`, whose next leader is not known to "
+                    "collect the votes: use `withhold` with `what: [proposals]`"
                 )
                 yield (*path, "kind"), message
         elif shipped and not is_available:
-            yield (
-                (*path, "kind"),
-                f"not available for `{protocol.kind}`, which supports: {', '.join(_ON_ANY)}",
-            )
+            message = f"not available for `{protocol.kind}`, which supports: {', '.join(_ON_ANY)}"
+            yield (*path, "kind"), message
         if kind == "delay_proposals" and adversary.amount_ns is None:
             yield path, f"cannot read the timers of `{protocol.kind}`: add `amount`"
         if not isinstance(adversary.when, ByProbability | ByViews | None):
@@ -235,25 +233,21 @@ def _foes(protocol: Protocol, adversaries: Any) -> Iterator[Finding]:
 
 @needs("clients!", "agents!")
 def _one_load(clients: Any, agents: Any) -> Iterator[Finding]:
-    yield ("clients",), "cannot be combined with `agents`: leave out one of the two"
+    yield ("clients",), "cannot be combined with `agents`: remove one of them"
 
 
 @needs("clients!")
 def _batch_size(clients: Any) -> Iterator[Finding]:
     if clients.batches is not None and clients.batches.size_bytes < clients.size_bytes:
-        yield (
-            ("clients", "batches", "size"),
-            "is too small for one transaction: use at least `clients.size`",
-        )
+        message = "must fit one transaction: use at least `clients.size`"
+        yield ("clients", "batches", "size"), message
 
 
 @needs("signatures!", "crypto")
 def _real_signatures(signatures: Any, crypto: Any) -> Iterator[Finding]:
     if crypto.signatures == "real" and figures_of(signatures) is not None:
-        yield (
-            ("signatures",),
-            "real signatures are available only for ML-DSA-87: leave out `crypto.signatures`",
-        )
+        message = "real signatures are available only for ML-DSA-87: remove `crypto.signatures`"
+        yield ("signatures",), message
 
 
 @needs("protocol", "clouds", "alerts", "storage", "start_from", "compliance")
@@ -269,7 +263,7 @@ def _surroundings(protocol: Protocol, *sections: Any) -> Iterator[Finding]:
 def _promises(protocol: Protocol, expect: Any) -> Iterator[Finding]:
     for index, check in enumerate(expect):
         if isinstance(check, Level) and not isinstance(protocol, Creto):
-            yield ("expect", index, "level"), _only(protocol.kind, "one quorum, n - f")
+            yield ("expect", index, "level"), _only(protocol.kind, "a fixed quorum of n - f")
 
 
 @needs("network")
@@ -278,6 +272,6 @@ def _delays(network: Any) -> Iterator[Finding]:
     if isinstance(delays, Normal) and delays.deviation_ns * 5 > delays.mean_ns:
         yield (
             ("network", "delays", "deviation"),
-            f"{DURATION.format(delays.deviation_ns)} is more than a fifth of the mean, "
-            f"{DURATION.format(delays.mean_ns)}: delays would be cut off at zero",
+            f"{DURATION.format(delays.deviation_ns)} is more than a fifth of the mean "
+            f"({DURATION.format(delays.mean_ns)}), so delays would be clipped at zero",
         )

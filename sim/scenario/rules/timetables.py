@@ -36,7 +36,7 @@ def _agents_can_send_the_load(agents: Any) -> Iterator[Finding]:
             most_nhz = 0 if errors else max(read_load(source).rates_nhz)
             if most_nhz > agents.count * _MOST_PER_AGENT_NHZ:
                 each_sends = f"{most_nhz / 1e9 / agents.count:,.0f} /s"
-                yield path, f"each agent would send up to {each_sends}; at most 1,000 /s"
+                yield path, f"each agent would send up to {each_sends}; the limit is 1,000 /s"
 
 
 @needs("faults", "network", "validators", "duration")
@@ -45,10 +45,8 @@ def _incidents_happen(
 ) -> Iterator[Finding]:
     for path, source in each("faults", faults, Incidents):
         if source.names is not None and len(source.names) > len(validators.regions()):
-            yield (
-                (*path, "names"),
-                f"there are only {plural(len(validators.regions()), 'validator')}",
-            )
+            message = f"lists more names than the {plural(len(validators.regions()), 'validator')}"
+            yield (*path, "names"), message
             continue
         setting = IncidentSetting(source, network, validators)
         yield from (errors := list(table_findings(path, read_incidents, setting)))
@@ -57,7 +55,7 @@ def _incidents_happen(
         found = read_incidents(setting)
         count = sum(each.at_ns < duration for each in found.injections)
         if count > MOST_OCCURRENCES:
-            yield path, f"{count:,} incidents fall within the run; at most {MOST_OCCURRENCES:,}"
+            yield path, f"the run has {count:,} incidents; the limit is {MOST_OCCURRENCES:,}"
         elif not count and found.injections:
             first = DURATION.approximate(found.injections[0].at_ns, 3)
             advice = "change `start`, `speed` or the duration"
@@ -67,4 +65,4 @@ def _incidents_happen(
                 f"{first}; {advice}",
             )
         elif not count:
-            yield path, f"no incident affects a validator from {found.start} on"
+            yield path, f"no incident affects a validator from {found.start} onwards"

@@ -42,26 +42,24 @@ def _enough_validators(validators: Validators, protocol: Any) -> Iterator[Findin
     if validators.count < _fewest(protocol):
         yield (
             ("validators", "file" if validators.file else "count"),
-            f"{validators.count} validators tolerate no fault: Byzantine agreement needs "
-            f"n >= 3f + 1, so at least {LEAST_VALIDATORS}",
+            f"{validators.count} validators cannot tolerate a fault: Byzantine agreement needs n "
+            f">= 3f + 1, so use at least {LEAST_VALIDATORS}",
         )
     amounts = validators.placement.amounts
     if amounts is not None and sum(amounts) != validators.count:
-        message = f"places {sum(amounts)} validators, `count` is {validators.count}"
+        message = f"places {sum(amounts)} validators, but `count` is {validators.count}"
         yield ("validators", "placement"), message
     factor = validators.hardware_factors.consensus_workers if validators.hardware_factors else 1
     if validators.process is not None and validators.workers.consensus * factor != 1:
-        yield (
-            ("validators", "process"),
-            "models a single thread: add `workers: {consensus: 1}` beside it",
-        )
+        message = "models a single thread: also set `workers: {consensus: 1}`"
+        yield ("validators", "process"), message
 
 
 @needs("validators", "ledger", "protocol")
 def _stakes(validators: Validators, ledger: LedgerSettings, protocol: Any) -> Iterator[Finding]:
     rule = validators.stake
     if isinstance(rule, ListedStake) and len(rule.amounts) != validators.count:
-        message = f"{len(rule.amounts)} amounts for {validators.count} validators"
+        message = f"lists {len(rule.amounts)} amounts for {validators.count} validators"
         yield ("validators", "stake", "amounts"), message
         return
     least = ledger.min_stake if protocol.kind == "creto" else 1  # No other protocol has a ledger.
@@ -71,8 +69,8 @@ def _stakes(validators: Validators, ledger: LedgerSettings, protocol: Any) -> It
         advice = "; add `ledger: {min_stake: 1}` to admit them all" if is_read else ""
         yield (
             ("validators", "file" if validators.file else "stake"),
-            f"{able} validators hold the minimum stake of {least}; "
-            f"consensus needs at least {LEAST_VALIDATORS} members{advice}",
+            f"only {able} validators have the minimum stake of {least}; consensus needs at least "
+            f"{LEAST_VALIDATORS} members{advice}",
         )
 
 
@@ -80,13 +78,12 @@ def _stakes(validators: Validators, ledger: LedgerSettings, protocol: Any) -> It
 def _genesis_reputation(validators: Validators, ledger: LedgerSettings) -> Iterator[Finding]:
     scores = ledger.reputation
     if not scores.floor_ppm <= scores.prior_ppm <= scores.ceiling_ppm:
-        yield ("ledger", "reputation"), "needs floor <= prior <= ceiling"
+        yield ("ledger", "reputation"), "must satisfy floor <= prior <= ceiling"
     elif not scores.floor_ppm <= validators.initial_reputation_ppm <= scores.ceiling_ppm:
         yield (
             ("validators", "initial_reputation"),
-            f"{SHARE.format(validators.initial_reputation_ppm)} lies outside the ledger's "
-            f"floor and ceiling, {SHARE.format(scores.floor_ppm)} to "
-            f"{SHARE.format(scores.ceiling_ppm)}",
+            f"{SHARE.format(validators.initial_reputation_ppm)} is outside the ledger's reputation "
+            f"range, {SHARE.format(scores.floor_ppm)} to {SHARE.format(scores.ceiling_ppm)}",
         )
 
 
@@ -102,9 +99,9 @@ def _periods(quorum: sections.Quorum, ledger: LedgerSettings) -> Iterator[Findin
             continue
         in_epochs = f"{path[-1]}_epochs"
         if ledger.block_time_ns is None:
-            yield path, "needs `ledger.block_time`, since the chain counts blocks and has no clock"
+            yield path, "requires `ledger.block_time`, because the chain measures time in blocks"
         if getattr(section, in_epochs) != getattr(type(section)(), in_epochs):
-            yield path, f"`{in_epochs}` states the same period: leave one of them out"
+            yield path, f"`{in_epochs}` sets the same period: remove one of them"
 
 
 @needs("validators", "ledger", "weights")
@@ -112,44 +109,43 @@ def _genesis_within_limits(
     validators: Validators, ledger: LedgerSettings, weights: sections.Weights
 ) -> Iterator[Finding]:
     if ledger.max_stake and (largest := max(genesis_stakes(validators))) > ledger.max_stake:
-        yield ("ledger", "max_stake"), f"is below the largest stake at genesis, {largest:,}"
+        yield ("ledger", "max_stake"), f"must be at least the largest genesis stake ({largest:,})"
     if validators.initial_uptime_ppm < (weights.min_uptime_ppm or 0):
-        yield ("weights", "min_uptime"), "is above `validators.initial_uptime`: nobody could vote"
+        yield ("weights", "min_uptime"), "exceeds `validators.initial_uptime`, so none can vote"
 
 
 @needs("consensus", "validators")
 def _consensus_fits(consensus: Consensus, validators: Validators) -> Iterator[Finding]:
     if validators.process is not None and consensus.dissemination.kind == "mesh":
-        yield (
-            ("validators", "process"),
-            "cannot charge CPU time for the relays of a `mesh`: use `gossip`",
-        )
+        message = "cannot model the CPU cost of relaying in a `mesh`: use `gossip`"
+        yield ("validators", "process"), message
     if validators.process is not None and consensus.dissemination.kind == "coded":
-        yield ("validators", "process"), "is not modelled for `coded` dissemination"
+        yield ("validators", "process"), "is not supported with `coded` dissemination"
     if consensus.fair_queueing is not None and validators.process is not None:
-        yield ("consensus", "fair_queueing"), "is not modelled for `validators.process`"
+        yield ("consensus", "fair_queueing"), "is not supported with `validators.process`"
     fair = consensus.fair_queueing
     if fair is not None and {fair.members_first, fair.small_stakes_last} == {True, False}:
         yield (
             ("consensus", "fair_queueing", "small_stakes_last"),
-            "is the earlier name of `members_first`, which says the opposite: set only that",
+            "is the old name of `members_first`, and their values conflict: set only "
+            "`members_first`",
         )
     if consensus.shut_out_ns is not None and consensus.dissemination.kind == "mesh":
-        yield ("consensus", "shut_out"), "is not modelled for a `mesh`: use `gossip`"
+        yield ("consensus", "shut_out"), "is not supported with a `mesh`: use `gossip`"
     if consensus.longest_timer_ns < consensus.timer_base_ns:
-        yield ("consensus", "timer_max"), "is below `timer_base`"
+        yield ("consensus", "timer_max"), "must be at least `timer_base`"
     if consensus.epoch_blocks < consensus.late_vote_leaders + 3:
         yield (
             ("consensus", "epoch_blocks"),
-            f"an epoch needs `late_vote_leaders` + 3 blocks, {consensus.late_vote_leaders + 3}, "
-            "for its attendance to count",
+            f"must be at least {consensus.late_vote_leaders + 3} (`late_vote_leaders` + 3) for "
+            "attendance to be counted",
         )
     fanout = getattr(consensus.dissemination, "fanout", None) or 0
     if fanout >= validators.count:
         yield (
             ("consensus", "dissemination", "fanout"),
-            f"{fanout} is not below the number of validators, {validators.count}; "
-            "use `{kind: star}`",
+            f"{fanout} must be less than the number of validators ({validators.count}); use "
+            "`{kind: star}`",
         )
 
 
@@ -160,8 +156,8 @@ def _interval_fits(consensus: Consensus, protocol: Protocol) -> Iterator[Finding
     if is_too_long and not isinstance(protocol, Creto):
         yield (
             ("consensus", "min_block_interval"),
-            f"{DURATION.format(consensus.min_block_interval_ns)} is not below `timer_base`, "
-            f"{DURATION.format(consensus.timer_base_ns)}: every view would time out",
+            f"{DURATION.format(consensus.min_block_interval_ns)} must be less than `timer_base` "
+            f"({DURATION.format(consensus.timer_base_ns)}), or every view would time out",
         )
 
 
@@ -176,10 +172,8 @@ def _regions_exist(
 
     for name in network.regions:
         if name in known_regions() or "/" in name:
-            yield (
-                ("network", "regions", Key(name)),
-                "the name belongs to a built-in region, or contains a `/`",
-            )
+            message = "the name cannot be that of a built-in region or contain `/`"
+            yield ("network", "regions", Key(name)), message
     # The places of a file were checked when it was read.
     stated = replace(validators, placement=Placement(())) if validators.file else validators
     places = inside(("validators",), stated)
@@ -187,7 +181,7 @@ def _regions_exist(
         for place, name in _regions_of(path, setting):
             if (spelled := region_named(network, name)) != name:
                 meant = hint(spelled or name, region_names(network), "")
-                yield place, f"region `{name}` is not known{meant and f'; {meant}'}"
+                yield place, f"unknown region `{name}`{meant and f'; {meant}'}"
 
 
 @needs("agents!", "validators")
@@ -196,8 +190,8 @@ def _few_regions(agents: Any, validators: Validators) -> Iterator[Finding]:
     if count > MAX_AGENT_REGIONS:
         yield (
             ("agents",),
-            f"validators and agents are in {count:,} regions, but agents can be simulated in at "
-            f"most {MAX_AGENT_REGIONS}; give nearby validators one place, or use `clients`",
+            f"validators and agents are in {count:,} regions, but the agent model supports at most "
+            f"{MAX_AGENT_REGIONS}; give nearby validators the same location, or use `clients`",
         )
 
 
@@ -270,20 +264,20 @@ def unknown_labels(path: Path, wanted: Wanted, validators: Validators) -> Iterat
     labels = validators.labels
     found = list[Finding]()
     if not labels:
-        yield path, "the validators have no labels; labels are further columns of `validators.file`"
+        yield path, "the validators have no labels; add them as extra columns in `validators.file`"
         return
     for name, values in wanted:
         label = label_named(name, labels)
         if label is None:
-            near = hint(name, list(labels), f"the file has: {', '.join(labels)}")
-            found.append(((*path, Key(name)), f"there is no label `{name}`; {near}"))
+            near = hint(name, list(labels), f"labels in the file: {', '.join(labels)}")
+            found.append(((*path, Key(name)), f"unknown label `{name}`; {near}"))
             continue
         there = [value for value, _ in Counter(filter(None, labels[label])).most_common()]
         known = set(map(fold_label, there))
         for value in values:
             if fold_label(value) not in known:
                 longer = [each for each in there if fold_label(value) in fold_label(each)]
-                near = hint(value, there, f"the most common: {'; '.join(there[:5])}")
+                near = hint(value, there, f"most common values: {'; '.join(there[:5])}")
                 near = f"did you mean `{longer[0]}`?" if longer else near
                 found.append(((*path, name), f"no validator has the {label} `{value}`; {near}"))
     if not found and not ids_with_labels(wanted, labels):
@@ -303,22 +297,24 @@ def _selection(
         case selection.Random() | selection.ByCount() | selection.ByStake() | selection.ByWeight():
             ((key, number),) = to_plain(chosen).items()
             if number > genesis:
-                yield (*path, key), f"cannot choose {number} of {genesis} validators"
+                yield (*path, key), f"cannot select {number} of {genesis} validators"
 
 
 def _check_ids(path: Path, ids: tuple[int, ...], genesis: int, known: int) -> Iterator[Finding]:
     if not ids:
-        yield path, "names nobody"
+        yield path, "must list at least one validator"
     for index, identity in enumerate(ids):
         if identity >= known:
             yield (*path, index), _stranger(identity, genesis, known)
         elif identity in ids[:index]:
-            yield (*path, index), f"validator {identity} is named twice"
+            yield (*path, index), f"validator {identity} is listed twice"
 
 
 def _stranger(identity: int, genesis: int, known: int) -> str:
     later = f" and {known - genesis} candidates" if known > genesis else ""
-    return f"there is no validator {identity}: {genesis} at genesis{later}, 0 to {known - 1}"
+    return (
+        f"there is no validator {identity}: expected 0 to {known - 1} ({genesis} at genesis{later})"
+    )
 
 
 # -- times ----------------------------------------------------------------------------------------
@@ -339,18 +335,18 @@ def _times(
             if first >= duration:
                 yield (
                     (*section, index, begin),
-                    f"{DURATION.format(first)} is not before the end of the run, "
-                    f"{DURATION.format(duration)}: it would never happen",
+                    f"{DURATION.format(first)} is not before the end of the run "
+                    f"({DURATION.format(duration)}), so it would never happen",
                 )
             if last is not None and last <= first:
-                message = f"`{end}` must be after `{begin}`, {DURATION.format(first)}"
+                message = f"`{end}` must be after `{begin}` ({DURATION.format(first)})"
                 yield (*section, index, end), message
 
 
 @needs("record")
 def _step(record: Record) -> Iterator[Finding]:
     if (record.step_ns or 0) % 1_000_000_000:
-        yield ("record", "step"), "is not a whole number of seconds"
+        yield ("record", "step"), "must be a whole number of seconds"
 
 
 @needs("duration", "record")
@@ -361,17 +357,17 @@ def _window(duration: int, record: Record) -> Iterator[Finding]:
     path = ("record", "window")
     if window.from_ns >= duration:
         message = (
-            f"is not before the end of the run, {DURATION.format(duration)}: the window would be "
-            "empty"
+            f"must be before the end of the run ({DURATION.format(duration)}), or the window would "
+            "be empty"
         )
         yield (*path, "from"), message
     if window.to_ns < window.from_ns:
-        yield (*path, "to"), f"is before `from`, {DURATION.format(window.from_ns)}"
+        yield (*path, "to"), f"cannot be before `from` ({DURATION.format(window.from_ns)})"
     if record.detail in ("messages", window.detail):
         yield (
             (*path, "detail"),
-            f"keeps no more than the whole run at `detail: {record.detail}`: lower that detail, "
-            "or leave the window out",
+            f"the whole run is already recorded at `detail: {record.detail}`: lower that level, or "
+            "remove the window",
         )
 
 
@@ -385,9 +381,9 @@ def _links(network: NetworkSettings) -> Iterator[Finding]:
 def _operations(operations: Any, validators: Validators) -> Iterator[Finding]:
     for path, operation in each("operations", operations):
         if operation.kind == "unjail" and operation.amount:
-            yield (*path, "amount"), "`unjail` moves no stake"
+            yield (*path, "amount"), "`unjail` does not accept an amount"
         if operation.kind != "unjail" and not operation.amount:
-            yield path, f"`{operation.kind}` needs an `amount`"
+            yield path, f"`{operation.kind}` requires an `amount`"
         if operation.kind == "register" and operation.validator < validators.count:
             message = f"validator {operation.validator} is registered at genesis; use `top_up`"
             yield (*path, "validator"), message

@@ -19,8 +19,9 @@ from typing import Annotated, Any, Literal, TypeAlias
 from sim.protocol.adaptive_quorum import MOST_LEVELS
 from sim.settings.fields import ByKey, Count, OneOf, duration, settings, share, size
 from sim.settings.labels import Labels, labels_text
+from sim.settings.quantities import QuantityError
 from sim.settings.selection import REGION_NAME
-from sim.settings.spellings import one_of
+from sim.settings.spellings import hint, one_of
 
 with Path(__file__).with_name("metrics.csv").open(encoding="utf-8") as _file:
     _TABLE = list(csv.DictReader(_file))
@@ -136,14 +137,39 @@ def listed_metric(metric: str) -> str:
     return "retries" if metric in ("gateway_utilisation", "directory_utilisation") else metric
 
 
+_DERIVED = {
+    "throughput_per_s": "transactions_served",
+    "message_rate_per_s": "messages_served",
+    "block_rate_per_s": "blocks_committed",
+    "lookup_hops": "lookup_hops_p50",
+    **{f"{name}_mean{unit}": f"{name}_p50" for name in _LATENCIES for unit in ("", "_ns")},
+}
+"""The closest listed metric to each one that is computed only when a stored run is read."""
+
+
 @dataclass(frozen=True, slots=True)
-class _OrPercentile(OneOf):
+class MetricName(OneOf):
+    """One of a list of metrics. The error for any other name says what to use instead."""
+
+    def parse(self, value: object) -> str:
+        if (name := str(value)) in self.names:
+            return name
+        if name in _DERIVED:
+            problem = "is a derived metric, available only in results"
+            raise QuantityError(f"`{name}` {problem}; use `{_DERIVED[name]}` instead")
+        listing = "only built-in metrics are supported (see `creto-sim explain metrics`)"
+        near = hint(name, self.names, listing, cutoff=0.7)
+        raise QuantityError(f"`{name}` is not a metric that can be used here; {near}")
+
+
+@dataclass(frozen=True, slots=True)
+class _OrPercentile(MetricName):
     """One of a list of metrics, or any percentile of a latency."""
 
     def parse(self, value: object) -> str:
         if isinstance(value, str) and percentile_of(value):
             return value
-        return OneOf.parse(self, value)
+        return MetricName.parse(self, value)
 
     def json_schema(self) -> dict[str, Any]:
         any_rank = {"type": "string", "pattern": f"^{_PERCENTILE}$"}
@@ -204,7 +230,7 @@ class Level:
 class CountCheck:
     """An expectation that a count lies within bounds, inclusive."""
 
-    metric: Annotated[str, OneOf(_ALL, "metric")]
+    metric: Annotated[str, MetricName(_ALL, "metric")]
     """Name of the metric."""
     at_least: Annotated[int, Count(0, 2**53)] | None = None
     """Smallest value that meets the expectation. Default: no lower bound."""
@@ -250,7 +276,7 @@ class SizeCheck:
 class ShareCheck:
     """An expectation that a share lies within bounds, inclusive."""
 
-    metric: Annotated[str, OneOf((*SHARE_METRICS, *UTILISATIONS), "metric")]
+    metric: Annotated[str, MetricName((*SHARE_METRICS, *UTILISATIONS), "metric")]
     """Name of the metric, without its unit suffix `_ns` or `_ppm`. `utilisation` is the sustained
     utilisation of the busiest link, CPU or server of any validator, and `cpu_utilisation` and
     similar metrics cover one resource type."""
@@ -316,7 +342,9 @@ def is_part_of_whole(name: str) -> bool:
 def _check_kind(value: Mapping[str, Any]) -> type[Any] | None:
     """Return the class of an expectation, given as a map of YAML values."""
     if "metric" in value:
-        dimension = dimension_of(one_of(str(value["metric"]), _ALL))
+        name = one_of(str(value["metric"]), _ALL)
+        # A name that is refused still selects its dimension, so that its bounds add no errors.
+        dimension = dimension_of(re.sub("_(ns|ppm)$", "", _DERIVED.get(name, name)))
         kinds = {"duration": DurationCheck, "share": ShareCheck, "size": SizeCheck}
         return kinds.get(dimension, CountCheck)
     stated = {"safety": Safety, "liveness": LivenessCheck, "level": Level}

@@ -106,29 +106,27 @@ class Lockstep:
 def _of_rules(lockstep: Lockstep, validators: Any, protocol: Protocol) -> Iterator[Finding]:
     is_main = isinstance(protocol, Creto)
     if is_main and lockstep.batches:
-        yield ("lockstep", "batches"), "needs a protocol that is written as rules"
+        yield ("lockstep", "batches"), "requires a protocol based on `Rules`"
     for path, batch in each("batches", lockstep.batches or ()):
         if batch.gateway >= validators.count:
             last = validators.count - 1
             yield ("lockstep", *path, "gateway"), f"expected a validator from 0 to {last}"
         elif batch.withheld and batch.gateway not in (lockstep.byzantine or ()):
-            yield ("lockstep", *path, "withheld"), "needs a gateway that `lockstep.byzantine` lists"
+            yield ("lockstep", *path, "withheld"), "requires a gateway in `lockstep.byzantine`"
     for path, action in each("deeds", lockstep.deeds):
         if is_main and action.does == "scripted":
-            yield ("lockstep", *path, "does"), "needs a protocol that is written as rules"
+            yield ("lockstep", *path, "does"), "requires a protocol based on `Rules`"
 
 
 @needs("lockstep!", "validators", "crypto", "adversaries", "agents", "clients", "clouds")
 def _by_itself(lockstep: Lockstep, validators: Any, crypto: Any, *others: Any) -> Iterator[Finding]:
     if any(others) or crypto.signatures == "real":
-        yield (
-            ("lockstep",),
-            "cannot be combined with adversaries, agents, clients, clouds or real signatures",
-        )
+        message = "cannot be combined with adversaries, agents, clients, clouds or real signatures"
+        yield ("lockstep",), message
     for path, action in each("deeds", lockstep.deeds):
         named = max(action.node, action.victim or 0, *action.peers or ())
         if named >= validators.count or action.round > lockstep.rounds:
-            yield ("lockstep", *path), "names a validator or a round that does not exist"
+            yield ("lockstep", *path), "refers to a validator or round that does not exist"
         if (action.victim is not None) != (action.does in AGAINST_ONE):
             yield (
                 ("lockstep", *path),

@@ -201,7 +201,7 @@ def _fits(lockstep: Any, validators: Any, protocol: Protocol) -> Iterator[Findin
         if max(getattr(lockstep, key) or (), default=0) > last:
             yield ("lockstep", key), f"expected validators from 0 to {last}"
     if lockstep.leaders and isinstance(protocol, Creto):
-        yield ("lockstep", "leaders"), "the main protocol's leaders follow from `consensus.leader`"
+        yield ("lockstep", "leaders"), "the main protocol selects its leaders by `consensus.leader`"
     phases: dict[str, Phase | None] = dict.fromkeys(MAIN_PHASES)
     if lockstep.script and not isinstance(protocol, Creto):
         try:
@@ -223,7 +223,7 @@ def _unknown_phases(rule: ScriptRule, phases: Collection[str]) -> Iterator[tuple
         named += [(key, part["phase"]) for part in parts if "phase" in part]
     for key, name in named:
         if name not in phases:
-            known = hint(name, list(phases), f"it has {', '.join(phases)}")
+            known = hint(name, list(phases), f"its phases are {', '.join(phases)}")
             yield key, f"the protocol has no phase `{name}`; {known}"
 
 
@@ -232,24 +232,24 @@ def _misuses(
 ) -> Iterator[tuple[str, str]]:
     """Yield the key and the error for each setting that does not go with the rule's action."""
     if rule.does == "delay" and rule.rounds is None:
-        yield "does", "`delay` needs the number of `rounds`"
+        yield "does", "`delay` requires `rounds`"
     if rule.does in ("deliver", "drop") and rule.rounds is not None:
         yield "rounds", f"has no effect with `{rule.does}`; use `does: delay`"
     given = [key for key in ("value", "proof") if getattr(rule, key) is not None]
     if rule.does not in FALSIFYING:
-        yield from ((key, "needs `does: replace` or `does: send`") for key in given)
+        yield from ((key, "requires `does: replace` or `does: send`") for key in given)
         return
     if None in phases.values():
-        yield "does", "the main protocol's messages cannot be falsified here; use `deeds`"
+        yield "does", "a script cannot forge the main protocol's messages; use `deeds`"
         return
     if rule.source is None or not set(rule.source) <= set(byzantine):
-        yield "does", f"`{rule.does}` needs senders in `from` that `lockstep.byzantine` lists"
+        yield "does", f"`{rule.does}` requires `from`, with senders listed in `lockstep.byzantine`"
     if rule.phase is None or set(rule.phase) & set(REQUESTS):
-        yield "does", f"`{rule.does}` needs the `phase` of a signed message"
+        yield "does", f"`{rule.does}` requires the `phase` of a signed message"
     if rule.does == "replace" and not given:
-        yield "does", "`replace` needs a `value` or a `proof`"
+        yield "does", "`replace` requires a `value` or a `proof`"
     if rule.does == "send" and rule.view is None:
-        yield "does", "`send` needs a `view`"
+        yield "does", "`send` requires a `view`"
     if rule.proof is not None and not isinstance(rule.proof, tuple):
         yield "proof", "expected a list of certificates and signed messages"
     for phase in filter(None, map(phases.get, rule.phase or ())):
@@ -258,7 +258,7 @@ def _misuses(
             continue
         if not (phase.holds is bytes if is_absent else _may_hold(rule, rule.value, phase.holds)):
             holds = "a block" if issubclass(phase, BlockWord) else _type_text(phase.holds)
-            yield "does" if is_absent else "value", f"`{phase.__name__}` holds {holds}"
+            yield "does" if is_absent else "value", f"`{phase.__name__}` must contain {holds}"
 
 
 def _type_text(holds: Any) -> str:

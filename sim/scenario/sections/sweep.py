@@ -44,7 +44,7 @@ class Axes(Marker):
 
     def parse(self, value: object) -> tuple[Axis, ...]:
         if not isinstance(value, dict) or not value:
-            raise QuantityError("expected settings with lists of values, `{a.b: [1, 2]}`")
+            raise QuantityError("expected a list of values for each setting, as in `{a.b: [1, 2]}`")
         bad: list[tuple[str | int, str]] = []
         for path, values in value.items():
             if path.split(".")[0] in OWN_KEYS:
@@ -135,7 +135,7 @@ def _amounts(ends: tuple[End, End]) -> tuple[Decimal, Decimal]:
     if dimension is not None:
         return Decimal(dimension.parse(ends[0])), Decimal(dimension.parse(ends[1]))
     if any(isinstance(end, str | bool) for end in ends):
-        raise QuantityError(f"`{ends[0]}` and `{ends[1]}` are not two quantities of one kind")
+        raise QuantityError(f"`{ends[0]}` and `{ends[1]}` must be quantities of the same kind")
     return Decimal(ends[0]), Decimal(ends[1])
 
 
@@ -161,7 +161,7 @@ class Ranges(Marker):
 
     def parse(self, value: object) -> tuple[Range, ...]:
         if not isinstance(value, dict) or not value:
-            raise QuantityError("expected settings with two ends each, `{a.b: [1 ms, 9 ms]}`")
+            raise QuantityError("expected a range for each setting, as in `{a.b: [1 ms, 9 ms]}`")
         bad: list[tuple[str | int, str]] = []
         for path, ends in value.items():
             if path.split(".")[0] in OWN_KEYS:
@@ -177,12 +177,14 @@ class Ranges(Marker):
 
     def _check(self, ends: object) -> None:
         if not isinstance(ends, list) or len(ends) != 2:
-            raise QuantityError("expected two ends, `[low, high]`")
+            raise QuantityError("expected a range, `[low, high]`")
         if not all(isinstance(end, str | int | Decimal) for end in ends):
             raise QuantityError("expected two quantities or two numbers")
         low, high = _amounts((ends[0], ends[1]))
         if low >= high:
-            raise QuantityError(f"the first end, {ends[0]}, must be below the second, {ends[1]}")
+            raise QuantityError(
+                f"the lower bound {ends[0]} must be below the upper bound {ends[1]}"
+            )
 
     def plain(self, value: tuple[Range, ...]) -> dict[str, object]:
         return {path: list(ends) for path, ends in value}
@@ -249,7 +251,7 @@ def sobol_design(settings: int, base: int, draw: int) -> Any:
     from sim.world.chance import Chance
 
     if settings < 1 or base < 2 or base & (base - 1):
-        raise ValueError(f"a design needs at least one setting, and a power of two as base: {base}")
+        raise ValueError(f"a design needs at least one setting and a power-of-two base, got {base}")
     stream = Chance(draw, 0).stream("study/sobol")
     points = qmc.Sobol(2 * settings, scramble=True, rng=stream).random(base)
     a, b = points[:, :settings], points[:, settings:]
@@ -270,8 +272,8 @@ def _check_sobol_base(sweep: Any) -> Iterator[Finding]:
         above = 1 << sweep.base.bit_length()
         yield (
             ("sweep", "base"),
-            f"{sweep.base} is not a power of two, which balanced Sobol points need; use "
-            f"{above // 2} or {above}",
+            f"balanced Sobol points need a power of two, got {sweep.base}; use {above // 2} or "
+            f"{above}",
         )
 
 
@@ -289,7 +291,7 @@ def _names_fit(sweep: Any) -> Iterator[Finding]:
             yield ("sweep", "names", Key(path)), f"the sweep does not vary `{path}`; {advice}"
     for place, names, count in lists:
         if not len(names) == len(set(names)) == count:
-            yield place, f"expected {count} different names"
+            yield place, f"expected {count} distinct names"
 
 
 def by_value(value: Any) -> Hashable:
@@ -330,7 +332,7 @@ def set_path(plain: dict[str, Any], path: str, value: Any) -> Path:
             at[int(name)] = value if last else at[int(name)]
             at = at[int(name)]
         else:
-            raise QuantityError(f"`{path}` leads nowhere: there is no `{name}`")
+            raise QuantityError(f"invalid path `{path}`: there is no `{name}`")
     return tuple(steps)
 
 

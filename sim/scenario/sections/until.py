@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Annotated
 
-from sim.scenario.sections.checks import METRICS, measured_name
-from sim.settings.fields import Count, OneOf, settings, share
+from sim.scenario.sections.checks import METRICS, MetricName, measured_name
+from sim.settings.fields import Count, settings, share
 
 LEAST_PILOT = 30
 """The fewest replicates before an interval is judged. With fewer, a variance that is small by luck
@@ -20,7 +20,7 @@ class Until:
     The scenario's `replicates`, at least 30, are the pilot sample, which always runs.
     """
 
-    metric: Annotated[str, OneOf(METRICS, "metric")]
+    metric: Annotated[str, MetricName(METRICS, "metric")]
     """Metric whose mean over replicates is estimated."""
     relative_width_ppm: Annotated[int, share("0.01 %", "100 %")]
     """Target width of the confidence interval, as a share of the mean. No more replicates are added

@@ -93,7 +93,7 @@ def _sources(names: list[str], package: str) -> dict[ModuleType, bytes]:
                 found[module] = Path(str(module.__file__)).read_bytes()
             except OSError:
                 raise StaleModule(
-                    f"the file of the imported module `{name}` cannot be read, so a run cannot "
+                    f"cannot read the source of the imported module `{name}`, so the run cannot "
                     "store it: restore the file, or restart Python"
                 ) from None
             waiting += imported_names(found[module], module.__package__ or "")
@@ -168,8 +168,8 @@ def _executed(module: ModuleType, source: bytes) -> dict[str, object]:
             exec(compile(source, str(module.__file__), "exec", dont_inherit=True), vars(scratch))
     except Exception as error:
         raise StaleModule(
-            f"the file of the module `{module.__name__}` can no longer be imported "
-            f"({type(error).__name__}: {error}): correct it, and restart Python"
+            f"the module `{module.__name__}` can no longer be imported ({type(error).__name__}: "
+            f"{error}): fix its file and restart Python"
         ) from None
     return _described(scratch)
 

@@ -152,7 +152,7 @@ def _home(kind: str) -> ModuleType:
     if found.problem:
         raise AuthorError(f"{found.problem}; it was not executed")
     if not found.sources:
-        raise ImportError(f"`{os.path.relpath(found.file)}` is not a file that can be read")
+        raise ImportError(f"`{os.path.relpath(found.file)}` is not a readable file")
     return _module(found.sources, found.sources[0][0])
 
 
@@ -250,8 +250,8 @@ def _module(sources: Sources, file: str) -> ModuleType:
         except ModuleNotFoundError as error:
             if error.name == wanted.partition(".")[0]:
                 error.msg += (
-                    f". Single files beside {file} are loaded with it, but folders are not: "
-                    "move the package's files there, or install the package"
+                    f". Single files next to {file} are loaded with it, but packages are not: move "
+                    "the package's files there, or install the package"
                 )
             raise
 
@@ -269,7 +269,7 @@ def _module(sources: Sources, file: str) -> ModuleType:
         del sys.modules[name]
         if isinstance(error, FileNotFoundError) and "creto-sim-own-" in str(error.filename):
             error.strerror = (
-                "to use a data file, write its relative path as one string in your code"
+                "to use a data file, write its relative path as a single string literal"
             )
             error.filename = str(error.filename).partition(_data_folder(sources).name)[2][1:]
         raise
@@ -308,7 +308,7 @@ def settings_of(
         except QuantityError as error:
             findings.append(((key,), str(error)))
     for key in left:
-        near = hint(key, known, f"known: {', '.join(known) or 'none'}")
+        near = hint(key, known, f"valid settings: {', '.join(known) or 'none'}")
         findings.append(((Key(key),), f"`{key}` is not a setting of {kind.__name__}; {near}"))
     return values, findings
 
@@ -376,5 +376,5 @@ def is_own(kind: object) -> bool:
     return isinstance(kind, str) and re.fullmatch(PATTERN, kind) is not None
 
 
-ClassName: TypeAlias = Annotated[str, Text(300, PATTERN, "a class of your own, `file.py:Class`")]
+ClassName: TypeAlias = Annotated[str, Text(300, PATTERN, "a custom class, as in `file.py:Class`")]
 ClassSettings: TypeAlias = Annotated[dict[str, Any], AnySettings()]

@@ -68,8 +68,8 @@ def kind_of(given: type) -> str:
             rebuilt[each], with_code=False
         ) != describe(session[each], with_code=False):
             raise ValueError(
-                f"a value or a method of `{each}` has changed since its cell ran: put the change "
-                "into its definition, and run that cell again"
+                f"an attribute or method of `{each}` has changed since its cell ran: move the "
+                "change into the definition, and rerun that cell"
             )
     return kind
 
@@ -90,8 +90,8 @@ def warn_if_edited(kind: str) -> None:
             now = ()
     if now != kind.sources:
         log.warning(
-            "`%s` has been edited since this scenario copied it, so its earlier version runs and "
-            "is stored. To use the edit, load or build the scenario again.",
+            "`%s` was edited after this scenario copied it, so the earlier version will be run and "
+            "stored. To use the edit, load or build the scenario again.",
             name,
         )
 
@@ -149,8 +149,8 @@ def _statement(name: str, value: Any, session: dict[str, Any]) -> str:
     if home not in SESSION and not is_library(home) and hasattr(sys.modules.get(home), own_name):
         raise ValueError(f"`{name}` is from an earlier version of `{home}`: import it again")
     raise ValueError(
-        f"the class uses `{name}`, a value of the type {type(value).__name__} that cannot be "
-        "copied into a run: make it a setting of the class, or compute it inside the class"
+        f"the class uses `{name}`, whose type ({type(value).__name__}) cannot be copied into a "
+        "run: make it a setting of the class, or compute it inside the class"
     )
 
 
@@ -159,7 +159,7 @@ def _definition(value: Any, session: dict[str, Any]) -> str:
     name = value.__name__
     for base in getattr(value, "__bases__", ()):
         if base.__module__ in SESSION and session.get(base.__name__) is not base:
-            raise ValueError(f"`{name}` derives from an earlier `{base.__name__}`: run it again")
+            raise ValueError(f"`{name}` extends an outdated `{base.__name__}`: rerun its cell")
     functions = [f for f in functions_in(value) if f.__code__.co_qualname.split(".")[0] == name]
     for function in functions:
         _check_globals(function, session)
@@ -170,8 +170,8 @@ def _definition(value: Any, session: dict[str, Any]) -> str:
             if is_definition and isinstance(node, ast.stmt) and _compiles_to(live, node, tree):
                 return ast.unparse(node)
     raise ValueError(
-        f"Python has not kept the source of `{name}` as it is now: define it again in a plain "
-        f"cell, or put it into a file and name it as `file.py:{name}`"
+        f"cannot find the current source of `{name}`: define it again in a plain cell, or move it "
+        f"to a file and refer to it as `file.py:{name}`"
     )
 
 
@@ -181,8 +181,8 @@ def _check_globals(function: FunctionType, session: dict[str, Any]) -> None:
         seen, held = function.__globals__.get(name), session.get(name)
         if name in function.__globals__ and seen is not held and describe(seen) != describe(held):
             raise ValueError(
-                f"`{function.__qualname__}` uses another `{name}` than the notebook has now: "
-                "define both in cells, or both in one file"
+                f"`{function.__qualname__}` uses a different `{name}` from the notebook's current "
+                "one: define both in cells, or both in one file"
             )
 
 

@@ -67,7 +67,7 @@ def test_a_chosen_key_that_names_a_round_trip_is_halved(key):
 @pytest.mark.parametrize("key", ["rttsamplems", "icmpechoms", "lastpingresult", "rt_ms"])
 def test_a_chosen_key_that_may_name_a_round_trip_needs_measures(key):
     text = gml(['label "a"', 'label "b"'], (0, 1, f'{key} "40 ms"'))
-    with pytest.raises(TableErrors, match="may hold round trips; add `measures: round_trip` or"):
+    with pytest.raises(TableErrors, match="round-trip times; add `measures: round_trip` or"):
         peers(text, columns={"delay": key})
     assert delays_ms(peers(text, columns={"delay": key}, measures="round_trip"))["a", "b"] == 20
 
@@ -77,7 +77,7 @@ def test_any_other_chosen_key_is_said_to_be_one_way(key):
     text = gml(['label "a"', 'label "b"'], (0, 1, f'{key} "40 ms"'))
     graph = underlay(text, columns={"delay": key})
     assert delays_ms(graph)["a", "b"] == 40
-    assert f"`{key}` is taken as one way" in account(graph)
+    assert f"`{key}` is read as one-way" in account(graph)
 
 
 def test_an_unusual_key_without_separators_is_not_passed_over():
@@ -104,7 +104,7 @@ def graphology(kind, *two_way):
 
 def test_gephis_json_has_the_directions_that_it_states():
     assert set(underlay(graphology("directed")).edges) == RING
-    assert "opposite direction is missing for 3" in account(underlay(graphology("directed")))
+    assert "reverse edge is missing for 3" in account(underlay(graphology("directed")))
     assert set(underlay(graphology("mixed", ("a", "b"))).edges) == RING | {("b", "a")}
     assert len(underlay(graphology("undirected")).edges) == 6
 
@@ -151,5 +151,5 @@ def test_lines_are_counted_through_a_text_of_several():
     text = gml(['label "a" note "one\ntwo"', 'label "b"'], (0, 1, 'latency "soon"'))
     with pytest.raises(TableErrors, match=r"graph:5:\d+"):
         underlay(text)
-    with pytest.raises(TableErrors, match=r"graph:2:\d+: this quote is not closed"):
+    with pytest.raises(TableErrors, match=r"graph:2:\d+: unterminated quote"):
         underlay(gml(['label "a', 'label "b"'], (0, 1, 'latency "5 ms"')))

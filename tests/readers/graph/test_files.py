@@ -124,7 +124,7 @@ def test_every_format_gives_the_same_graph(form: str, tmp_path: Path) -> None:
         ),
         (
             "a b 5\nb c 6\nc d -1ms\nd",
-            [" the numbers of `column 3` have no unit", "3:3: column `column 3`: `-1ms`", "4:2: "],
+            [" the numbers in `column 3` have no unit", "3:3: column `column 3`: `-1ms`", "4:2: "],
         ),
         (
             "a b 5ms\na b 6ms\nb c 1ms 3MB/x",
@@ -137,20 +137,23 @@ def test_every_format_gives_the_same_graph(form: str, tmp_path: Path) -> None:
         ('{"nodes": [1]}', [" expected `nodes` with `edges` or `links`"]),
         ('{"nodes": [{"id": 1}], "links": [{"source": 1}]}', [" row 1, column `target`"]),
         ("<graphml>\n<graph></graphml>", ["2:10: not valid XML"]),
-        ('<!DOCTYPE g [<!ENTITY a "b">]><graphml/>', ["1:1: entities are not supported"]),
-        ("graph [\n node [ id 1 ", ["2:1: the file ends before"]),
+        ('<!DOCTYPE g [<!ENTITY a "b">]><graphml/>', ["1:1: XML entities are not supported"]),
+        ("graph [\n node [ id 1 ", ["2:1: unexpected end of file: the graph lacks a closing"]),
         ("NODES (\n a\n)\nLINKS (\n L1 a b\n)", ["5:1: expected `id ( source target )`"]),
         ("", [" there are no edges"]),
-        ('digraph {\n graph [rankdir="LR"]\n a -> b\n}', [" the format of Graphviz's DOT"]),
-        ("*Vertices 2\n*Edges\n1 2", [" the format of Pajek"]),
+        ('digraph {\n graph [rankdir="LR"]\n a -> b\n}', [" the Graphviz DOT format"]),
+        ("*Vertices 2\n*Edges\n1 2", [" the Pajek format"]),
         (",a,b,c\na,0,1,1\nb,1,0,1\nc,1,1,0", [" this is a matrix"]),
-        (gzip.compress(GML.encode())[:-20], [" the compressed file is cut short"]),
-        (gzip.compress(b" " * (17 << 20)), [" a graph may have 16 MiB"]),
-        ("".join(f"{n} {n + 1}\n" for n in range(5_000)), [" a graph may have 5,000 nodes"]),
+        (gzip.compress(GML.encode())[:-20], [" the compressed file is truncated"]),
+        (gzip.compress(b" " * (17 << 20)), [" the graph exceeds the limit of 16 MiB"]),
+        (
+            "".join(f"{n} {n + 1}\n" for n in range(5_000)),
+            [" the graph exceeds the limit of 5,000 nodes"],
+        ),
         # Reading stops at the limits, before it comes to the flaw at the end.
-        ("a,b\n" * 201_000 + '"', [" a graph may have 5,000 nodes and 200,000 edges"]),
-        ("graph [" + "node [ ] " * 5_001 + '"', [" a graph may have 5,000 nodes"]),
-        ("<graphml>" + "<node/>" * 5_001 + "<", [" a graph may have 5,000 nodes"]),
+        ("a,b\n" * 201_000 + '"', [" the graph exceeds the limit of 5,000 nodes or 200,000 edges"]),
+        ("graph [" + "node [ ] " * 5_001 + '"', [" the graph exceeds the limit of 5,000 nodes"]),
+        ("<graphml>" + "<node/>" * 5_001 + "<", [" the graph exceeds the limit of 5,000 nodes"]),
     ],
     ids=lambda value: value[0][:22] if isinstance(value, list) else "",
 )
@@ -165,9 +168,12 @@ def test_all_errors_come_with_their_places(content: Any, errors: list[str], tmp_
     ("how", "message"),
     [
         ({}, "needs either `fanout` or `graph`"),
-        ({"graph": {"generator": "regular", "degree": 4}}, "not below the number of validators"),
+        (
+            {"graph": {"generator": "regular", "degree": 4}},
+            "must be less than the number of validators",
+        ),
         ({"graph": {"generator": "scale_free", "degree": 3}}, "must be even"),
-        ({"graph": {"generator": "regular", "degree": 2, "rewired": "1 %"}}, "has no effect"),
+        ({"graph": {"generator": "regular", "degree": 2, "rewired": "1 %"}}, "applies only to"),
         ({"graph": nx.path_graph(5)}, "has 5 nodes for 4 validators"),
         ({"graph": {"file": "missing.gml"}}, "No such file"),
     ],
@@ -211,7 +217,7 @@ def test_nodes_are_matched_by_name_or_in_natural_order_and_give_their_stakes(
     peers = peers_of(asked.consensus.dissemination, asked.validators)
     assert peers is not None
     assert list(peers[0]) == [1, 2]
-    assert data_notes(asked)[-3].endswith("0 is `n9`; the stakes of the nodes are not used")
+    assert data_notes(asked)[-3].endswith("0 is `n9`; the nodes' stakes are not used")
     misspelt = mesh(nx.relabel_nodes(ring, {"n9": "N9"}))
     with pytest.raises(ScenarioErrors, match="but not `N9`; no node is named `n9`"):
         sim.load_scenario(BASE | more | {"consensus": misspelt})

@@ -52,7 +52,7 @@ LATE_C = ABC.replace('"c"', '"c" start="3"')
     ids=range(8),
 )
 def test_a_graph_that_changes_needs_a_time(text, at_times):
-    with pytest.raises(ScenarioErrors, match=r"changes over time.*`snapshot: TIME`"):
+    with pytest.raises(ScenarioErrors, match=r"over time.*`snapshot: TIME`"):
         underlay(text)
     for time, expected in at_times.items():
         assert delays(underlay(text, snapshot=time)) == expected
@@ -68,11 +68,11 @@ def test_a_dynamic_graph_whose_network_stays_the_same_needs_no_time():
 @pytest.mark.parametrize(
     ("text", "time", "message"),
     [
-        (DATED, "2024", "are dates"),
-        (STEP, "2024-01-01", "are numbers"),
-        (gexf(link("ab", value(1), 'start="3"')), "2", "no edge exists at the time 2"),
-        (gexf(BC), "2", "remove `snapshot`"),
-        ("a b 1ms", "2", "remove `snapshot`"),
+        (DATED, "2024", "uses dates"),
+        (STEP, "2024-01-01", "uses numeric times"),
+        (gexf(link("ab", value(1), 'start="3"')), "2", "no edges at time 2"),
+        (gexf(BC), "2", "only to dynamic GEXF"),
+        ("a b 1ms", "2", "only to dynamic GEXF"),
     ],
     ids=range(5),
 )
@@ -212,13 +212,13 @@ EDGES_ADVICE = "`columns: {from: column 1, to: column 2}`"
         ),
         (
             "from,to,directed,bidirectional\na,b,yes,yes",
-            "another direction",
+            "contradicts this direction",
             {"columns": {"directed": "none"}},
             2,
         ),
         (
             triangle("reverse_delay_ms", 1, 2),
-            "of the way back",
+            "of the reverse direction",
             {"columns": {"delay": "delay_ms"}},
             6,
         ),

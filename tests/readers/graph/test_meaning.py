@@ -125,7 +125,7 @@ def test_a_doubt_is_refused_with_the_key_that_settles_it(text, keys, advice, set
 @pytest.mark.parametrize("odd", ["OSLO", "Oslo.", "\uff2fslo", "<b>Oslo</b>", "Os lo"])
 def test_two_spellings_of_a_name_are_not_silently_two_nodes(odd):
     text = f"from,to\n{odd},Bern\nOslo,Rome\nLima,Oslo"
-    with pytest.raises(ScenarioErrors, match=r"2:1: .* may be `Oslo`; add `spellings: merge`"):
+    with pytest.raises(ScenarioErrors, match=r"2:1: .* same as `Oslo`; add `spellings: merge`"):
         peers(text)
     assert list(peers(text, spellings="merge")["Oslo"]) == ["Bern", "Lima", "Rome"]
     assert len(peers(text, spellings="keep")) == 5
@@ -240,7 +240,7 @@ def test_shadow_may_forbid_detours():
     assert delay_ms(underlay(direct), "node-0", "node-2") == 100
     assert delay_ms(underlay(direct, paths="fastest"), "node-0", "node-2") == 20
     assert delay_ms(underlay(inline.format("# use_shortest_path: false")), "node-0", "node-2") == 20
-    with pytest.raises(ScenarioErrors, match="name the graph's file, and add `paths: direct`"):
+    with pytest.raises(ScenarioErrors, match="use the graph's own file, and add `paths: direct`"):
         underlay("network:\n  use_shortest_path: false\n  graph:\n    file: {path: net.gml}")
 
 
@@ -255,7 +255,7 @@ def test_shadow_1_takes_no_detours_in_a_complete_graph():
 def test_in_leios_a_node_receives_only_from_its_producers():
     text = json.dumps({"nodes": {"a": {}, "b": {"producers": {"a": {"latency-ms": 5}}}}})
     assert list(peers(text).edges) == [("a", "b")]
-    assert "the opposite direction is missing for 1 edge" in account(peers(text))
+    assert "the reverse edge is missing for 1 edge" in account(peers(text))
     assert peers(text, directed=False).size() == 2
 
 
@@ -324,7 +324,7 @@ def test_nodes_without_coordinates_need_a_decision():
         (SNDLIB.replace("54.00", "354"), {}, "4:13: .* is beyond 90 degrees"),
         ("W E 3ms", {"detour_micro": 2 * 10**6}, "`detour` has no effect"),
         ("W E 3ms", {"unlocated": "drop"}, "`unlocated` has no effect"),
-        ("W E 3ms", {"columns": {"name": "x"}}, "has no attributes of nodes"),
+        ("W E 3ms", {"columns": {"name": "x"}}, "has no node attributes"),
         (SNDLIB, {"sheet": "x"}, "has no sheets"),
     ],
 )

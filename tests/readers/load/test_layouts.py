@@ -231,15 +231,15 @@ def test_the_advice_leads_to_the_right_rates(
 @pytest.mark.parametrize(
     ("table", "keys", "said"),
     [
-        (statistics(Average=[1, 1]), {"unit": "count"}, "`Average` is not the number"),
-        ("time,rps|2024-03-31 02:30,1|2024-03-31 04:00,1", {"time_zone": "CET"}, "skip"),
-        ("time,rps|" + "|".join(sorted(AUTUMN.split("|"))), {"time_zone": "CET"}, "its offset"),
-        ("time,rps|08:00,1|08:01,2", {}, "need a column of dates"),
-        ("time,rps|@08:00 IST,1|@08:01 CST,2", {"time_zone": "Asia/Tokyo"}, "with offsets"),
-        (console("Average"), {"unit": "count"}, "not each may be a load"),
+        (statistics(Average=[1, 1]), {"unit": "count"}, "`Average` is not the count"),
+        ("time,rps|2024-03-31 02:30,1|2024-03-31 04:00,1", {"time_zone": "CET"}, "not exist"),
+        ("time,rps|" + "|".join(sorted(AUTUMN.split("|"))), {"time_zone": "CET"}, "its UTC offset"),
+        ("time,rps|08:00,1|08:01,2", {}, "need a date column"),
+        ("time,rps|@08:00 IST,1|@08:01 CST,2", {"time_zone": "Asia/Tokyo"}, "with UTC offsets"),
+        (console("Average"), {"unit": "count"}, "not all measure load"),
         ("t (s),rps|0,500 mreq/s|1,2 req/s", {}, "m: 'FACTOR'"),
         ("t (s),tps / 1000|0,1|1,2", {}, "tps / 1000: FACTOR /s"),
-        ("t (s),MB/s|0,1|1,2", {"unit": "count"}, "not the number"),
+        ("t (s),MB/s|0,1|1,2", {"unit": "count"}, "not the count"),
     ],
 )
 def test_what_no_key_settles_is_refused(table: str, keys: Any, said: str) -> None:

@@ -100,16 +100,20 @@ def test_the_series_of_a_prometheus_query_add_up() -> None:
 @pytest.mark.parametrize(
     ("table", "keys", "said"),
     [
-        ("time (s),value\n0,1\n1,2", {}, "`unit: /s` for rates, or `unit: count`"),
+        ("time (s),value\n0,1\n1,2", {}, "`unit: /s` for rates, `unit: count`"),
         ("time,tps\n01/02/2024,1\n02/02/2024,1", {}, "add `dates: day_first`"),
         ("time,tps\n45000.5,1\n45001,1", {}, "serial dates"),
         ("time (s),tps\n0,1\n0,2\n1,1", {}, "load.csv:3:1: .* `repeated: sum`"),
-        ("time,tps\n2024-01-01,-1\n2024-02-30,1", {}, r"(?s):2:2: .*negative.*:3:1: .*not a time"),
+        (
+            "time,tps\n2024-01-01,-1\n2024-02-30,1",
+            {},
+            r"(?s):2:2: .*negative.*:3:1: .*not a timestamp",
+        ),
         ("time (s),a,b\n0,1,1\n1,1,1", {}, "`columns: {value: HEADER}`"),
-        (STEPS, {"start": "9 s"}, "not within the table, which lasts from 0 ms to 4 s"),
+        (STEPS, {"start": "9 s"}, "outside the table, which runs from 0 ms to 4 s"),
         (STEPS, {"start": "1 s", "end": "2 s"}, "there is no load"),
-        (STEPS, {"scale": 10_000}, "at most 10,000,000 /s"),
-        (STEPS, {"time_zone": "Mars"}, "`Mars` is not known"),
+        (STEPS, {"scale": 10_000}, "the limit is 10,000,000 /s"),
+        (STEPS, {"time_zone": "Mars"}, "unknown `time_zone` `Mars`"),
     ],
 )
 def test_a_bad_table_gets_its_cause(table: str, keys: Any, said: str) -> None:
@@ -151,9 +155,9 @@ def test_agents_follow_the_table_together() -> None:
     assert data_notes(loaded) == [
         "load of transactions: load.csv: 4 of 4 rows used",
         "load of transactions: columns of load.csv: `time (s)` as time (0 ms to 3 s); `tps` as "
-        "value (0 /s to 8000 /s); intervals of 1 s; 8,200 arrivals in all",
-        "load of transactions: load.csv from 0 ms to 4 s; the run covers 100 % of it, at 102.5 /s "
-        "on average and 400 /s at most",
+        "value (0 /s to 8000 /s); intervals of 1 s; 8,200 arrivals in total",
+        "load of transactions: load.csv from 0 ms to 4 s; the run covers 100 % of it, with a mean "
+        "of 102.5 /s and a peak of 400 /s",
     ]
     run = sim.run(loaded)
     assert per_second(run, "offered") == pytest.approx([5, 0, 400, 5], rel=0.2, abs=8)

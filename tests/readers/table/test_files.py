@@ -131,7 +131,7 @@ def test_any_error_in_a_workbook_is_an_empty_cell(error: str, formula: str) -> N
 
 def test_only_text_in_a_workbook_can_have_thousands_points() -> None:
     assert stakes(workbook(A=[["stake"], [14.905]])) == [Decimal("14.905")]
-    with pytest.raises(TableErrors, match="two ways"):
+    with pytest.raises(TableErrors, match="is ambiguous"):
         stakes(workbook(A=[["stake"], ["14.905"]]))
 
 
@@ -139,7 +139,7 @@ def test_only_text_in_a_workbook_can_have_thousands_points() -> None:
     ("content", "said", "keys", "right"),
     [
         ("city;stake\na;1,234\n", "t.csv:2:2: .* `decimal: comma`", {"decimal": "point"}, 1234),
-        ("city;stake\na;1.234\n", "two ways", {"decimal": "comma"}, 1234),
+        ("city;stake\na;1.234\n", "is ambiguous", {"decimal": "comma"}, 1234),
         ("city,tokens\na,5\n", "`columns: {stake: HEADER}`", {"columns": {"stake": "Tokens"}}, 5),
         ("stake (a),stake (b)\n1,2\n", "could be", {"columns": {"stake": "stake (b)"}}, 2),
         ("city,stake\nGenève,3\n".encode("cp1252"), "`encoding", {"encoding": "Windows-1252"}, 3),
@@ -179,14 +179,14 @@ def test_all_bad_cells_are_reported_at_their_lines() -> None:
         ("", "is empty"),
         ("city,stake\n", "no rows"),
         ('city,stake\n"a,1\nb,2\n', "t.csv:2:1: a quote"),
-        ("stake,stake\n1,2\n", "2 columns are called"),
+        ("stake,stake\n1,2\n", "2 columns are named"),
         ('[{"stake": 1},]', "a comma after the last item"),
-        ('[{"stake": 1, "stake": 2}]', "stands twice"),
+        ('[{"stake": 1, "stake": 2}]', "duplicate key `stake`"),
         ('[{"stake": "x"}]', "row 1, column `stake`: `x` is not a number"),
         ("[" * 100_000, "nested too deeply"),
-        (gzip.compress(CLEAN.encode())[:-9], "damaged"),
-        (parquet()[:-20], "Parquet file that cannot be read"),
-        (workbook(A=[["stake"]])[:-40], "damaged workbook"),
+        (gzip.compress(CLEAN.encode())[:-9], "corrupt"),
+        (parquet()[:-20], "cannot read this Parquet file"),
+        (workbook(A=[["stake"]])[:-40], "workbook or ZIP archive is corrupt"),
         (b"%PDF-1.7", "a PDF file"),
         ("stake" + ",a" * 3000, "more than 2,048 columns"),
     ],
@@ -199,7 +199,7 @@ def test_a_broken_file_gets_its_cause(content: str | bytes, said: str) -> None:
 
 def test_limits_hold_for_unpacked_files(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(table_formats, "MAX_BYTES", 20)
-    with pytest.raises(TableErrors, match="when unpacked"):
+    with pytest.raises(TableErrors, match="when decompressed"):
         table(gzip.compress(CLEAN.encode()))
     monkeypatch.setattr(table_grid, "MAX_ROWS", 1)
     with pytest.raises(TableErrors, match="more than 1 rows"):

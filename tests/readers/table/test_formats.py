@@ -99,7 +99,10 @@ def test_merged_text_labels_each_row_but_a_merged_number_is_not_counted_twice() 
 
     read, merged = grid(workbook(fill)), "merged cells of 30"
     assert read.rows[1:] == [["Anvil", "x", ""], ["Anvil", "y", merged], ["", "z", merged]]
-    assert read.remarks == ["merged cells count for each of their rows", "1 hidden row read too"]
+    assert read.remarks == [
+        "merged cells apply to every row that they span",
+        "1 hidden row included",
+    ]
 
 
 @pytest.mark.integration
@@ -179,12 +182,12 @@ def test_every_type_of_column_is_read_from_frames_and_from_parquet() -> None:
         (b"\n<!DOCTYPE html><table>", "HTML"),
         (gzip.compress(b'<?xml version="1.0"?><testResults>'), "XML"),
         (b"# ours\nvalidators:\n  - name: a\n    stake: 1\n", "YAML"),
-        (b"# HELP up Whether it is up.\nup 1\n", "scrape of Prometheus"),
+        (b"# HELP up Whether it is up.\nup 1\n", "Prometheus scrape"),
     ],
     ids=range(10),
 )
 def test_a_format_that_is_not_read_is_named(content: bytes, kind: str) -> None:
-    with pytest.raises(TextError, match=f"{kind}.*, which is not read"):
+    with pytest.raises(TextError, match=f"cannot read .*{kind}"):
         grid(content)
 
 
@@ -193,7 +196,7 @@ def test_parquet_is_measured_unpacked(kind: Any, monkeypatch: pytest.MonkeyPatch
     monkeypatch.setattr(table_formats, "MAX_BYTES", 50_000)
     cell = ["x" * 1000] if kind.is_nested() else "x" * 1000
     pl.DataFrame({"a": [cell] * 100}).cast(kind).write_parquet(stored := io.BytesIO())
-    with pytest.raises(TextError, match="when unpacked"):
+    with pytest.raises(TextError, match="when decompressed"):
         grid(stored.getvalue())
 
 

@@ -254,7 +254,7 @@ def test_a_mark_that_is_no_status_can_be_kept() -> None:
 def test_the_account_names_rows_with_a_penalty(column: str, usual: Any, marked: Any) -> None:
     roster = read_roster(source(TableFile, f"stake,{column}\n5,{usual}\n7,{marked}\n", {}))
     assert len(roster.entries) == 2
-    assert f"`{column}` marks line 3, kept" in roster.account[1]
+    assert f"`{column}` flags line 3, kept" in roster.account[1]
 
 
 @pytest.mark.parametrize("header", ["2x one way (ms)", "rtt (ms) x2", "rtt (ms) \u00d7 2"])
@@ -301,20 +301,24 @@ def test_a_currency_needs_its_rate() -> None:
     ("read", "text", "said"),
     [
         (latencies_ms, 'tps,"latency (p95, ms)"\n10,200\n', "is the p95"),
-        (latencies_ms, "throughput (tx/s per node),latency_ms\n10,200\n", "no unit of a rate"),
-        (hourly, "type,price (USD per vCPU-hour)\nown,2\n", "for one machine"),
-        (hourly, "type,price (ARS)\nown,2\n", "for one machine"),
+        (
+            latencies_ms,
+            "throughput (tx/s per node),latency_ms\n10,200\n",
+            "no valid unit for a rate",
+        ),
+        (hourly, "type,price (USD per vCPU-hour)\nown,2\n", "ambiguous unit"),
+        (hourly, "type,price (ARS)\nown,2\n", "ambiguous unit"),
         (hourly, "type,price,hours\nown,1460,730\n", "amounts in `hours`"),
         (rtt_ms, "RTT over 60 seconds\n,a,b\na,0,20\nb,20,0\n", "no unit"),
         (rtt_ms, "from,to,rtt_ms,loss\na,b,20,1\n", "`loss_unit: '%'`"),
         (stakes, "stake,bandwidth\n5,20 TB/month\n", "is not a bandwidth$"),
         (latencies_ms, "tps,latency_ms,percentile\n10,200,95\n", "`95` is not mean"),
         (latencies_ms, "throughput (blocks/s),latency_ms\n10,200\n", "or blocks"),
-        (latencies_ms, "tps (log10),latency_ms\n1,200\n", "no unit"),
-        (rtt_ms, "from,to,rtt x10 (ms)\na,b,200\n", "no unit"),
+        (latencies_ms, "tps (log10),latency_ms\n1,200\n", "no valid unit"),
+        (rtt_ms, "from,to,rtt x10 (ms)\na,b,200\n", "no valid unit"),
         (cores, "name,cores,memory (GiB per core)\nown,4,4\n", "memory: none"),
         (stakes, "stake,bandwidth (TB/month)\n5,20\n", "bandwidth: none"),
-        (stakes, "name,stake (cumulative)\na,5\nb,7\n", "adds up"),
+        (stakes, "name,stake (cumulative)\na,5\nb,7\n", "cumulative total"),
         (cores, "name,cores per socket\nown,8\n", "one socket only"),
         (cores, "name,cores,network\nown,8,Up to 10 Gigabit\n", "bandwidth: none"),
         (stakes, "stake,lat,lon\n5,33.9 S,18.4\n", "is not a number"),
@@ -345,7 +349,7 @@ def test_the_account_says_that_a_key_overrides_a_header(text: str, keys: Any, re
 def test_one_page_is_refused_and_seats_are_limited() -> None:
     rows = [{"power": power} for power in (5, 9, 7)]
     page = json.dumps({"result": {"validators": rows, "count": "3", "total": "150"}})
-    with pytest.raises(TableErrors, match="3 of 150"):
+    with pytest.raises(TableErrors, match="3 of the 150"):
         stakes(page)
     assert stakes(page, partial=True) == [5, 9, 7]
     staking = {"params": {"max_validators": 2}, "validators": rows}
@@ -357,8 +361,8 @@ def test_the_account_has_rows_columns_and_ranges() -> None:
     roster = read_roster(source(TableFile, text, {"where": {"line": "not 5"}}))
     assert [(each.row, each.cores) for each in roster.entries] == [(1, 4), (3, 8)]
     assert roster.account == (
-        "t.csv: 2 of 4 rows used; left out: 1 row by `where` (line 5), "
-        "1 row without stake (line 3)",
+        "t.csv: 2 of 4 rows used; excluded: 1 row filtered by `where` (line 5), 1 row without "
+        "stake (line 3)",
         "columns of t.csv: `stake` (10 to 25, 35 in total); `vCPUs` as vcpus (4 to 8 physical "
         "cores); `Network bandwidth (Gbps)` as bandwidth (1 Gbit/s to 10 Gbit/s)",
     )

@@ -31,7 +31,7 @@ def test_a_dated_load_needs_no_header(text):
 
 
 def test_other_columns_are_named_by_their_position():
-    with pytest.raises(sim.ScenarioErrors, match="there is no header, since line 1"):
+    with pytest.raises(sim.ScenarioErrors, match="there is no header, as line 1"):
         steps("0,100\n60,5\n", unit="/s")
     columns = {"time": "column 1", "value": "column 2"}
     assert steps("0,100\n60,5\n", unit="/s", columns=columns, units={"time": "s"}) == (
@@ -48,9 +48,9 @@ def test_the_first_validator_is_not_lost(text):
 
 def test_a_list_of_names_gets_a_warning():
     (doubt,) = read("alder\nbirch\ncedar\n").doubts
-    assert "`alder` is taken for the header" in doubt
+    assert "`alder` was read as the header" in doubt
     (doubt,) = read("validator,100\nb,200\n").doubts
-    assert "`100` is taken for the header" in doubt
+    assert "`100` was read as the header" in doubt
 
 
 @pytest.mark.parametrize("text", ["0,12\n12,0\n", "a,0,12\nb,12,0\n", "a,b,12\nb,a,12\n"])

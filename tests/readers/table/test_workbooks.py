@@ -131,7 +131,7 @@ def test_hidden_sheets_and_rows_of_ods_are_treated_as_in_xlsx():
     more = f'<table a:name="B" a:style-name="t">{cells}</table>'
     content = ods("<c><p>new</p></c>", hidden, row='a:visibility="filter"', more=more)
     assert last_cell(content) == "new"
-    assert workbook_grid(content, None).remarks == ["1 hidden row read too"]
+    assert workbook_grid(content, None).remarks == ["1 hidden row included"]
     assert workbook_grid(content, "B").rows == [["old", "data"]]
 
 
@@ -143,8 +143,8 @@ def table_of(content, folder, **keys):
 @pytest.mark.parametrize(
     ("header", "code", "units", "how"),
     [
-        ("tps (thousands)", "#,##0,", None, "as shown"),
-        ("stake (M)", "0.0,,", None, "as shown"),
+        ("tps (thousands)", "#,##0,", None, "as displayed"),
+        ("stake (M)", "0.0,,", None, "as displayed"),
         ("tps", "#,##0,", None, "as stored"),
         ("tps", "#,##0,", {"tps": "thousands"}, "as stored"),
         ("tps (thousands)", '#,##0,"K"', None, ""),
@@ -197,8 +197,8 @@ def test_what_is_no_readable_workbook_is_named():
     causes = {
         "an Office document": zipped({"_rels/.rels": root, "word/document.xml": "<document/>"}),
         "an xlsb workbook": zipped({"xl/workbook.bin": ""}),
-        "with a password": zipped({"content.xml": "?", "META-INF/manifest.xml": manifest}),
-        "lacks its part `xl/worksheets/sheet1.xml`": repacked(lambda n: n.replace("sheet1", "s")),
+        "password-protected": zipped({"content.xml": "?", "META-INF/manifest.xml": manifest}),
+        "`xl/worksheets/sheet1.xml` is missing": repacked(lambda n: n.replace("sheet1", "s")),
     }
     for cause, content in causes.items():
         with pytest.raises(TextError, match=cause):
@@ -238,7 +238,7 @@ def names_and_rtts(content, **keys):
     ids=range(6),
 )
 def test_a_formula_that_was_never_calculated_is_refused_where_it_is_needed(write, keys, place):
-    with pytest.raises(TableErrors, match=f"{place}: .*never calculated; recalculate"):
+    with pytest.raises(TableErrors, match=f"{place}: .*no calculated value; recalculate"):
         names_and_rtts(with_formula(write), **keys)
 
 

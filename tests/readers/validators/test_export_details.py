@@ -52,7 +52,7 @@ def test_extra_data_may_be_in_lower_case():
 
 def test_a_total_that_is_the_sum_of_the_stakes_counts_no_rows():
     assert stakes({"total": 2400, "validators": ROWS}) == [900, 700, 500, 300]
-    assert "it has 4 of 40 rows" in refusal({"total": 40, "validators": ROWS})
+    assert "it has 4 of the 40 rows" in refusal({"total": 40, "validators": ROWS})
 
 
 @pytest.mark.parametrize("key", ["total", "total_stake"])
@@ -104,7 +104,7 @@ def test_a_row_without_a_status_is_named():
     assert "`status` is empty in row 2" in doubt
     assert "`where: {status: [BOND_STATUS_BONDED]}`" in doubt
     assert stakes(rows, where={"status": "BOND_STATUS_BONDED"}) == [10]
-    assert "none has the `status`" in read(rows[1:]).doubts[0]
+    assert "because there is no `status`" in read(rows[1:]).doubts[0]
     assert read(rows[1:], columns={"status": "none"}).doubts == ()
     assert "empty in line 3" in read("stake,status\n5,active\n7,\n").doubts[0]
     assert read("stake,status\n5,jailed\n7,\n9,offline\n").doubts == ()
@@ -129,7 +129,7 @@ def test_transitions_that_change_the_validators_are_named_and_can_be_chosen(wrap
     content = with_transitions(wrap([{"block": 25, "validators": later}]))
     roster = read(content)
     assert len(roster.entries) == 4
-    assert "has 2 validators from block 25; choose a listed set with `where" in roster.doubts[0]
+    assert "has 2 validators from block 25; select a listed set with `where" in roster.doubts[0]
     chosen = read(content, where={"from_block": "25"})
     assert (chosen.labels["name"], chosen.doubts) == (later, ())
     first = read(with_transitions(wrap([{"block": 0, "validators": later}])))
@@ -142,7 +142,7 @@ def test_transitions_that_change_the_validators_are_named_and_can_be_chosen(wrap
 @pytest.mark.parametrize("column", ["total", "topUp", "locked"])
 def test_a_further_amount_beside_the_stake_is_named(column):
     (doubt,) = read([{**row, column: 1_000} for row in ROWS]).doubts
-    assert f"leaves out `{column}` (4 rows, 4,000 in total)" in doubt
+    assert f"and ignoring `{column}` (4 rows, 4,000 in total)" in doubt
     assert read([{**row, "total_blocks": 1_000} for row in ROWS]).doubts == ()
 
 
@@ -163,7 +163,7 @@ def test_a_separate_list_of_delegations_is_named(key):
 def test_a_total_is_compared_however_it_is_written(key, wrong, right):
     (doubt,) = read({key: wrong, "validators": ROWS}).doubts
     assert "states a total of 5,000, but the total of the active set is 2,400" in doubt
-    assert f"`{key}` confirms the total" in read({key: right, "validators": ROWS}).account[-1]
+    assert f"`{key}` matches the total" in read({key: right, "validators": ROWS}).account[-1]
 
 
 def test_a_total_that_is_no_amount_is_named():
@@ -176,7 +176,7 @@ def test_a_total_that_is_no_amount_is_named():
 )
 def test_what_may_be_one_page_gets_a_warning(sign):
     (doubt,) = read({"validators": ROWS, **sign}).doubts
-    assert doubt.startswith("this may be one page of an answer")
+    assert doubt.startswith("this may be one page of a longer response")
     assert read({"validators": ROWS, **sign}, partial=True).doubts == ()
     assert read({"validators": ROWS, "total": 4, **sign}).doubts == ()
 
@@ -186,7 +186,7 @@ def test_a_whole_answer_is_not_taken_for_a_page():
     assert read({"validators": ROWS, **whole}).doubts == ()
     pages = (json.dumps({"offset": at, "items": ROWS[at : at + 2]}) for at in (0, 2))
     assert read("\n".join(pages), sheet="items").doubts == ()
-    assert "it has 4 of 40 rows" in refusal({"recordsTotal": 40, "data": ROWS})
+    assert "it has 4 of the 40 rows" in refusal({"recordsTotal": 40, "data": ROWS})
 
 
 @pytest.mark.parametrize(
@@ -203,7 +203,7 @@ def test_a_whole_answer_is_not_taken_for_a_page():
 )
 def test_extra_data_does_not_count_in_contract_mode(config):
     listed = genesis("qbft", rlp_list(b"\xa0" + bytes(32) + LISTED + b"\xc0"))
-    assert "a contract select" in refusal(listed | {"config": config})
+    assert "a contract" in refusal(listed | {"config": config})
 
 
 def test_casper_lists_a_past_era_since_version_2():

@@ -167,7 +167,7 @@ def test_every_format_has_a_case_and_a_source():
 
 
 def test_cosmos_status_2_is_bonded_only_where_the_keys_are_old():
-    assert "nothing is left" in refusal(cosmos(1, 2, 2, **NEW_KEY))
+    assert "no rows remain" in refusal(cosmos(1, 2, 2, **NEW_KEY))
     assert "`1` (1 row, 10 in total), `2` (2 rows, 23 in total)" in refusal(cosmos(1, 2, 2))
 
 
@@ -184,8 +184,8 @@ def test_the_users_keys_override_a_format():
     ("data", "cause"),
     [
         (b"\xe5\xa0" + bytes(32) + b"\xc0\xc0\x80\xc0", "has no validators"),
-        (rlp_list(b"\xa0" + bytes(32) + LISTED)[:-3], "cannot be decoded"),
-        (b"", "cannot be decoded"),
+        (rlp_list(b"\xa0" + bytes(32) + LISTED)[:-3], "cannot decode"),
+        (b"", "cannot decode"),
     ],
 )
 def test_a_genesis_without_validators_says_where_they_should_be(data, cause):
@@ -211,8 +211,8 @@ def test_totals_have_all_their_digits():
 
 
 def test_a_stated_total_is_compared_with_ours():
-    assert "`data.total_voting_power` confirms the total of the active" in read(APTOS).account[-1]
-    assert "`totalStake` confirms the total of `stakingPoolSuiBalance`" in read(SUI).account[-1]
+    assert "`data.total_voting_power` matches the total of the active" in read(APTOS).account[-1]
+    assert "`totalStake` matches the total of `stakingPoolSuiBalance`" in read(SUI).account[-1]
     (doubt,) = read(APTOS, sheet="active_validators").doubts
     assert "states a total of 21, but the total of the active set is 12" in doubt
     assert read(APTOS, sheet="active_validators", partial=True).doubts == ()
@@ -229,7 +229,7 @@ def test_several_possible_stakes_are_shown_and_can_be_added():
     assert stakes(text, columns={"stake": "own_bond + delegated"}) == [5, 107]
     assert "did you mean `delegated`" in refusal(text, columns={"stake": "own_bond + delegate"})
     mixed = "a,b\n5 ATOM,7 uatom\n"
-    assert "cannot be added" in refusal(mixed, columns={"stake": "a + b"})
+    assert "cannot add" in refusal(mixed, columns={"stake": "a + b"})
 
 
 @pytest.mark.parametrize(
@@ -259,13 +259,13 @@ def test_lists_can_be_joined():
     assert "`active` (1 item), `inactive` (2 items)" in refusal(content)
     roster = read(content, sheet="active + inactive + leaving")
     assert roster.labels["inactive"] == ("false", "true", "true")
-    assert "`gone`, which has no list" in refusal(content, sheet="active + gone")
+    assert "`gone`, but no list" in refusal(content, sheet="active + gone")
 
 
 def test_a_like_list_beside_the_validators_is_named():
     content = {"validators": [{"stake": 5}], "leaving": [{"stake": 7}], "peers": [{"ip": "a"}]}
     account = read(content).account[-1]
-    assert account.endswith("`leaving` (1 item) is not used without `sheet: validators + leaving`")
+    assert account.endswith("`leaving` (1 item) is ignored without `sheet: validators + leaving`")
     assert stakes(content, sheet="validators + leaving") == [5, 7]
 
 
@@ -280,7 +280,7 @@ def test_lists_inside_a_list_can_be_reached():
 def test_validators_of_one_list_may_share_a_key():
     rows = [{"public_key": "ed25519:a", "stake": stake} for stake in (5, 7)]
     assert stakes({"now": rows, "next": rows[:1]}, sheet="now") == [5, 7]
-    assert "has this validator too" in refusal(
+    assert "duplicates the validator" in refusal(
         {"now": rows[:1], "next": rows[:1]}, sheet="now + next"
     )
 
@@ -290,7 +290,7 @@ def test_pages_can_be_joined_unless_the_last_is_missing():
     first = json.dumps({"validators": rows[:2], "pagination": {"next_key": "k"}})
     last = json.dumps({"validators": rows[2:], "pagination": {"next_key": None}})
     assert stakes(f"{first}\n{last}", sheet="validators") == [10, 12]
-    assert "one page of an answer" in refusal(f"{first}\n{first}", sheet="validators")
+    assert "one page of a longer response" in refusal(f"{first}\n{first}", sheet="validators")
 
 
 def test_the_advice_for_joined_pages_leads_to_their_validators():
@@ -316,15 +316,15 @@ def test_a_validator_that_an_export_repeats_is_named(rows):
 
 def test_a_first_row_that_looks_like_a_validator_is_named():
     (doubt,) = read("90.5\n70\n50\n", columns={"stake": "90.5"}).doubts
-    assert "`90.5` is taken for the header" in doubt
+    assert "`90.5` was read as the header" in doubt
     (doubt,) = read("".join(f"valoper{n}{'q' * 30}\n" for n in range(3))).doubts
-    assert "is taken for the header" in doubt
+    assert "was read as the header" in doubt
     assert read("name,2024\na,5\nb,7\n", columns={"stake": "2024"}).doubts == ()
 
 
 def test_a_sum_has_each_column_once_and_one_denomination():
     text = "own (ATOM),lent (uatom),more (ATOM)\n5,7,1\n"
-    assert "cannot be added" in refusal(text, columns={"stake": "own (ATOM) + lent (uatom)"})
+    assert "cannot add" in refusal(text, columns={"stake": "own (ATOM) + lent (uatom)"})
     assert "twice" in refusal(text, columns={"stake": "own (ATOM) + own (ATOM)"})
     assert stakes(text, columns={"stake": "own (ATOM) + more (ATOM)"}) == [6]
 

@@ -38,7 +38,7 @@ def left_by_another_machine(path, age_s, token="1f"):
 def test_a_living_owner_keeps_its_run(tmp_path):
     writer = start(tmp_path)
     assert open_run(writer.path).state == "running"
-    with pytest.raises(RunError, match=f"while process {os.getpid()} on .* works on it"):
+    with pytest.raises(RunError, match=f"still in progress in process {os.getpid()} on .*"):
         RunWriter.resume(open_run(writer.path))
     writer.finish("complete")
     assert not (writer.path / "RUNNING").exists()
@@ -69,7 +69,7 @@ def test_a_heartbeat_from_a_clock_that_is_ahead_expires_too(tmp_path, monkeypatc
     monkeypatch.setattr(locks, "STALE_S", 0.1)
     left_by_another_machine(tmp_path / "RUNNING", -3600)
     RunLock(tmp_path / "RUNNING").release()
-    assert "whether process 41 on 'node7' still works" in caplog.text
+    assert "whether process 41 on 'node7' is still using" in caplog.text
 
 
 @pytest.mark.parametrize("content", [b"", b'{"token": "1', bytes(64), b"[1]"])
@@ -115,7 +115,7 @@ def test_a_writer_that_has_lost_its_run_does_not_finish_it(tmp_path, monkeypatch
     monkeypatch.setattr(locks, "_machine", lambda: "another")
     monkeypatch.setattr(locks, "STALE_S", 0)
     second = RunWriter.resume(open_run(first.path))
-    with pytest.raises(RunError, match="another process has taken this run over"):
+    with pytest.raises(RunError, match="another process has taken over this run"):
         first.finish("complete", verdict="violated")
     assert open_run(first.path).state == "running"
     second.finish("complete", verdict="met")

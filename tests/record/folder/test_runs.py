@@ -78,7 +78,7 @@ def test_the_manifest_comes_first_and_done_last(tmp_path: Path) -> None:
     run = open_run(path)
     assert run.state == "running"
     assert run.manifest["command"] == ["creto-sim", "run", "x.yaml", "--out=out"]
-    with pytest.raises(RunError, match=r"no summary\.json yet, the run is running"):
+    with pytest.raises(RunError, match="no summary\\.json yet; the run is running"):
         _ = run.summary
     result = record(writer)
     total = writer.finish("complete", summary={"question": "?"}, verdict="met")
@@ -169,7 +169,7 @@ def test_a_table_without_rows_is_empty_and_typed(tmp_path: Path) -> None:
     assert isinstance(forks.schema["kind"], pl.Enum)
     with pytest.raises(RunError, match="run it with --detail messages"):
         run.table("samples")
-    with pytest.raises(KeyError, match="no table 'vews'"):
+    with pytest.raises(KeyError, match="unknown table 'vews'"):
         run.table("vews")
     assert "samples" not in run.tables()
 
@@ -178,10 +178,12 @@ def test_open_run_says_what_is_wrong(tmp_path: Path) -> None:
     with pytest.raises(RunError, match="no such directory"):
         open_run(tmp_path / "nothing")
     writer = start(tmp_path)
-    with pytest.raises(RunError, match=f"no manifest.json; it holds the runs.*{writer.path.name}"):
+    with pytest.raises(
+        RunError, match=f"no manifest.json.; it contains the runs.*{writer.path.name}"
+    ):
         open_run(writer.path.parent)
     (writer.path / "manifest.json").write_text("{")
-    with pytest.raises(RunError, match="not JSON"):
+    with pytest.raises(RunError, match="not valid JSON"):
         open_run(writer.path)
     (writer.path / "manifest.json").write_text(json.dumps({"schema": "other/9"}))
     with pytest.raises(RunError, match=r"schema 'other/9'; this version reads 'creto-sim-run/1'"):
@@ -195,7 +197,7 @@ def test_each_ending_is_reported(tmp_path: Path, state: str) -> None:
     run = open_run(writer.path)
     assert run.state == state
     assert run.manifest.get("error") == ("at sea" if state == "failed" else None)
-    with pytest.raises(ValueError, match="state is one of"):
+    with pytest.raises(ValueError, match="state must be one of"):
         writer.finish("done")
 
 

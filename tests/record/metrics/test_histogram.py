@@ -50,7 +50,7 @@ def test_the_bucket_of_every_edge_is_its_own() -> None:
 
 
 def test_no_negative_latency() -> None:
-    with pytest.raises(ValueError, match="never negative: -1 ns"):
+    with pytest.raises(ValueError, match="cannot be negative, got -1 ns"):
         bucket_of(-1)
 
 

@@ -32,7 +32,7 @@ def test_every_name_in_expect_is_replaced_by_a_title() -> None:
 @pytest.mark.parametrize(
     ("line", "words"),
     [
-        ("level_ups at least 1", "increases of the quorum at least 1"),
+        ("level_ups at least 1", "quorum increases at least 1"),
         ("point 2, timeouts at most 3", "point 2, view timeouts at most 3"),
         ("commit_latency_p99.9 at most 2 s", "99.9th percentile commit latency at most 2 s"),
         ("commit_latency_p91 at most 2 s", "91st percentile commit latency at most 2 s"),

@@ -132,7 +132,7 @@ def test_rows_that_do_not_fit_are_refused_by_name(
     ("columns", "words"),
     [
         (view(1) | {"time_ns": np.array([1.0])}, "expected a flat integer array, not float64"),
-        (view(1) | {"time_ns": [1, 2], "node": [1, 2, 3]}, "expected columns of one length"),
+        (view(1) | {"time_ns": [1, 2], "node": [1, 2, 3]}, "expected columns of equal length"),
         (view(1) | {"time_ns": np.array([2**63], np.uint64)}, "do not fit int64"),
         (view(1) | {"time_ns": [1], "reason": np.array([9])}, "codes 9 to 9 outside 0 to 4"),
         ({"time_ns": [1]}, "missing ['node', 'epoch', 'view', 'reason']"),
@@ -156,9 +156,9 @@ def test_an_id_has_32_bytes(tmp_path: Path) -> None:
 
 def test_no_such_table(tmp_path: Path) -> None:
     recorder = Recorder(tmp_path / "r")
-    with pytest.raises(KeyError, match="no table 'vews'"):
+    with pytest.raises(KeyError, match="unknown table 'vews'"):
         recorder.append_row("vews", a=1)
-    with pytest.raises(KeyError, match="no table 'vews'"):
+    with pytest.raises(KeyError, match="unknown table 'vews'"):
         NullRecorder().keeps("vews")
 
 

@@ -46,7 +46,7 @@ def test_a_window_of_blocks_keeps_no_messages(tmp_path: Path) -> None:
     with Recorder(tmp_path / "r", detail="rounds", window=Window(0, 9, "blocks")) as recorder:
         assert recorder.keeps("views")
         assert not recorder.keeps("messages")
-    with pytest.raises(ValueError, match="detail is one of"):
+    with pytest.raises(ValueError, match="detail must be one of"):
         Recorder(tmp_path / "s", window=Window(0, 9, "everything"))
 
 
@@ -58,15 +58,18 @@ def test_a_window_keeps_all_detailed_tables_but_the_one_without_exact_times() ->
 @pytest.mark.parametrize(
     ("record", "words"),
     [
-        ({"window": {"from": "5 s", "to": "6 s"}}, "record.window.from: is not before the end"),
-        ({"window": {"from": "2 s", "to": "1 s"}}, "record.window.to: is before `from`, 2 s"),
+        ({"window": {"from": "5 s", "to": "6 s"}}, "record.window.from: must be before the end"),
+        (
+            {"window": {"from": "2 s", "to": "1 s"}},
+            "record.window.to: cannot be before `from` (2 s)",
+        ),
         (
             {"detail": "messages", "window": {"from": "1 s", "to": "2 s"}},
-            "record.window.detail: keeps no more than the whole run at `detail: messages`",
+            "record.window.detail: the whole run is already recorded at `detail: messages`",
         ),
         (
             {"detail": "blocks", "window": {"from": "1 s", "to": "2 s", "detail": "blocks"}},
-            "record.window.detail: keeps no more",
+            "record.window.detail: the whole run is already recorded at",
         ),
         ({"window": {"from": "1 s"}}, "record.window: `to` is missing"),
     ],

@@ -94,8 +94,9 @@ dan,2024-11-21 13:00,,after
     loaded = scenario(table, start="2024-11-21 09:00", unmatched="skip", time_zone="UTC")
     assert faults(loaded) == [("crash", (1,), 0, 0.5), ("crash", (2,), 2, None)]
     assert data_notes(loaded)[-1] == (
-        "incidents: incidents.csv from 2024-11-21 09:00:00: 2 in the run, on 2 validators; left "
-        "out: 1 before the run, 1 after the run, 1 without a validator; columns not used: cause"
+        "incidents: incidents.csv from 2024-11-21 09:00:00: 2 during the run, affecting 2 "
+        "validators; excluded: 1 before the run, 1 after the run, 1 matching no validator; columns "
+        "not used: cause"
     )
     assert faults(scenario("host,at,duration\nann,2024-11-21,90 min")) == [("crash", (0,), 0, 1.5)]
 
@@ -126,7 +127,7 @@ def test_every_layout_gives_the_same_incident(header: str, cells: str) -> None:
 def test_an_incident_of_no_length_is_counted_and_left_out() -> None:
     loaded = scenario(f"from,until,node\n2024-11-21 07:00,2024-11-21 07:00,eve\n{HOUR},bob")
     assert faults(loaded) == [("crash", (1,), 0, 1)]
-    assert data_notes(loaded)[-1].endswith("left out: 1 of no length")
+    assert data_notes(loaded)[-1].endswith("excluded: 1 of zero duration")
     assert data_notes(loaded)[-2].endswith("`node` as validator; incidents last 3600 s")
 
 
@@ -179,11 +180,15 @@ def test_zeros_of_prometheus_up_are_crashes() -> None:
         (f"from,until,hoster\n{HOUR},OHV", {}, "incidents.csv:2:3: .* no validator matches `OHV`"),
         (f'from,until,node\n{HOUR},"ann, eve"', {}, "`names`"),
         (f"from,until,node\n{HOUR},4", {}, "no validator matches `4`"),
-        (f"from,until,node\n{HOUR},", {}, "does not say what failed"),
-        (f"from,until,what\n{HOUR},ann", {}, "no column says what failed"),
-        (f"until,from,node\n{HOUR},ann", {}, "does not end after it begins"),
+        (f"from,until,node\n{HOUR},", {}, "does not specify what failed"),
+        (f"from,until,what\n{HOUR},ann", {}, "no column identifies what failed"),
+        (f"until,from,node\n{HOUR},ann", {}, "ends before it starts"),
         (f"from,hours,minutes,node\n{HOUR[:16]},1.5,90,ann", {}, "{duration: minutes}"),
-        ("from,duration,node\n2024-10-27 02:30,1 h,ann", {"time_zone": "CET"}, "with its offset"),
+        (
+            "from,duration,node\n2024-10-27 02:30,1 h,ann",
+            {"time_zone": "CET"},
+            "add its UTC offset",
+        ),
         (f"from,until,node,effect\n{HOUR},ann,fire", {}, "`fire` is not one of"),
         (f"from,until,node\n{HOUR},ann", {"start": "2024-11-20"}, "ends before its first incident"),
         (f"from,until,node\n{HOUR},ann", {"start": "2024-11-22"}, "no incident affects"),

@@ -91,9 +91,9 @@ def test_json_with_huge_stakes_nulls_and_coordinates_as_text():
     assert scenario.validators.stake.amounts == (*range(2**53, 2**53 + 4), 7)
     assert scenario.validators.regions() == ["@50.121,8.747"] * 5
     assert file_notes(scenario)[1].endswith(
-        "5 of 6 rows used; left out: 1 row without stake (row 5)"
+        "5 of 6 rows used; excluded: 1 row without stake (row 5)"
     )
-    assert "gives no place to 1 validator with less than 0.01 %" in warnings_of(scenario)[0]
+    assert "has no location for 1 validator with less than 0.01 %" in warnings_of(scenario)[0]
     assert warnings_of(scenario)[1].endswith("an empty stake counts as 0 in row 5")
 
 
@@ -154,15 +154,15 @@ def test_all_bad_cells_are_reported_at_once():
 @pytest.mark.parametrize(
     ("text", "keys", "message"),
     [
-        (HOSTED, {"count": 5}, "`file` gives the number of validators"),
+        (HOSTED, {"count": 5}, "`file`, which sets the count"),
         (HOSTED, {"placement": ["az:eastus"]}, "use `unplaced`"),
-        (HOSTED, {"stake": {"kind": "equal"}}, "the column `stake` of `file` gives the stakes"),
+        (HOSTED, {"stake": {"kind": "equal"}}, "the stakes come from column `stake` of `file`"),
         (HOSTED, {"unplaced": ["az:eastsu"]}, "did you mean `az:eastus`?"),
         ("name,coins\na,1\n", {}, "`columns: {stake: HEADER}`"),
-        ("stake,city\n1,Atlantis\n1,Atlantis\n", {}, "v.csv, line 2: `Atlantis` is not known"),
+        ("stake,city\n1,Atlantis\n1,Atlantis\n", {}, "v.csv, line 2: unknown place `Atlantis`"),
         ('stake,coords\n1,"37,5,12"\n', {}, "is not `latitude,longitude`"),
-        ("name,stake\na,1\nb,1\n", {}, "2 validators tolerate no fault"),
-        ("name,stake\na,0\n", {}, "0 validators have stake"),
+        ("name,stake\na,1\nb,1\n", {}, "2 validators cannot tolerate a fault"),
+        ("name,stake\na,0\n", {}, "no validator has stake"),
     ],
 )
 def test_what_is_contradictory_or_unknown_is_refused(text, keys, message):
@@ -178,8 +178,11 @@ def test_keys_of_a_file_need_a_file():
 @pytest.mark.parametrize(
     ("labels", "message"),
     [
-        ({"hostr": "Small"}, "there is no label `hostr`; did you mean `hoster`?"),
-        ({"hoster": "Big"}, "no validator has the hoster `Big`; did you mean `Big, Inc.`?"),
+        ({"hostr": "Small"}, "unknown label `hostr`; did you mean `hoster`?"),
+        (
+            {"hoster": "Big"},
+            "no validator has the hoster `Big`; did you mean `Big, Inc.`?",
+        ),
         ({"hoster": "Third", "city": "Oslo"}, "no validator has all of these labels"),
         ({"hoster": []}, "expected a value or a list of values"),
     ],
@@ -243,7 +246,7 @@ def test_the_defaults_of_the_design_are_named_where_they_change_the_stakes():
     text = "stake,region\n" + "".join(f"{n},az:eastus\n" for n in (*[10**6] * 9, 11 * 10**6, 5))
     assert warnings_of(loaded(text)) == []
     small, flat = warnings_of(loaded(text, ledger={}, weights={"cap": "100 %"}))
-    assert "no vote for 1 validator with less than 0.01 % of the stake" in small
+    assert "1 validator with less than 0.01 % of the stake cannot vote" in small
     # 40 % of 11/20, and 60 % of 1/10.
     assert "has 55 % of the stake and 28 % of the weight" in flat
     (cap,) = warnings_of(loaded(text).set({"weights.cap": None}))
@@ -259,7 +262,7 @@ def test_a_list_of_stakes_says_which_region_gets_the_first():
     validators = {"count": 4, "placement": ["az:eastus", "aws:us-east-1"], "stake": stake}
     scenario = sim.load_scenario({"validators": validators, **BY_STAKE})
     (warning,) = warnings_of(scenario)
-    assert "az:eastus gets the first 2, which are 70 % of the stake" in warning
+    assert "az:eastus gets the first 2, or 70 % of the total stake" in warning
 
 
 def test_a_file_replaces_the_validators_of_a_parent_or_under_an_override():
@@ -290,7 +293,7 @@ def test_agents_live_where_the_validators_are():
     assert loaded(agents=agents).agents.placement.regions == (OSLO, TOKYO)
     scattered = "stake,lat,lon\n" + "".join(f"1,{n % 50 + 1},{n // 50}\n" for n in range(1_001))
     (found,) = errors(scattered, agents=agents)
-    assert "in 1,001 regions, but agents can be simulated in at most 255" in found
+    assert "in 1,001 regions, but the agent model supports at most 255" in found
 
 
 @pytest.mark.integration

@@ -94,7 +94,7 @@ def test_errors_stand_in_the_file_that_made_them(family: Callable[..., Path]) ->
         load_scenario(path, ["replicates=0"])
     assert [str(error) for error in caught.value.errors] == [
         f"{path}:5:27: consensus.epoch_blocks: 1 is below the minimum, 3",
-        f"{parent}:9:7: `0123` has a leading zero, which means octal in YAML 1.1; drop the zero, "
+        f"{parent}:9:7: `0123` has a leading zero, which means octal in YAML 1.1; remove the zero, "
         "or quote it if it is text",
         f"{parent}:10:1: weights: stake, reputation and uptime add up to 110 %, not 100 %",
         "--set:1:12: replicates: 0 is below the minimum, 1",
@@ -105,16 +105,20 @@ def test_cycles_and_missing_parents_are_errors_at_their_place(tmp_path: Path) ->
     a, b = tmp_path / "a.yaml", tmp_path / "b.yaml"
     a.write_text(CHILD.replace("parent", "b"))
     b.write_text(CHILD.replace("parent", "a"))
-    with pytest.raises(ScenarioErrors, match=r"b\.yaml:4:10: `a\.yaml` extends this file in turn"):
+    with pytest.raises(
+        ScenarioErrors, match="b\\.yaml:4:10: `a\\.yaml` creates an `extends` cycle"
+    ):
         load_scenario(a)
     a.write_text(CHILD.replace("parent", "a"))
-    with pytest.raises(ScenarioErrors, match=r"a\.yaml:4:10: `a\.yaml` extends this file in turn"):
+    with pytest.raises(
+        ScenarioErrors, match="a\\.yaml:4:10: `a\\.yaml` creates an `extends` cycle"
+    ):
         load_scenario(a)
     a.write_text(CHILD)
     with pytest.raises(ScenarioErrors, match=r"a\.yaml:4:10: `parent\.yaml`: No such file"):
         load_scenario(a)
     a.write_text(CHILD.replace("parent.yaml", "[b.yaml]"))
-    with pytest.raises(ScenarioErrors, match=r"a\.yaml:4:10: `extends` must be one file"):
+    with pytest.raises(ScenarioErrors, match="a\\.yaml:4:10: `extends` must be a single file"):
         load_scenario(a)
 
 

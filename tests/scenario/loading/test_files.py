@@ -100,12 +100,12 @@ def test_each_line_with_a_stray_byte_is_named(saved: Callable[[bytes], Path], mi
 @pytest.mark.parametrize(
     ("content", "message"),
     [
-        (b"PK\x03\x04\x14\x00", "1:1: a ZIP archive or an Office file, not a text file"),
-        (b"\x1f\x8b\x08\x00", "1:1: a gzip archive, not a text file"),
-        (b"title: a\nb\x00", "2:2: a null byte: this is not a text file"),
+        (b"PK\x03\x04\x14\x00", "1:1: this is a ZIP archive or an Office file, not a text file"),
+        (b"\x1f\x8b\x08\x00", "1:1: this is a gzip archive, not a text file"),
+        (b"title: a\nb\x00", "2:2: found a null byte, so this is not a text file"),
         (
             "a: b\nc".encode("utf-16")[:-1],
-            "2:1: begins as UTF-16-LE text, but is not valid from here",
+            "2:1: invalid UTF-16-LE text at this position",
         ),
         (b"", "1:1: the file is empty"),
     ],
@@ -122,7 +122,7 @@ def test_a_file_past_the_limit_is_refused_unread(
     saved: Callable[[bytes], Path], codec: str
 ) -> None:
     path = saved(("# é\n" * (MAX_CHARACTERS // 4 + 1)).encode(codec))
-    message = f"1:1: longer than {MAX_CHARACTERS} characters"
+    message = f"1:1: the file is longer than {MAX_CHARACTERS} characters"
     assert _errors(path) == [message]
     os.truncate(path, 1 << 40)  # A terabyte, which would not fit into memory.
     assert _errors(path) == [message]
@@ -132,10 +132,10 @@ def test_a_file_past_the_limit_is_refused_unread(
 def test_folders_devices_and_pipes(tmp_path: Path, minimal: str) -> None:
     with pytest.raises(IsADirectoryError):
         load_scenario(tmp_path)
-    assert _errors(Path("/dev/zero")) == ["1:1: a device or a socket, not a file"]
+    assert _errors(Path("/dev/zero")) == ["1:1: is a device or a socket, not a file"]
     pipe = tmp_path / "pipe"
     os.mkfifo(pipe)
-    assert _errors(pipe) == ["1:1: a pipe to which nobody writes"]
+    assert _errors(pipe) == ["1:1: no process is writing to this pipe"]
     writer = threading.Thread(target=pipe.write_text, args=(minimal,), daemon=True)
     writer.start()
     assert load_scenario(pipe).title == "Four validators"

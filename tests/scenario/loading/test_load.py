@@ -70,17 +70,17 @@ expect: []
     found = errors_of(text)
     expected = [
         "1:9: schema: `creto-sim/3` is not one of: creto-sim/1 or creto-sim/2",
-        "2:1: titel: `titel` is not known here; did you mean `title`?",
-        "3:11: question: expected text; quote it if it is meant as text",
-        "4:11: duration: 10 is a bare number; a duration needs a unit, such as `10 ms`",
-        "5:11: network.bandwith: `bandwith` is not known here; did you mean `bandwidth`?",
+        "2:1: titel: unknown key `titel`; did you mean `title`?",
+        "3:11: question: expected text; quote the value if it is text",
+        "4:11: duration: 10 has no unit; a duration needs one, as in `10 ms`",
+        "5:11: network.bandwith: unknown key `bandwith`; did you mean `bandwidth`?",
         "5:37: network.loss: 60 % is above the maximum, 50 %",
-        "8:3: validators.placement: places 3 validators, `count` is 4",
+        "8:3: validators.placement: places 3 validators, but `count` is 4",
         "10:15: `on` is a boolean in YAML 1.1 and text in YAML 1.2; write `true` or `false`, or "
         "quote it",
-        "11:25: consensus.dissemination.kind: kind `trea` is not known here; did you mean `tree`?",
+        "11:25: consensus.dissemination.kind: unknown kind `trea`; did you mean `tree`?",
         "12:1: weights: stake, reputation and uptime add up to 101 %, not 100 %",
-        "14:48: faults.0.untl: `untl` is not known here; did you mean `until`?",
+        "14:48: faults.0.untl: unknown key `untl`; did you mean `until`?",
         "15:5: faults.1: `nodes` is missing",
         "16:5: faults.2: expected a map of settings",
     ]
@@ -113,19 +113,19 @@ expect: []
         ),
         (
             "adversaries: [{kind: silent, nodes: {random: 5}}]",
-            "9:46: adversaries.0.nodes.random: cannot choose 5 of 4",
+            "9:46: adversaries.0.nodes.random: cannot select 5 of 4",
         ),
         (
             "adversaries: [{kind: silent, nodes: {random: 1, ids: [1]}}]",
-            "9:38: adversaries.0.nodes.random: `random` is not known here",
+            "9:38: adversaries.0.nodes.random: unknown key `random`",
         ),
         (
             "adversaries: [{kind: silent, nodes: {ids: [1, 9]}}]",
-            "9:47: adversaries.0.nodes.ids.1: there is no validator 9: 4 at genesis, 0 to 3",
+            "9:47: adversaries.0.nodes.ids.1: there is no validator 9: expected 0 to 3",
         ),
         (
             "adversaries: [{kind: silent, nodes: {ids: [1, 1]}}]",
-            "9:47: adversaries.0.nodes.ids.1: validator 1 is named twice",
+            "9:47: adversaries.0.nodes.ids.1: validator 1 is listed twice",
         ),
         (
             "adversaries: [{kind: silent, nodes: {region: az:usgovtexas}}]",
@@ -133,11 +133,11 @@ expect: []
         ),
         (
             "adversaries: [{kind: silent, nodes: {random: 1}, start: 2 min}]",
-            "9:57: adversaries.0.start: 2 min is not before the end of the run, 60 s",
+            "9:57: adversaries.0.start: 2 min is not before the end of the run (60 s), so",
         ),
         (
             "faults: [{kind: crash, nodes: {random: 1}, at: 5 s, until: 5 s}]",
-            "9:60: faults.0.until: `until` must be after `at`, 5 s",
+            "9:60: faults.0.until: `until` must be after `at` (5 s)",
         ),
         (
             "faults: [{kind: partition, groups: [{ids: [1]}, {ids: [1]}], at: 1 s, until: 2 s}]",
@@ -149,12 +149,15 @@ expect: []
         ),
         (
             "operations: [{kind: unbond, validator: 1, at: 1 s}]",
-            "9:14: operations.0: `unbond` needs an `amount`",
+            "9:14: operations.0: `unbond` requires an `amount`",
         ),
-        ("ledger: {min_stake: 2000000}", "5:1: validators.stake: 0 validators hold the minimum"),
+        (
+            "ledger: {min_stake: 2000000}",
+            "5:1: validators.stake: only 0 validators have the minimum",
+        ),
         (
             "ledger: {reputation: {floor: 60 %}}",
-            "9:10: ledger.reputation: needs floor <= prior <= ceiling",
+            "9:10: ledger.reputation: must satisfy floor <= prior <= ceiling",
         ),
     ],
 )
@@ -166,35 +169,42 @@ def test_each_mistake_is_named(errors_of: Errors, minimal: str, line: str, found
 @pytest.mark.parametrize(
     ("override", "found"),
     [
-        ("validators.count=3", "--set:1:18: validators.count: 3 validators tolerate no fault"),
-        ("consensus.timer_max=1 ms", "--set:1:21: consensus.timer_max: is below `timer_base`"),
-        ("consensus.epoch_blocks=5", "--set:1:24: consensus.epoch_blocks: an epoch needs"),
+        (
+            "validators.count=3",
+            "--set:1:18: validators.count: 3 validators cannot tolerate a fault",
+        ),
+        (
+            "consensus.timer_max=1 ms",
+            "--set:1:21: consensus.timer_max: must be at least `timer_base`",
+        ),
+        ("consensus.epoch_blocks=5", "--set:1:24: consensus.epoch_blocks: must be at least 6"),
         (
             "consensus.dissemination={kind: tree, fanout: 4}",
-            "--set:1:46: consensus.dissemination.fanout: 4 is not below the number of validators",
+            "--set:1:46: consensus.dissemination.fanout: 4 must be less than the number of "
+            "validators",
         ),
-        ("validators.placement=[aws:us-gov-wst-1]", "--set:1:23: validators.placement.0: region"),
+        ("validators.placement=[aws:us-gov-wst-1]", "--set:1:23: validators.placement.0: unknown"),
         ("validators.placement=[]", "--set:1:22: validators.placement: expected amounts"),
         ("validators.stake={kind: listed, amounts: [1, 2]}", "--set:1:42: validators.stake"),
         ("network.regions={aws:us-east-1: {latitude: 1, longitude: 1}}", "--set:1:18: network"),
-        ("network.rules=[{kind: drop}]", "--set:1:16: network.rules.0: names no links"),
+        ("network.rules=[{kind: drop}]", "--set:1:16: network.rules.0: selects no links"),
         (
             "network.rules=[{kind: drop, between: [{ids: [0]}, {ids: [1]}], from: {ids: [2]}}]",
-            "--set:1:16: network.rules.0: has both",
+            "--set:1:16: network.rules.0: `between` cannot",
         ),
         ("network.rules=[{kind: drop, between: [{ids: [0]}]}]", "--set:1:38: network.rules.0"),
         ("expect=[{metric: bloks_committed, at_least: 1}]", "--set:1:18: expect.0.metric: `bloks"),
-        ("expect=[{metric: epochs}]", "--set:1:9: expect.0: states neither"),
+        ("expect=[{metric: epochs}]", "--set:1:9: expect.0: epochs requires `at_least`"),
         ("expect=[{metric: epochs, at_least: 3, at_most: 2}]", "--set:1:48: expect.0.at_most"),
-        ("expect=[{metric: block_latency_p99, at_most: 3}]", "--set:1:46: expect.0.at_most: 3 is"),
+        ("expect=[{metric: block_latency_p99, at_most: 3}]", "--set:1:46: expect.0.at_most: 3 has"),
         ("expect=[{metric: messages_delivered, at_least: 1}]", "--set:1:18: expect.0.metric"),
         ("expect=[{liveness: {commit_within: 2 min}}]", "--set:1:36: expect.0.liveness"),
         ("expect=[{liveness: {commit_within: 1 s, after: 1 h}}]", "--set:1:48: expect.0.liveness"),
-        ("expect=[{level: {}}]", "--set:1:10: expect.0.level: states neither"),
+        ("expect=[{level: {}}]", "--set:1:10: expect.0.level: requires `reached`"),
         ("expect=[{safty: held}]", "--set:1:9: expect.0: expected an expectation: one of"),
-        ("nothing", "--set:1:1: `nothing` is not `a.b.c=value`"),
-        ("title.a=1", "--set:1:1: `title.a` leads nowhere"),
-        ("expect.7.safety=held", "--set:1:1: `expect.7.safety` leads nowhere"),
+        ("nothing", "--set:1:1: `nothing` is not of the form `a.b.c=value`"),
+        ("title.a=1", "--set:1:1: invalid path `title.a`"),
+        ("expect.7.safety=held", "--set:1:1: invalid path `expect.7.safety`"),
         ("extends=x.yaml", "--set:1:1: `extends` cannot be overridden"),
         ("seed=[1", "--set:1:8: not valid YAML"),
         ("seed=yes", "--set:1:6: `yes` is a boolean"),
@@ -228,12 +238,15 @@ def test_seed_and_replicates_override(tmp_path: Path, minimal: str) -> None:
 @pytest.mark.parametrize(
     ("line", "found"),
     [
-        ("  access: [{share: 50 %}]", "agents.access: the shares of the classes add up to 50 %"),
-        ("  directory: {shards: 5}", "agents.directory.shards: 5 shards are more than"),
-        ("  directory: {lease: 1 min}", "agents.directory.lease: leases expire and no agent"),
-        ("  directory: {registered: 90 %}", "agents.directory.registered: some agents are not"),
-        ("  retries: {max: 1 s}", "agents.retries.max: is below `timeout`"),
-        ("  transaction_fanout: 4", "agents.transaction_fanout: 4 is not below the number"),
+        ("  access: [{share: 50 %}]", "agents.access: the class shares add up to 50 %"),
+        ("  directory: {shards: 5}", "agents.directory.shards: 5 shards exceed"),
+        ("  directory: {lease: 1 min}", "agents.directory.lease: leases expire, but no agent"),
+        (
+            "  directory: {registered: 90 %}",
+            "agents.directory.registered: unregistered agents would",
+        ),
+        ("  retries: {max: 1 s}", "agents.retries.max: must be at least `timeout`"),
+        ("  transaction_fanout: 4", "agents.transaction_fanout: 4 must be less than the number"),
         ("  gateways: {region: aws:us-east-1}", "agents.gateways.region: no validator runs in"),
     ],
 )
@@ -247,8 +260,7 @@ def test_shares_of_the_agents_add_up(errors_of: Errors, minimal: str) -> None:
     assert found == ["11:3: agents.placement: the shares add up to 99 %, not 100 %"]
     found = errors_of(minimal + AGENTS.replace("60 %", "60"))
     assert found == [
-        "11:59: agents.placement.aws:us-gov-east-1: 60 is a bare number; a share needs a unit, "
-        "such as `60 %`"
+        "11:59: agents.placement.aws:us-gov-east-1: 60 has no unit; a share needs one, as in `60 %`"
     ]
 
 

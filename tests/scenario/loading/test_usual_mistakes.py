@@ -19,8 +19,8 @@ def _in_empty_folder(tmp_path, monkeypatch):
 @pytest.mark.parametrize(
     ("line", "said"),
     [
-        ("consensus: {leader_reputation: true}", "`{}` takes the defaults"),
-        ("faults: [{kind: crash, nodes: {label: {a: Acme, Inc}}}]", "a comma needs quotes"),
+        ("consensus: {leader_reputation: true}", "`{}` to use the defaults"),
+        ("faults: [{kind: crash, nodes: {label: {a: Acme, Inc}}}]", "a comma must be quoted"),
     ],
 )
 def test_a_mistake_gets_its_remedy(line, said):
@@ -31,7 +31,7 @@ def test_a_mistake_gets_its_remedy(line, said):
 
 def test_an_old_code_page_is_shown_by_the_cell_and_not_by_the_line():
     Path("v.csv").write_text("stake;Städte;x\n1;a;b\n", encoding="cp1252")
-    with pytest.raises(sim.ScenarioErrors, match="this word is `Städte`"):
+    with pytest.raises(sim.ScenarioErrors, match="this word reads as `Städte`"):
         sim.load_scenario({"validators": {"file": "v.csv"}})
 
 

@@ -122,7 +122,7 @@ def test_a_run_far_above_the_memory_is_refused_unless_asked_for(tmp_path, monkey
     refused = CliRunner().invoke(app, command)
     assert refused.exit_code == 2
     said = " ".join(refused.output.split())
-    assert "needs roughly 160 MiB of memory, and this machine has 100 MiB: simulate fewer" in said
+    assert "needs roughly 160 MiB of memory, but this machine has 100 MiB: simulate fewer" in said
     assert "--ignore-memory" in said
     assert not (tmp_path / "out").exists()
     assert CliRunner().invoke(app, [*command, "--ignore-memory"]).exit_code == 0
@@ -191,9 +191,9 @@ def test_a_long_search_estimates_its_time_before_its_first_run(tmp_path):
         raise Said(line)
 
     asked = {"out": tmp_path, "workers": 0, "progress": Callbacks(advised=advised)}
-    with pytest.raises(Said, match=r"takes roughly ([5-9]\d s|1\d\d s|[23] min) of CPU$"):
+    with pytest.raises(Said, match=r"take roughly ([5-9]\d s|1\d\d s|[23] min) of CPU$"):
         sim.capacity("million_agents", **asked)
-    with pytest.raises(Said, match=r"takes roughly ([3-9]|1[012]) min of CPU; its budget is 1 h"):
+    with pytest.raises(Said, match=r"take roughly ([3-9]|1[012]) min of CPU .budget: 1 h"):
         sim.plan(
             "million_agents_daily", "3M", keep_validators=True, replicates=1, budget="1 h", **asked
         )
@@ -310,7 +310,7 @@ def test_the_estimate_covers_the_whole_command_on_this_machine(monkeypatch) -> N
     tiny = load_scenario({"duration": "100 ms", "validators": {"count": 4}})
     assert re.match(r"needs roughly 2 s of CPU and \d+ MiB, assumes", estimate_text(tiny))
     crashing = tiny.with_fault("crash", nodes={"ids": [0]}, at="50 ms")
-    assert "plus up to 16 s if it tests causes" in estimate_text(crashing)
+    assert "plus up to 16 s if it reruns to find causes" in estimate_text(crashing)
     for is_cached in (False, True):
         monkeypatch.setattr("sim.scenario.kernel_choice.is_compiled", lambda _, c=is_cached: c)
         main_job = estimate_text(load_scenario("phase7_under_fire"))

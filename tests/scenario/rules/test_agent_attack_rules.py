@@ -30,9 +30,9 @@ def fault(stated: str) -> str:
 @pytest.mark.parametrize(
     ("override", "words"),
     [
-        (attack(f"{SPAM}, agents: {{random: 5}}"), "`agent_spam` affects agents, and there are"),
-        (attack(f"{DROP}, nodes: {{random: 5}}"), "`lookup_drop` affects agents, and there are"),
-        (fault(AWAY), "`mass_disconnect` affects agents, and there are none: add `agents`"),
+        (attack(f"{SPAM}, agents: {{random: 5}}"), "`agent_spam` affects agents, but there are"),
+        (attack(f"{DROP}, nodes: {{random: 5}}"), "`lookup_drop` affects agents, but there are"),
+        (fault(AWAY), "`mass_disconnect` affects agents, but there are none: add `agents`"),
     ],
 )
 def test_without_agents_there_is_nobody_to_strike(
@@ -48,35 +48,35 @@ def test_without_agents_there_is_nobody_to_strike(
         (attack(f"{SPAM}, agents: {{share: 120 %}}"), "120 % is above the maximum, 100 %"),
         (attack(f"{SPAM}, agents: {{share: 0.01 %}}"), "0.01 % of 1,000 agents is less than one"),
         (attack(f"{SPAM}, agents: {{random: 1001}}"), "1,001 of 1,000 agents"),
-        (attack(f"{SPAM}, agents: {{ids: [1000]}}"), "there is no agent 1000: 1,000 agents, 0 to"),
-        (attack(f"{SPAM}, agents: {{ids: []}}"), "names nobody"),
+        (attack(f"{SPAM}, agents: {{ids: [1000]}}"), "there is no agent 1000: expected 0 to 999"),
+        (attack(f"{SPAM}, agents: {{ids: []}}"), "must list at least one agent"),
         (
             attack(f"{SPAM}, agents: {{region: aws:us-gov-east-1}}"),
-            "no agent lives in `aws:us-gov-east-1`: they live in aws:us-gov-west-1",
+            "there are no agents in `aws:us-gov-east-1`; agents are in aws:us-gov-west-1",
         ),
         (attack(f"{SPAM}, agents: {{gateways: [9]}}"), "validator 9 is not a gateway for agents"),
         (attack(f"{SPAM}, agents: {{by_stake: 3}}"), "expected a selection of agents: one of"),
         (
             attack(f"{SPAM}, agents: {{random: 5}}, what: transactions, to: {{random: 2}}"),
-            "transactions have no receiver",
+            "transactions have no recipient",
         ),
         (
             attack(f"{SPAM}, agents: {{random: 5}}, when: {{reputation: 50 %}}"),
-            "expected a trigger that the whole network can see: one of",
+            "expected a publicly observable trigger: one of",
         ),
         (
             attack(f"{DROP}, nodes: {{share: 10 %}}"),
-            "a `one_hop` directory asks hosts directly and has no DHT nodes to attack: set "
+            "a `one_hop` directory queries hosts directly and has no DHT nodes to attack: set "
             "`agents.directory.routing` to `kademlia` or `hierarchical`",
         ),
         (
             attack("kind: table_poisoning, nodes: {share: 10 %}, contacts: 20 %"),
-            "a `one_hop` directory asks hosts directly",
+            "a `one_hop` directory queries hosts directly",
         ),
-        (attack(f"{FLOOD}, shard: 4"), "there is no shard 4: 4 shards, 0 to 3"),
+        (attack(f"{FLOOD}, shard: 4"), "there is no shard 4: expected 0 to 3"),
         (
             attack("kind: lying_host, hosts: {ids: [0]}, lie: stale"),
-            "records have no older version that a host could show: set `agents.directory.repl",
+            "a host has no stale version to return: set `agents.directory.repl",
         ),
         (attack("kind: lying_host, hosts: {ids: [7]}, lie: deny"), "there is no validator 7"),
         (
@@ -84,11 +84,10 @@ def test_without_agents_there_is_nobody_to_strike(
                 "kind: lying_host, hosts: {ids: [0]}, lie: deny",
                 "kind: lying_host, hosts: {random: 1}, lie: stale",
             ),
-            "a host of the registry may be under conflicting attacks: adversaries 0 (lying_host) "
-            "and 1",
+            "a registry host may be under conflicting attacks: adversaries 0 (lying_host) and 1",
         ),
         (fault(f"{AWAY}, share: 0 %"), "0 % is below the minimum"),
-        (fault(f"{AWAY}, region: az:usgovtexas"), "no agent lives in `az:usgovtexas`"),
+        (fault(f"{AWAY}, region: az:usgovtexas"), "no agents in `az:usgovtexas`"),
         (fault(f"{AWAY}, gateways: {{ids: [9]}}"), "there is no validator 9"),
         (fault("kind: mass_disconnect, at: 2 s, until: 1 s"), "`until` must be after `at`"),
         (fault(f"{BURST}, kinds: [renewals]"), "the agents' workload has no `renewals` to multi"),
@@ -97,7 +96,7 @@ def test_without_agents_there_is_nobody_to_strike(
             fault("kind: shard_loss, at: 1 s"),
             "would lose every shard on every host: add `hosts` or",
         ),
-        (fault("kind: shard_loss, at: 1 s, shards: [4]"), "there is no shard 4: 4 shards"),
+        (fault("kind: shard_loss, at: 1 s, shards: [4]"), "there is no shard 4: expected"),
     ],
 )
 def test_refused(
@@ -110,7 +109,7 @@ def test_refused(
 @pytest.mark.parametrize(
     ("override", "words"),
     [
-        (attack(f"{DROP}, nodes: {{random: 1001}}"), "1,001 of 1,000 nodes of the DHT"),
+        (attack(f"{DROP}, nodes: {{random: 1001}}"), "1,001 of 1,000 DHT nodes"),
         (attack(f"{DROP}, nodes: {{ids: [1]}}"), "expected a selection of DHT nodes: one of"),
         (attack(f"{DROP}, nodes: {{near: 1000, nodes: 3}}"), "there is no agent 1000"),
         (attack(f"{DROP}, nodes: {{near: 1, nodes: 1000}}"), "leave no honest node"),
@@ -121,12 +120,12 @@ def test_refused(
                 "kind: table_poisoning, nodes: {random: 9}, contacts: 1 %",
                 "kind: table_poisoning, nodes: {random: 9}, contacts: 2 %",
             ),
-            "the tables of the DHT are under conflicting attacks: adversaries 0 "
-            "(table_poisoning) and 1",
+            "the DHT routing tables are under conflicting attacks: adversaries 0 (table_poisoning) "
+            "and 1",
         ),
         (
             attack(f"{DROP}, nodes: {{random: 9}}", "kind: lookup_misroute, nodes: {random: 9}"),
-            "a node of the DHT may be under conflicting attacks: adversaries 0 (lookup_drop) and 1",
+            "a DHT node may be under conflicting attacks: adversaries 0 (lookup_drop) and 1",
         ),
     ],
 )

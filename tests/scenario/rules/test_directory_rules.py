@@ -22,33 +22,33 @@ DHT = "agents.directory.routing"
         (f"{DHT}={{kind: chord}}", "chord"),
         (f"{DHT}={{kind: kademlia, k: 0}}", "0 is below the minimum, 1"),
         (f"{DHT}={{kind: kademlia, k: 65}}", "65 is above the maximum, 64"),
-        (f"{DHT}={{kind: kademlia, style: iterative, alpha: 4, k: 3}}", "4 is above k, 3"),
+        (f"{DHT}={{kind: kademlia, style: iterative, alpha: 4, k: 3}}", "4 exceeds k (3)"),
         (f"{DHT}={{kind: kademlia, alpha: 3}}", "has only one query in flight: use `iterative`"),
-        (f"{DHT}={{kind: kademlia, disjoint_paths: 3, k: 2}}", "3 is above k, 2"),
+        (f"{DHT}={{kind: kademlia, disjoint_paths: 3, k: 2}}", "3 exceeds k (2)"),
         (
             f"{DHT}={{kind: kademlia, nodes: {{kind: agents}}, id_bits: 29}}",
-            "29 bits are too few for 1,000 nodes: 2^id_bits must reach 1,000 times the square of "
-            "that, so use 30 or more",
+            "29 bits are too few for 1,000 nodes: 2^id_bits must be at least 1,000 times the "
+            "square of the node count, so use 30 or more",
         ),
         (f"{DHT}={{kind: kademlia, nodes: {{kind: routers, per_region: 0}}}}", "below the minimum"),
         ("agents.directory={routing: {kind: kademlia}, shards: 2}", "has no shards"),
         (
             "agents.directory.replicas=3",
-            "3 replicas, but gateways are in 2 regions and no two copies share one: ask for at "
+            "3 replicas each need a separate region, but gateways are in only 2 regions: use at "
             "most 2, place gateways in more regions",
         ),
         ("agents.directory={replicas: 65}", "65 is above the maximum, 64"),
-        ("agents.directory.reads=quorum", "a quorum of one replica is that replica"),
-        ("agents.directory.writes=quorum", "set `replicas` to 2 or more, or leave it out"),
+        ("agents.directory.reads=quorum", "a quorum has no effect with one replica"),
+        ("agents.directory.writes=quorum", "set `replicas` to 2 or more, or remove this key"),
         ("agents.directory.writes=all", "`all` is not one of: one or quorum"),
-        ("agents.directory.replication_lag=1 s", "there is no copy to send"),
-        ("agents.directory.record_size=1 KiB", "no record moves to another host"),
+        ("agents.directory.replication_lag=1 s", "there is no other replica to update"),
+        ("agents.directory.record_size=1 KiB", "records never move to another host"),
         (
             "agents.directory={replicas: 2, writes: quorum, replication_lag: 1 s}",
-            "a quorum write sends its copies without lag",
+            "quorum writes have no replication lag",
         ),
         ("agents.directory.registration_limits={rate: 1 /s}", "no agent registers"),
-        ("agents.directory.registration_limits={gateway_burst: 2}", "limits nothing"),
+        ("agents.directory.registration_limits={gateway_burst: 2}", "sets no limit"),
     ],
 )
 def test_refused(

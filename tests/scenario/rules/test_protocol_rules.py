@@ -27,11 +27,11 @@ def refusals(folder: Path, kind: str, **sections: object) -> str:
     [
         ("pbft", {"consensus": {"epoch_blocks": 10}}, "`pbft` has no epochs"),
         ("pbft", {"agents": AGENTS, "clients": {"rate": "1 /s"}}, "combined with `agents`"),
-        ("hotstuff", {"quorum": {"initial_level": 1}}, "`hotstuff` has one quorum, n - f"),
+        ("hotstuff", {"quorum": {"initial_level": 1}}, "`hotstuff` has a fixed quorum of n - f"),
         (
             "hotstuff",
             {"weights": {"cap": "20 %"}},
-            "`hotstuff` has voting weights equal to the stakes",
+            "`hotstuff` has stake-based voting weights",
         ),
         ("tendermint", {"ledger": {"min_stake": 7}}, "`tendermint` has no ledger"),
         (
@@ -40,7 +40,7 @@ def refusals(folder: Path, kind: str, **sections: object) -> str:
             "only for ML-DSA",
         ),
         ("pbft", {"validators": {"initial_reputation": "60 %"}}, "has no reputation"),
-        ("streamlet", {"consensus": {"timer_backoff": 2}}, "`streamlet` has epochs of one length"),
+        ("streamlet", {"consensus": {"timer_backoff": 2}}, "`streamlet` has fixed-length epochs"),
         ("streamlet", {"consensus": {"min_block_interval": "9 ms"}}, "one block per epoch"),
         (
             "pbft",
@@ -61,8 +61,8 @@ def refusals(folder: Path, kind: str, **sections: object) -> str:
             },
             "`hotstuff` has no epochs or quorum levels",
         ),
-        ("pbft", {"expect": [{"level": {"reached": 1}}]}, "`pbft` has one quorum"),
-        ("pbft", {"storage": "rocksdb"}, "`pbft` has no ledger to keep"),
+        ("pbft", {"expect": [{"level": {"reached": 1}}]}, "`pbft` has a fixed quorum"),
+        ("pbft", {"storage": "rocksdb"}, "`pbft` has no ledger to store"),
         ("streamlet", {"start_from": "results/x"}, "`streamlet` has no ledger to start from"),
         ("paxos", {}, "paxos"),
     ],
@@ -94,5 +94,5 @@ def test_forking_is_not_for_the_main_protocol(tmp_path: Path) -> None:
 
 def test_normal_delays_stay_above_zero(tmp_path: Path) -> None:
     delays = {"kind": "normal", "mean": "10 ms", "deviation": "3 ms"}
-    with pytest.raises(ScenarioErrors, match="3 ms is more than a fifth of the mean, 10 ms"):
+    with pytest.raises(ScenarioErrors, match="3 ms is more than a fifth of the mean"):
         load_scenario(written(tmp_path, scenario_text(network={"delays": delays})))

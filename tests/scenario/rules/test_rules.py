@@ -53,7 +53,7 @@ def test_too_many_double_signers_cannot_leave_safety(
     overrides = [*TEN, f"quorum.initial_level={level}"]
     if refused:
         (error,) = errors_of(text, overrides)
-        assert error.startswith("8:13: expect.0.safety: validators that may sign twice hold ")
+        assert error.startswith("8:13: expect.0.safety: validators that can equivocate hold")
         # Who expects the violation, or only keeps silent, is let through.
         loaded(text, [*overrides, "expect.0.safety=violated"])
         loaded(text, [*overrides, "adversaries.0.kind=silent"])

@@ -88,17 +88,17 @@ def test_a_definition_that_did_not_take_effect_is_not_taken(cell):
 
 def test_a_class_whose_source_is_lost_is_refused(cell):
     cell(source(1))
-    with pytest.raises(sim.ScenarioErrors, match="has not kept the source of `Late`"):
+    with pytest.raises(sim.ScenarioErrors, match="cannot find the current source of `Late`"):
         attacked(cell(f"exec({source(1)!r}.replace('1', '2'))"))
 
 
 def test_a_default_or_a_global_that_the_class_does_not_see_is_refused(cell):
     cell("N = 1\n" + source("N", "default"))
-    with pytest.raises(sim.ScenarioErrors, match="run that cell again"):
+    with pytest.raises(sim.ScenarioErrors, match="rerun that cell"):
         attacked(cell("N = 2"))
     Path("late.py").write_text(source(1, "constant"))
     cell("%run late.py")
-    with pytest.raises(sim.ScenarioErrors, match="uses another `NS`"):
+    with pytest.raises(sim.ScenarioErrors, match="uses a different `NS`"):
         attacked(cell("NS = [2]"))
 
 
@@ -174,10 +174,10 @@ def test_a_scenario_that_holds_an_earlier_version_says_so(cell, caplog):
     Path("late.py").write_text(source(1))
     scenarios = attacked("late.py:Late"), attacked(cell(source(1)))
     sim.run(scenarios[1], progress=False)
-    assert "has been edited" not in caplog.text
+    assert "was edited" not in caplog.text
     Path("late.py").write_text(source(2))
     assert delay("late.py:Late") == delay(cell(source(2))) == 2
     for scenario in scenarios:
         (stored,) = sim.run(scenario, progress=False).path.rglob("*.py")
         assert "floor(1)" in stored.read_text()
-    assert caplog.text.count("`Late` has been edited since") == 2
+    assert caplog.text.count("`Late` was edited after") == 2

@@ -50,7 +50,7 @@ def lab(tmp_path, monkeypatch):
 
 @pytest.mark.integration
 def test_the_start_runs_as_it_is_and_is_never_overwritten():
-    assert "the code of mine.py was run" in cli("check", SCENARIO).output
+    assert "executed the code in mine.py" in cli("check", SCENARIO).output
     assert cli("run", SCENARIO).exit_code == 0
     assert cli("new", "--protocol", CODE).exit_code == 2
 
@@ -164,7 +164,7 @@ def test_check_finds_all_at_once():
 @pytest.mark.parametrize(
     ("kind", "words"),
     [
-        ("none.py:A", "is not a file"),
+        ("none.py:A", "is not a readable file"),
         ("mine.py:MyProtcol", "did you mean"),
         ("mine.py:Vote", "not a subclass"),
         ("mine.py", "file.py:Class"),
@@ -221,7 +221,11 @@ def test_a_study_ends_with_its_authors_error():
     ("base", "method", "words"),
     [
         ("Invariant", "commited(self, node, now_ns, block): pass", "did you mean `committed`"),
-        ("Invariant", "committed(self, block): pass", "must take (self, node, now_ns, block)"),
+        (
+            "Invariant",
+            "committed(self, block): pass",
+            "must accept the arguments (self, node, now_ns, block)",
+        ),
         ("Invariant", "entered(self, node, now_ns, view): 1 // 0", "(node=0, now_ns=0, view=1)"),
         ("ValidatorAttack", "change(self, me, effect, now_ns): return effect", "must yield"),
     ],

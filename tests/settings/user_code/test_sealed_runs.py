@@ -156,7 +156,7 @@ def test_a_saved_scenario_names_the_same_files(caplog):
     assert not caplog.text
     Path("sub/s.yaml").write_text(f"{SCENARIO}crypto: {{costs: costs.json}}\n")
     load_scenario("sub/s.yaml")
-    assert "using costs.json in the working folder, not sub/costs.json" in caplog.text
+    assert "using costs.json in the working directory, not sub/costs.json" in caplog.text
 
 
 @pytest.mark.integration
@@ -169,7 +169,7 @@ def test_reading_an_earlier_run_writes_nothing_into_it():
     Probe(load(f"start_from={earlier}"))
     assert files() == before
     told = cli("run", "s.yaml", "--set", f"start_from={earlier}", "--set", "validators.count=5")
-    assert (told.exit_code, "has accounts of 4 validators" in told.output) == (2, True)
+    assert (told.exit_code, "has accounts for 4 validators" in told.output) == (2, True)
 
 
 @pytest.mark.integration
@@ -183,7 +183,7 @@ def test_an_installed_module_must_stay_the_same_within_a_run(monkeypatch):
     with pytest.raises(RunError, match="`N` in the imported module `edited_later` differs"):
         run_study(scenario, workers=0)
     shutil.copytree(run, "copy")
-    with pytest.raises(RunError, match=r"edited_later\.py is not what the run has used"):
+    with pytest.raises(RunError, match="edited_later\\.py differs from the one that the run used"):
         resume_study("copy", workers=0)
     Path("edited_later.py").unlink()
     del sys.modules["edited_later"]
@@ -240,9 +240,9 @@ def test_a_damaged_copy_of_data_is_not_replaced_by_the_original():
     write_costs(150_000)
     run = simulate(load("crypto.costs=costs.json")).path
     next(run.glob("own/inputs/*")).unlink()
-    with pytest.raises(RunError, match="is not the file that the run has used"):
+    with pytest.raises(RunError, match="differs from the file that the run used"):
         recorded_scenario(open_run(run))
-    with pytest.raises(ScenarioErrors, match="is not the file that the run has used"):
+    with pytest.raises(ScenarioErrors, match="differs from the file that the run used"):
         load_scenario(run / "scenario.yaml")
 
 
@@ -251,7 +251,7 @@ def test_a_table_beside_own_code_is_kept():
     Path("waits.txt").write_text("7")
     reads = "from pathlib import Path\nN = int(Path(__file__).with_name({}).read_text())\n"
     Path("mine.py").write_text(PLAIN + reads.format("'waits' + '.txt'"))
-    with pytest.raises(ScenarioErrors, match="write its relative path as one string"):
+    with pytest.raises(ScenarioErrors, match="write its relative path as a single string"):
         load(OWN)
     Path("mine.py").write_text(PLAIN + reads.format("'waits.txt'"))
     run = simulate(load(OWN)).path
@@ -397,7 +397,7 @@ def test_a_copy_that_fails_its_digest_never_runs():
             lose_replicate(run)
         told = cli(command, run, *options)
         assert told.exit_code in (2, 3)
-        assert "is not the file that the run has used" in told.output
+        assert "differs from the file that the run used" in told.output
     with pytest.raises(AuthorError, match="it was not executed"):
         simulate(run / "scenario.yaml")
     assert not Path("ran").exists()
@@ -460,7 +460,7 @@ def test_a_terminal_asks_about_a_received_run(answer, code):
     )
     os.close(keyboard)
     os.close(terminal)
-    assert "was not made by you" in ended.stderr
+    assert "was not created by you" in ended.stderr
     assert ended.returncode == code
 
 

@@ -93,7 +93,7 @@ def _section(style: Element, condition: str) -> Section:
 def tabs(package: Package) -> Iterator[Tab]:
     """Yield the sheets of a workbook. Raises TextError if it is encrypted."""
     if package.optional("META-INF/manifest.xml").find(".//{*}encryption-data") is not None:
-        refuse("a workbook with a password, which is not read; save it without one")
+        refuse("cannot read a password-protected workbook; save it without a password")
     content = package.optional(CONTENT)
     styles = _Styles(package.optional("styles.xml"), content)
     for table in content.iterfind("{*}body/*/{*}table"):

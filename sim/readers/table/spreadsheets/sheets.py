@@ -30,7 +30,7 @@ class Sheet:
         self.rows.setdefault(row, {})[column] = text
         self.size += len(text) + 1
         if self.size > MAX_BYTES:
-            refuse(f"larger than {MAX_BYTES >> 20} MiB when unpacked")
+            refuse(f"larger than {MAX_BYTES >> 20} MiB when decompressed")
 
 
 class Tab(NamedTuple):
@@ -48,7 +48,7 @@ class Package:
         self._archive = ZipFile(io.BytesIO(content))
         # XML takes about four times the bytes of CSV for the same cells.
         if sum(each.file_size for each in self._archive.infolist()) > 4 * MAX_BYTES:
-            refuse(f"larger than {4 * MAX_BYTES >> 20} MiB when unpacked")
+            refuse(f"larger than {4 * MAX_BYTES >> 20} MiB when decompressed")
         self.names = self._archive.namelist()
         self._spellings = {_plain(name): name for name in self.names}
 
@@ -58,7 +58,7 @@ class Package:
     def read(self, name: str) -> bytes:
         """Return the content of a part. Raises TextError if it is missing."""
         if name not in self:
-            refuse(f"a damaged workbook: it lacks its part `{name}`")
+            refuse(f"the workbook is corrupt: `{name}` is missing")
         return self._archive.read(self._spellings[_plain(name)])
 
     def optional(self, name: str) -> Element:

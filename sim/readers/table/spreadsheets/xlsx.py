@@ -44,10 +44,10 @@ def main_part(package: Package) -> str | None:
 def tabs(package: Package, path: str) -> Iterator[Tab]:
     """Yield the sheets of the workbook at `path`. Raises TextError for any other document."""
     if path.lower().endswith(".bin"):
-        refuse("an xlsb workbook, which is not read; give xlsx or CSV")
+        refuse("cannot read an xlsb workbook; save it as xlsx or CSV")
     book = package.optional(path)
     if name_of(book) != "workbook":
-        refuse(f"an Office {name_of(book)}, which is not read; give xlsx or CSV")
+        refuse(f"cannot read an Office {name_of(book)}; provide xlsx or CSV")
     related = list(_relationships(package, path))
     by_id = {each.id: each.path for each in related}
     by_kind = {each.kind: each.path for each in related}

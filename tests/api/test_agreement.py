@@ -35,7 +35,7 @@ def test_a_share_is_accepted_and_the_same_bare_number_is_refused(fraction: float
     assert net.set({"weights.cap": share}).weights.cap_ppm == ppm
     swept = net.with_sweep({"weights.cap": [share]})
     assert swept.points()[0].scenario.weights.cap_ppm == ppm
-    with pytest.raises(sim.ScenarioErrors, match="bare number"):
+    with pytest.raises(sim.ScenarioErrors, match="has no unit"):
         net.set({"weights.cap": fraction})
 
 
@@ -45,7 +45,7 @@ def test_the_headroom_of_a_capacity_is_accepted_by_a_plan(monkeypatch, tmp_path)
     monkeypatch.setattr("sim.api.planning.make_plan", lambda scenario, request, *rest: request)
     request = sim.plan("smoke", headroom=found.headroom, out=tmp_path)
     assert request.headroom_ppm == round(found.headroom * 10**6) > 0
-    with pytest.raises(ValueError, match="with the per cent sign"):
+    with pytest.raises(ValueError, match="expected a percentage"):
         sim.plan("smoke", headroom=float(found.headroom))
 
 
@@ -185,11 +185,11 @@ def refusal(kind):
 FACTOR = 3
 assert net.with_attack(LateVotes, nodes={"ids": [0, 1]}).digest != late.digest
 change, LateVotes.change = LateVotes.change, lambda self, me, effect, now_ns: [effect]
-assert "a method of `LateVotes` has changed" in refusal(LateVotes)
+assert "method of `LateVotes` has changed" in refusal(LateVotes)
 LateVotes.change = change
 assert refusal(LateVotes) is None
 LateVotes.amount_ns = 5
-assert "run that cell again" in refusal(LateVotes)
+assert "rerun that cell" in refusal(LateVotes)
 FACTOR = object()
 assert "uses `FACTOR`" in refusal(LateVotes)
 """

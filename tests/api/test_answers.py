@@ -177,7 +177,7 @@ def test_a_campaign_that_is_cut_short_says_how_many_scenarios_were_asked_for(pla
 @pytest.mark.integration
 def test_a_flaw_that_is_missed_says_how_much_cpu_time_its_search_got(place):
     score = sim.flaws("fab", seeds=1, budget="1 ms", mended=True, workers=0, progress=False)
-    assert f"got at least {score.searches[0].cpu_s:.1f} s of CPU time" in repr(score)
+    assert f"used at least {score.searches[0].cpu_s:.1f} s of CPU time" in repr(score)
 
 
 @pytest.mark.integration
@@ -216,7 +216,7 @@ def test_a_killed_search_resumes_without_repeating_its_runs(place):
         search.kill()
     assert search.returncode == -signal.SIGKILL
     (folder,), (journal,) = (list(Path("results").glob(f"lab/curve-*{e}")) for e in ("/", ".jsonl"))
-    assert "no answer yet" in invoke("show", folder).stdout
+    assert "no result yet" in invoke("show", folder).stdout
     assert invoke("resume", folder, "--workers", "0").exit_code == 0
     keys = [json.loads(line)[0] for line in journal.read_text().split("\n") if line]
     # One more run confirms the bottleneck.
@@ -236,7 +236,7 @@ def test_resuming_asks_about_code_and_refuses_a_changed_file(place, monkeypatch,
     copy = shutil.copytree(folder, place / "copy")
     with (copy / "scenario.yaml").open("a") as file:
         file.write("# changed\n")
-    assert "is not the file that the search has used" in invoke("resume", copy).stderr
+    assert "has changed since the search used it" in invoke("resume", copy).stderr
     monkeypatch.setattr("sim.answers.request.is_signed", lambda *_: False)
     resumed = invoke("resume", folder, "--budget", "1 h", "--workers", "0")
     assert resumed.exit_code == 0
@@ -249,7 +249,7 @@ def test_a_damaged_folder_is_named(text, tmp_path):
     (tmp_path / "search.json").write_text(text)
     for command in ("show", "report", "resume"):
         failed = invoke(command, tmp_path)
-        assert (failed.exit_code, "search.json: this file is damaged" in failed.stderr) == (2, True)
+        assert (failed.exit_code, "search.json: this file is corrupt" in failed.stderr) == (2, True)
 
 
 def test_importing_all_names_leaves_the_built_in_open():

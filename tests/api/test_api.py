@@ -85,7 +85,7 @@ def test_the_card_says_why_a_run_halted_and_shows_text_as_text() -> None:
     assert text.startswith("<script>$5</script>: missed\n  The run missed an expectation")
     assert "The chain halted after its last commit" in " ".join(text.split())
     assert "\n  halted " in text
-    assert "only 50 % of the voting weight can still sign together, and the quorum is 67 %" in text
+    assert "only 50 % of the voting weight can still vote together, and the quorum is 67 %" in text
     assert len(text.splitlines()) <= 30, "with the answer and the explanation, it fits a screen"
     assert "&lt;script&gt;$5" in page
     assert "<script" not in page
@@ -135,7 +135,7 @@ def test_a_script_without_a_main_guard_sweeps_in_its_own_process(
     monkeypatch.setitem(sys.modules, "__main__", SimpleNamespace(__file__=str(script)))
     study = sim.sweep(TINY, {"validators.count": [4, 5]})
     assert (study.state, study.summary["supervision"]["workers"]) == ("complete", 1)
-    assert "put the code of unguarded.py below" in caplog.text
+    assert "put the code in unguarded.py under" in caplog.text
 
 
 class _Terminal(io.StringIO):

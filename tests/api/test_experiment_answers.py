@@ -17,7 +17,7 @@ def test_a_budget_claims_nothing_and_a_repetition_continues(tmp_path: Path) -> N
     whole, said = sim.phase(4, runs=1, out=tmp_path, workers=0, progress=False), []
     again = sim.phase(4, runs=1, out=tmp_path, workers=0, progress=said.append)
     assert (again.exit_code, again.frame().equals(whole.frame())) == (0, True)
-    assert "9 of 9 runs were stored earlier" in said
+    assert "reusing stored results: 9 of 9 runs" in said
     assert ["never", "never"] in [row[3:] for row in whole.card().table.rows]
     assert "at most 97.5 %" in repr(whole)
 
@@ -41,5 +41,5 @@ def test_all_wrong_arguments_are_named() -> None:
 
 
 def test_the_study_of_cost_refuses_workers() -> None:
-    with pytest.raises(ValueError, match="takes no workers"):
+    with pytest.raises(ValueError, match="omit workers"):
         sim.dht("cost", workers=2)

@@ -104,7 +104,7 @@ def test_a_spreadsheet_gets_no_formula() -> None:
         ({"name": "throughput"}, "needs agents or clients"),
         ({"name": "latency", "point": 1}, "there is no point 1"),
         ({"name": "latency", "replicate": 1}, "there is no replicate 1"),
-        ({"name": "forks", "kind": "pie"}, "is one of curves, heat_map"),
+        ({"name": "forks", "kind": "pie"}, "must be one of curves, heat_map"),
     ],
 )
 def test_a_plot_that_cannot_be_drawn_says_why(

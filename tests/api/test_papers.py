@@ -62,7 +62,7 @@ def test_a_wrong_axis_is_refused(study: sim.Result) -> None:
         study.plot(METRIC, x="validator.count")
     with pytest.raises(RunError, match="both name"):
         study.plot(METRIC, x="count", series="validators.count")
-    with pytest.raises(RunError, match="apply to the curves"):
+    with pytest.raises(RunError, match="apply only to the curves"):
         study.plot("latency", x="count")
 
 

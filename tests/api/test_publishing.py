@@ -168,7 +168,7 @@ def test_the_values_of_a_grid_have_names(tmp_path):
     scenario = study.scenario
     for rest in (scenario.set({"quorum.adaptive": False}), scenario.without("quorum.adaptive")):
         assert len(rest.points()) == 2
-    with pytest.raises(sim.ScenarioErrors, match="expected 2 different names"):
+    with pytest.raises(sim.ScenarioErrors, match="expected 2 distinct names"):
         scenario.with_sweep({"validators.count": [4, 5]}, names=["one"])
 
 

@@ -56,9 +56,7 @@ def test_the_fewest_are_the_heaviest_of_each_useful_grouping(network):
         "provider": ["aws"],
         "validator": ["0", "1"],
     }
-    assert "1 of 2, with 75.0 % of the weight: x (not known for 15.0 % of the weight)" in repr(
-        found
-    )
+    assert "1 of 2, with 75.0 % of the weight: x (unknown for 15.0 % of the weight)" in repr(found)
     assert sim.resilience(network, by="Ping", simulate=False).fewest("ping") == ["1.5"]
 
 
@@ -144,7 +142,7 @@ def test_the_answer_names_groups_and_lines_of_the_file(network):
 @pytest.mark.parametrize(("stake", "is_noted"), [(331, True), (334, False), (329, False)])
 def test_an_answer_that_needs_a_quorum_of_67_percent_says_so(network, stake, is_noted):
     found = shares_of(f"stake\n{stake}\n223\n223\n{554 - stake}\n")
-    assert ("halts only after the loss of 2" in " ".join(repr(found).split())) == is_noted
+    assert ("it would take 2 failures" in " ".join(repr(found).split())) == is_noted
 
 
 @pytest.mark.integration
@@ -195,7 +193,7 @@ def test_a_spent_budget_claims_nothing_and_the_study_is_resumed(network):
     asked = {"by": "hoster", "largest": 1, "workers": 0}
     cut = sim.resilience(short, budget="1 us", **asked)
     assert (cut.exit_code, cut.is_complete, cut.values()) == (3, False, {})
-    assert "0 of 2 runs have ended" in repr(cut)
+    assert "0 of 2 runs finished" in repr(cut)
     resumed = sim.resume(cut.path, budget="1 h", workers=0, progress=False)
     assert resumed.frame().equals(sim.resilience(short, out="other", **asked).frame())
     assert sim.open(cut.path).frame().equals(resumed.frame())
@@ -232,7 +230,9 @@ def test_new_puts_validators_without_places_into_the_places_of_the_latencies(cal
         result = call(line)
         assert result.exit_code == 0, result.output
     assert sim.load_scenario("in/both.yaml").validators.regions() == ["Home", "no"] * 2
-    assert "rest on `validators.unplaced`" in repr(sim.resilience("in/both.yaml", simulate=False))
+    assert "assignment in `validators.unplaced`" in repr(
+        sim.resilience("in/both.yaml", simulate=False)
+    )
     assert sim.load_scenario("m.yaml").validators.regions() == ["Home", "Home", "no", "no"]
 
 

@@ -73,7 +73,7 @@ def test_each_request_has_a_folder_and_the_newest_is_at_the_released_path():
     assert sim.open("results/dht").path == second.path
     assert not Path("results/dht/earlier").exists()
     shutil.copy(first.path / "dht_depth.parquet", second.path)
-    with pytest.raises(sim.RunError, match=r"dht_depth\.parquet: this file is damaged"):
+    with pytest.raises(sim.RunError, match=r"dht_depth\.parquet: this file is corrupt"):
         sim.open(second.path)
 
 

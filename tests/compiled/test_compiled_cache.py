@@ -228,7 +228,7 @@ def test_sources_run_where_machine_code_cannot_be_loaded(
     asked = CompiledModuleFinder()
     assert asked.find_spec(cache.MODULES[0]) is None
     assert asked.core == "interpreted"
-    assert "interpreting them" in caplog.text
+    assert "using pure Python" in caplog.text
 
 
 def test_a_new_build_removes_those_of_other_sources(package: Path) -> None:
@@ -271,7 +271,7 @@ def test_a_missing_tool_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_a_missing_compiler_is_named() -> None:
-    with pytest.raises(build.MissingTool, match="no C compiler 'no-such-compiler'"):
+    with pytest.raises(build.MissingTool, match="C compiler 'no-such-compiler' not found"):
         build._call(["no-such-compiler", "-c", "x.c"])
 
 

@@ -44,7 +44,7 @@ def test_an_installation_without_its_sources_says_where_to_build(tmp_path, monke
     monkeypatch.setattr(cache, "PACKAGE", tmp_path / "sim")
     result = CliRunner().invoke(app, ["compile", "--wheel", str(tmp_path / "dist")])
     assert result.exit_code == 2
-    assert "from a clone of the repository" in result.output
+    assert "requires a git clone" in result.output
 
 
 @pytest.mark.slow

@@ -232,26 +232,26 @@ def test_a_changed_threshold_is_what_fires(tmp_path: Path) -> None:
     ("alerts", "words"),
     [
         ({"changes": [{"rule": "view_timeout", "threshold": 1}]}, "did you mean `view_timeouts`?"),
-        ({"changes": [{"rule": "commits_stalled", "threshold": 1}]}, "is a bare number"),
+        ({"changes": [{"rule": "commits_stalled", "threshold": 1}]}, "has no unit"),
         (
             {"changes": [{"rule": "commits_stalled"}]},
-            "give either a `threshold` or a `for`",
+            "set `threshold` or `for`",
         ),
         (
             {"changes": [{"rule": "reconciled", "off": True, "threshold": 2}]},
-            "`off: true` alone",
+            "only `off: true`",
         ),
         (
             {"changes": [{"rule": "reconciled", "off": True}] * 2},
             "`reconciled` is changed twice",
         ),
-        ({"enabled": False, "changes": [{"rule": "reconciled", "off": True}]}, "would be ignored"),
+        ({"enabled": False, "changes": [{"rule": "reconciled", "off": True}]}, "have no effect"),
         (
             {"rules": [{"name": "reconciled", "metric": "reconciliations", "threshold": 1}]},
             "is built in",
         ),
         ({"rules": [{"name": "a", "metric": "reconciliation", "threshold": 1}]}, "did you mean"),
-        ({"rules": [{"name": "a", "metric": "forks", "threshold": 1}]}, "only grows"),
+        ({"rules": [{"name": "a", "metric": "forks", "threshold": 1}]}, "is a counter"),
         (
             {
                 "rules": [
@@ -266,11 +266,11 @@ def test_a_changed_threshold_is_what_fires(tmp_path: Path) -> None:
         ),
         (
             {"rules": [{"name": "a", "metric": "commit_age", "for": "1.5 s", "threshold": "1 s"}]},
-            "use whole seconds",
+            "whole number of seconds",
         ),
         (
             {"rules": [{"name": "a", "metric": "gateways_down", "threshold": 1}]},
-            "`gateways_down` needs `agents`",
+            "`gateways_down` requires the `agents` section",
         ),
         ({"rules": [{"name": "a", "threshold": 1}]}, "expected a rule: one of `metric`"),
     ],

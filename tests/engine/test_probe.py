@@ -64,7 +64,7 @@ def test_a_probe_stops_at_the_first_look_at_which_its_condition_holds(tmp_path: 
 
 
 def test_what_a_probe_cannot_do_is_refused(tmp_path: Path) -> None:
-    with pytest.raises(ValueError, match="one point of a sweep"):
+    with pytest.raises(ValueError, match="cannot run a sweep"):
         Probe(scenario(tmp_path, sweep={"grid": {"validators.count": [4, 7]}}))
     probe = Probe(scenario(tmp_path), rows=NullRecorder())
     with pytest.raises(RuntimeError, match="has not run"):
@@ -72,5 +72,5 @@ def test_what_a_probe_cannot_do_is_refused(tmp_path: Path) -> None:
     assert probe.run(to_ns=SECOND).violations == ()
     with pytest.raises(RuntimeError, match="has no tables"):
         _ = probe.verdict
-    with pytest.raises(RuntimeError, match="has ended"):
+    with pytest.raises(RuntimeError, match="cannot continue"):
         probe.run()

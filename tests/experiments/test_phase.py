@@ -117,5 +117,5 @@ def test_runs_are_units_that_can_be_sent_to_workers() -> None:
     assert pickle.loads(pickle.dumps(unit)) == unit
     assert not has_outcome(unit)
     assert scenario(unit).adversaries == ()
-    with pytest.raises(ValueError, match="need two honest"):
+    with pytest.raises(ValueError, match="2 of them honest"):
         phase_diagram("halted", 7, byzantine=[6])

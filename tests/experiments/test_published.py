@@ -96,8 +96,8 @@ def test_the_quirks_explain_the_miss_of_twenty_with_a_crash(tmp_path: Path) -> N
     [
         (["comet/11"], "comet/175"),
         (["comet/10", "--set", "duration=1 s"], "too few"),
-        (["comet/10", "--quirks"], "no model"),
-        (["--quirks", "--set", "seed=2"], "no --set"),
+        (["comet/10", "--quirks"], "no quirks model"),
+        (["--quirks", "--set", "seed=2"], "cannot be used with --set"),
     ],
 )
 def test_what_cannot_be_compared_is_refused(words: list[str], said: str, tmp_path: Path) -> None:

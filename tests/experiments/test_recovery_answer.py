@@ -34,7 +34,7 @@ def ranked(draws, **quick):
 def test_the_rto_decides_between_topologies_that_both_miss_the_rpo():
     found = ranked(100, one_region=15, two_regions=100)
     assert best_topologies(found) == ("two_regions",)
-    assert "it meets the RTO most often if a region is lost" in _choice(found)
+    assert "ties for region outages, but meets the RTO more often" in _choice(found)
 
 
 @pytest.mark.parametrize(
@@ -61,7 +61,7 @@ def test_a_run_that_cannot_tell_gives_a_range(load, is_intermittent, is_open):
     }
     data = recoveries(scenario, 16, survivals).with_columns(scenario=pl.lit("a"))
     said = " ".join(repr(recovery_answer({"a": scenario}, {"a": survivals}, [], data)).split())
-    assert ("36 s to " in said) == ("cannot tell when the agents recover" in said) == is_open
+    assert ("36 s to " in said) == ("recovery time is inconclusive" in said) == is_open
 
 
 def test_a_zone_without_agents_does_not_get_the_time_of_one_with_agents():

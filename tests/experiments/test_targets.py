@@ -65,7 +65,7 @@ def test_the_headline_names_the_targets_that_are_not_met_and_adds_nothing_up():
     found = scorecard({"agent_query": 10**9, "recovery_time": None, "recovery_point": 1})
     assert found.headline == (
         "Missed in simulation: Agent query. Unclear: Recovery time (RTO). "
-        "Every other target of Phase 7 is met."
+        "All other Phase 7 targets are met."
     )
 
 
@@ -88,7 +88,7 @@ def test_a_users_scenario_is_judged_by_their_limits(monkeypatch, capsys, tmp_pat
     own = "--limit agents=200 --limit recovery-time=off --limit Recovery_Point=off --workers 0"
     assert exit_code_of(f"mine.yaml {own}", monkeypatch) == 0
     said = capsys.readouterr().out
-    assert "Every target is met, with your own limits. Not checked: Recovery" in said
+    assert "All targets meet your limits. Not checked: Recovery" in said
     rows = pl.read_parquet("results/targets/scorecard.parquet").filter("counts")
     assert rows["key"].to_list() == ["agents", "agent_query", "fork_detection"]
     page = (tmp_path / "results/targets/targets.html").read_text("utf-8")
@@ -149,14 +149,14 @@ def test_without_agents_their_targets_stay_open(monkeypatch, tmp_path):
 @pytest.mark.parametrize(
     ("options", "said"),
     [
-        ("--skip-agents --run .", "give only one of them"),
-        ("--skip-agents --dht-run .", "give only one of them"),
-        ("--dht-scenario smoke --dht-run .", "give only one of them"),
-        ("smoke --scenario smoke", "give only one of them"),
-        ("smoke --run .", "give only one of them"),
-        ("--run . --seed 0", "give only one of them"),
-        ("smoke --limit agents", "write TARGET=LIMIT"),
-        ("smoke --limit rto=5min", "no limit is called `rto`"),
+        ("--skip-agents --run .", "cannot be combined with"),
+        ("--skip-agents --dht-run .", "cannot be combined with"),
+        ("--dht-scenario smoke --dht-run .", "cannot be combined with"),
+        ("smoke --scenario smoke", "cannot be combined with"),
+        ("smoke --run .", "cannot be combined with"),
+        ("--run . --seed 0", "cannot be combined with"),
+        ("smoke --limit agents", "expected TARGET=LIMIT"),
+        ("smoke --limit rto=5min", "unknown limit `rto`"),
     ],
 )
 def test_wrong_options_are_refused_before_any_work(options, said, monkeypatch, capsys, tmp_path):
@@ -195,7 +195,7 @@ def test_the_title_shows_that_settings_were_changed(monkeypatch, capsys):
     exit_code_of(f"mine.yaml --set validators.count=5 --skip-agents {off}", monkeypatch)
     said = capsys.readouterr().out
     assert "Changed from: Ours" in said
-    assert "your own limits" not in said
+    assert "your limits" not in said
 
 
 @pytest.mark.integration

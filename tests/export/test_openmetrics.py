@@ -252,13 +252,13 @@ def test_a_run_that_comes_out_otherwise_is_refused(tmp_path: Path) -> None:
     file = done.path / "manifest.json"
     blocks = done.digests()[0, 0, "blocks"].digest
     file.write_text(file.read_text().replace(blocks, "0" * 64))
-    with pytest.raises(RunError, match=r"gives other results \(blocks\)"):
+    with pytest.raises(RunError, match=r"gave different results \(blocks\)"):
         figures(open_run(done.path))
 
 
 def test_a_run_without_rules_is_refused(tmp_path: Path) -> None:
     done = on_disk(tmp_path, duration="1 s", alerts={"enabled": False}).run
-    with pytest.raises(RunError, match="switches alert rules off"):
+    with pytest.raises(RunError, match="require alert rules"):
         figures(done)
     other = on_disk(tmp_path / "other", duration="1 s").run
     with pytest.raises(RunError, match="no replicate 3"):

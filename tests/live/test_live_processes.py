@@ -74,7 +74,7 @@ def test_the_start_of_an_own_protocol_runs_as_it_is_and_is_saved_anywhere(tmp_pa
     told = live(tmp_path / "mine.yaml", "--set", "duration=2s", "--save", tmp_path / "far/t.yaml")
     assert told.exit_code in (0, 3), told.output
     assert "too early for faults.0 (crash)" in told.output
-    assert "other programs took" in told.output
+    assert "other programs used" in told.output
     assert load_scenario(tmp_path / "far/t.yaml").validators.process.verify_ns
 
 

@@ -217,7 +217,7 @@ def test_collected_records_are_a_run_that_compares_with_the_simulation(recorded,
     names = {row.metric.name for row in (*rows.differences, *rows.unchanged)}
     assert {"blocks_committed", "block_latency_p50_ns", "commit_latency_p50_ns"} <= names
     assert "certificates_bytes" not in names  # It is not recorded, which is not the same as 0.
-    with pytest.raises(LiveError, match=r"records.jsonl:1:1: .* another scenario, seed"):
+    with pytest.raises(LiveError, match=r"records.jsonl:1:1: .* a different scenario, seed"):
         collect(replace(scenario, seed=5), folder, tmp_path)
 
 
@@ -231,14 +231,14 @@ def test_a_collected_run_claims_no_expectations(collected):
     told = CliRunner().invoke(app, ["show", collected])
     text = " ".join(told.output.split())
     assert told.exit_code == 0, told.output
-    assert "none contradicted itself; expectations were not judged" in text
+    assert "none equivocated. Expectations were not checked" in text
     assert "met all" not in text
 
 
 @pytest.mark.integration
 def test_the_report_of_a_collected_run_does_not_offer_to_verify_it(collected):
     page = render(sim.open_run(collected))
-    assert "no simulation repeats it" in page
+    assert "cannot be reproduced by simulation" in page
     assert "real time (s)" in page
     assert "creto-sim verify" not in page
 
@@ -359,7 +359,7 @@ def test_a_busy_port_is_named_with_its_setting(port, key, tmp_path):
 
 def test_a_file_is_refused_as_a_data_folder(tmp_path):
     (tmp_path / "file").touch()
-    with pytest.raises(LiveError, match="file: this is a file; name a writable folder"):
+    with pytest.raises(LiveError, match="file: this is a file; choose a writable folder"):
         Journal(tmp_path / "file", IDENTITY)
 
 
@@ -384,7 +384,7 @@ def test_a_torn_log_is_cut_and_a_damaged_or_foreign_one_is_refused(tmp_path):
         assert logged(tmp_path) == events[:2]
     file.write_bytes(whole)
     assert logged(tmp_path) == events
-    with pytest.raises(LiveError, match="state of a network with other settings"):
+    with pytest.raises(LiveError, match="state of a network with different settings"):
         logged(tmp_path, {**IDENTITY, "network": "other"})
     for place in (5, 25, 45):
         file.write_bytes(whole[:place] + b"\xff" + whole[place + 1 :])
@@ -429,9 +429,9 @@ def test_a_network_is_the_same_without_what_is_only_simulated():
     [
         ("smoke --validator 0", "agents: can only be simulated"),
         ("live --validator 0 --listen everywhere", "expected an IP address"),
-        ("live --validator 0 --links none", "--links: not with --validator"),
-        ("live --data here", "--data: only with --validator"),
-        ("live --collect .", "no *.jsonl there"),
+        ("live --validator 0 --links none", "--links: not allowed with --validator"),
+        ("live --data here", "--data: only allowed with --validator"),
+        ("live --collect .", "no *.jsonl files"),
     ],
 )
 def test_bad_command_lines_are_refused(words, error, tmp_path, monkeypatch):

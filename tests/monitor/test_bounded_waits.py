@@ -68,7 +68,7 @@ def test_a_network_is_not_stable_while_a_fault_lasts():
     drawn = draw_lasting(1, 0) | {"faults": [{"kind": "crash", "nodes": {"ids": [0]}, "at": "0 s"}]}
     ((path, message),) = validate(drawn)[1]
     assert path == ("consensus", "stable_from")
-    assert "while `faults.0` lasts" in message
+    assert "while `faults.0` is still active" in message
 
 
 def test_a_campaign_has_attacks_that_never_stop():
@@ -95,4 +95,4 @@ def test_links_that_are_too_slow_for_the_bounds_get_a_warning(delay, is_warned):
         "consensus": {"timer_base": "160 ms", "min_block_interval": "0 s", "stable_from": "0 s"},
     }
     said = " ".join(warnings_of(load_scenario(asked)))
-    assert ("a message takes at most 10 ms" in said) == is_warned
+    assert ("message delay of at most 10 ms" in said) == is_warned

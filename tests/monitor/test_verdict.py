@@ -28,6 +28,7 @@ from sim.scenario.sections.checks import (
     summary_name,
     traits_of,
 )
+from sim.settings.quantities import Between
 
 HELD = Safety(safety="held")
 LIVE = LivenessCheck(liveness=LivenessBound(commit_within_ns=10**9))
@@ -57,13 +58,17 @@ def outcome(
 @pytest.mark.parametrize(
     ("monitors", "complete", "expected"),
     [
-        ([], True, "met: safety held: no invariant broke"),
-        ([], False, "inconclusive: safety held: no invariant broke so far"),
-        (["no_lost_registration"], True, "met: safety held: no consensus safety invariant broke"),
+        ([], True, "met: safety held: no invariant was violated"),
+        ([], False, "inconclusive: safety held: no invariant was violated so far"),
+        (
+            ["no_lost_registration"],
+            True,
+            "met: safety held: no consensus safety invariant was violated",
+        ),
         (
             ["liveness"],
             False,
-            "inconclusive: safety held: no consensus safety invariant broke so far",
+            "inconclusive: safety held: no consensus safety invariant was violated so far",
         ),
     ],
 )
@@ -199,7 +204,7 @@ def test_replicates_give_a_bound_not_a_proof() -> None:
     assert joined.outcome == "met"
     # 1 - 0.05^(1/20) = 13.911 %
     assert joined.lines[0].found == (
-        "20 of 20 runs met it: a run fails with a chance of at most 13.91 % "
+        "20 of 20 runs passed: the failure probability is at most 13.91 % "
         "(95 % confidence, exact binomial)"
     )
 
@@ -219,7 +224,7 @@ def test_one_bad_replicate_decides_and_is_named() -> None:
         "missed: run 1: x: y",
         "inconclusive: run 2: x: y",
     ]
-    assert joined.lines[0].found.startswith("2 of 3 runs met it")
+    assert joined.lines[0].found.startswith("2 of 3 runs passed")
     assert joined.lines[0].found.endswith("; 1 inconclusive")
 
 
@@ -291,7 +296,7 @@ def test_impossible_confidence() -> None:
 
 
 def test_no_bound_is_stated_if_every_run_failed() -> None:
-    assert bound_line([Verdict("missed", ())] * 2) == "0 of 2 runs met it"
+    assert bound_line([Verdict("missed", ())] * 2) == "0 of 2 runs passed"
 
 
 def test_every_metric_of_a_latency_declares_that_it_is_one() -> None:
@@ -300,3 +305,18 @@ def test_every_metric_of_a_latency_declares_that_it_is_one() -> None:
         assert (traits.is_wait, traits.is_timed, traits.is_statistic) == (True, True, True), metric
         assert traits.subject, metric
     assert not traits_of("rejoin_time").is_timed
+
+
+@pytest.mark.parametrize(
+    ("at_least_ppm", "most_ppm", "found"),
+    [
+        (900_000, 977_476, "97.7458 %"),
+        (900_000, 990_000, "between 97.7458 % and 99 %"),
+        (977_470, 977_476, "between 97.7458 % and 97.7476 %"),
+    ],
+)
+def test_a_range_is_shown_if_it_is_wide_or_contains_the_limit(at_least_ppm, most_ppm, found):
+    check = ShareCheck(metric="served_in_time", at_least_ppm=at_least_ppm)
+    metrics = {summary_name(check): Between(977_458, most_ppm)}
+    (line,) = judge([check], violations=[], metrics=metrics, levels=(), complete=True).lines
+    assert line.found.startswith(found)

@@ -109,5 +109,5 @@ def test_a_file_that_extends_the_repaired_design_may_have_any_timer_and_interval
 
 def test_another_protocol_needs_an_interval_below_its_timer():
     stated = {"validators": {"count": 4}, "consensus": {"min_block_interval": "1 s"}}
-    with pytest.raises(ScenarioErrors, match="1 s is not below `timer_base`"):
+    with pytest.raises(ScenarioErrors, match="1 s must be less than `timer_base`"):
         load_scenario(stated | {"protocol": {"kind": "hotstuff"}})

@@ -117,7 +117,7 @@ def test_a_run_of_a_release_is_billed_and_told_what_is_estimated(name: str) -> N
     assert copies == pytest.approx(each * (found.scenario.validators.count - 1), rel=0.05)
     assert copies > 0
     assert found.is_complete
-    assert any("An earlier release stored this run" in text for text in found.warnings)
+    assert any("from an earlier release" in text for text in found.warnings)
 
 
 def test_tiers_are_shared_by_all_that_a_region_sends_to_the_internet() -> None:
@@ -147,7 +147,7 @@ def test_a_missing_price_is_never_zero() -> None:
     amounts = {row[0]: row[2] for row in found.table().rows}
     assert amounts["egress between clouds"] == "no price"
     assert amounts["machines"] == "> $2,827"
-    assert "lacks 4 lines without a price" in found.warnings[0]
+    assert "excludes 4 unpriced items" in found.warnings[0]
     assert found.price_frame().filter(item="internet")["usd"].to_list() == [None]
 
 
@@ -165,7 +165,7 @@ def test_an_estimate_is_a_rounded_range_that_only_assumed_prices_widen() -> None
     bill = bill_of(validators={"count": 4, "placement": [GOV, "az:usgovtexas"]})
     machines = replace(bill, lines=tuple(bill.grouped()["machines"]))
     assert machines.estimate == (
-        "$3,900 to $4,600 per month, if assumed prices are within 25 %; mainly machines (100 %)"
+        "$3,900 to $4,600 per month, allowing 25 % error in assumed prices; mainly machines (100 %)"
     )
     sourced = replace(bill, lines=tuple(each for each in machines.lines if not each.is_assumed))
     assert sourced.estimate == "about $2,800 per month; mainly machines (100 %)"
@@ -225,7 +225,7 @@ def test_the_disk_is_full_when_it_cannot_hold_the_retention(
     assert found.disk.kept_bytes / GIB == pytest.approx(kept_gib, rel=1e-4)
     assert found.disk.full_after_s == (full_after_s and pytest.approx(full_after_s, rel=1e-4))
     assert found.disk.full_unpruned_after_s == pytest.approx(100 / 0.011, rel=1e-4)
-    assert any("disks are full" in text for text in found.warnings) == bool(full_after_s)
+    assert any("disks fill up" in text for text in found.warnings) == bool(full_after_s)
 
 
 def test_a_machine_with_fewer_cores_than_the_run_keeps_busy_is_reported() -> None:
@@ -324,13 +324,13 @@ def test_the_advice_on_a_price_table_can_be_followed(tiny: Path, tmp_path: Path)
     assert options == ["--table", "units.price=EUR per month", "--table", "units.EUR=1.25 USD"]
     said = " ".join(told.stdout.replace("│", " ").split())
     assert "1 of 2 rows used" in said
-    assert "disk: $0.1 to $0.1 per GiB" in said
+    assert "disk: $0.1 per GiB" in said
 
 
 def test_a_row_for_no_place_of_the_bill_is_reported(tmp_path: Path) -> None:
     file = tmp_path / "prices.csv"
     file.write_text("item,from,usd\ndisk,aws:us-gov-wets-1,0.01\n")
-    assert "uses no row of your price table" in bill_of(prices=file).warnings[1]
+    assert "No row of your price table" in bill_of(prices=file).warnings[1]
 
 
 def test_a_misspelt_row_is_reported_although_other_rows_apply(tmp_path: Path) -> None:
@@ -351,7 +351,7 @@ def test_the_notes_say_how_little_history_the_bill_pays_for() -> None:
     # Four disks at $0.096 or $0.154 per GiB grow by 864 GiB per day, and have a quarter spare.
     found = bill_of(growth=(5, 0.01 * GIB, 0))
     assert found.disk.usd_per_retained_day == pytest.approx(540, abs=0.5)
-    kept = "The bill is for keeping only the last 1,024 blocks (3.4 minutes) of the chain."
+    kept = "The estimate assumes retention of only the last 1,024 blocks (3.4 minutes)."
     assert f"{kept} {found.disk.price_of_a_day}" in found.notes
 
 
@@ -366,10 +366,10 @@ def test_the_price_of_a_further_day_includes_the_backups() -> None:
     assert backups == pytest.approx(4 * 86.4 * 0.0625)
     by_hand = 4 * 86.4 * 1.25 * 0.096 + backups
     assert month.disk.price_of_a_day == (
-        f"Each further day of history adds ${by_hand:.2f} per month in volumes and backups."
+        f"Each extra day of retention adds ${by_hand:.2f} per month in volumes and backups."
     )
     first_hour = hour.by_item()["backups"] - minute.by_item()["backups"]
-    assert f"Backups first grow faster, by ${first_hour:,.0f} in all" in minute.disk.price_of_a_day
+    assert f"Backups also rise by ${first_hour:,.0f} in total" in minute.disk.price_of_a_day
 
 
 def test_machines_beyond_the_validators_are_explained() -> None:
@@ -383,7 +383,10 @@ def test_machines_beyond_the_validators_are_explained() -> None:
 def test_a_scenario_or_a_plan_in_place_of_a_run_gets_advice(tmp_path: Path) -> None:
     (tmp_path / "ours.yaml").touch()
     (tmp_path / "runs" / "bill" / "latest").mkdir(parents=True)
-    for path, advice in ((tmp_path / "ours.yaml", "needs a run"), (tmp_path, "runs/bill/latest")):
+    for path, advice in (
+        (tmp_path / "ours.yaml", "expected a run"),
+        (tmp_path, "runs/bill/latest"),
+    ):
         told = call("cost", path)
         assert told.exit_code == 2
         assert advice in told.stderr
@@ -406,7 +409,7 @@ def test_the_command_prints_the_bill_and_draws_it(tiny: Path, tmp_path: Path) ->
     assert "2 x aws:m6i.8xlarge (16 physical cores, 128 GiB, 12.5 Gbit/s), assumed" in told.stdout
     assert f"${sim.cost(tiny).total_usd:,.0f} per month" in told.stdout
     assert AZURE in (tmp_path / "bill.svg").read_text()
-    assert "Monthly bill" in sim.cost(tiny)._repr_html_()
+    assert "Monthly cost" in sim.cost(tiny)._repr_html_()
     assert call("cost", tiny, "--plot", tmp_path / "bill.txt").exit_code == 2
     assert call("cost", tiny, "--replicate", 3).exit_code == 2
 
@@ -438,7 +441,7 @@ def test_a_sweep_needs_its_point_and_a_missing_price_gives_exit_code_3(tmp_path:
     assert call("cost", study.path, "--point", 0).exit_code == 0
     told = call("cost", study.path, "--point", 1)
     assert told.exit_code == 3
-    assert "unknown, because no line has a price" in told.stdout
+    assert "unknown, because no item has a price" in told.stdout
     assert "$0" not in told.stdout
 
 

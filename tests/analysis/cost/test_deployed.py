@@ -93,11 +93,11 @@ def test_a_long_history_takes_several_volumes_and_a_machine_that_attaches_them()
     """In 30 days that is 453 TiB with the margin: 8 volumes on AWS and 15 on Azure."""
     scenario = network([OHIO, EAST], disk={"retention": "30 d"})
     bill = bill_of(scenario)
-    assert "At az, that takes 15 volumes of 32 TiB (Premium SSD P80)." in bill.disk.sentences()
+    assert "On az, this needs 15 volumes of 32 TiB (Premium SSD P80)." in bill.disk.sentences()
     assert not bill.warnings
     assert min(each.vcpus for each in offers(scenario, price_table())["az"]) == 8
     (warning,) = bill_of(scenario.set({"validators.disk.retention": "90 d"})).warnings
-    assert "attaches at most 32 volumes, but the size and speed of the disk need 43" in warning
+    assert "attach at most 32 volumes, but the disk's size and speed require 43" in warning
 
 
 def test_aws_sells_each_tunnel_and_azure_one_gateway() -> None:
@@ -140,7 +140,7 @@ def test_too_many_agents_for_a_machine_are_known_before_a_run() -> None:
 
 def test_a_bill_says_that_a_region_does_not_sell_a_machine() -> None:
     (warning,) = bill_of(network(["aws:eu-central-2"], machine="aws:c6i.8xlarge")).warnings
-    assert "aws:eu-central-2 does not offer the machine type c6i.8xlarge" in warning
+    assert "c6i.8xlarge is not available in aws:eu-central-2" in warning
 
 
 @pytest.mark.parametrize(("bits_per_s", "has_transit"), [(0.3e9, False), (0.8e9, True)])
@@ -176,7 +176,7 @@ def test_the_shipped_network_keeps_to_the_limits_of_gateways_and_load_balancers(
 def test_more_tunnels_than_the_quota_of_a_region_are_named(tmp_path: Path) -> None:
     scenario = network([OHIO, EAST])
     bill = bill_of(scenario, {("batches", OHIO, EAST): 51e9 / 8})
-    words = "aws:us-east-2 needs 51 VPN connections, but the default quota of a region is 50"
+    words = "aws:us-east-2 needs 51 VPN connections, but the default regional quota is 50"
     assert any(words in warning for warning in bill.warnings)
     write(scenario, tmp_path, bill.usage.tunnel_rates())
     assert words in (tmp_path / "README.md").read_text()
@@ -215,14 +215,14 @@ def resources(file: Path) -> list[dict[str, Any]]:
 def test_every_exported_resource_is_billed_or_listed_and_every_billed_one_exported(deployed):
     bill, folder = deployed
     guide = (folder / "README.md").read_text()
-    table = guide.partition("| resources | on the bill |\n|---|---|\n")[2].partition("\n\n")[0]
+    table = guide.partition("| resources | cost items |\n|---|---|\n")[2].partition("\n\n")[0]
     rows = [row.strip("| ").split(" | ") for row in table.splitlines()]
     files = folder.glob("a*/*.template.json")
     exported = {each.get("Type") or each["type"] for file in files for each in resources(file)}
     assert exported <= set(re.findall("`(.*?)`", table))
     exported |= {"StatefulSet"}
     there = [items for names, items in rows if any(name in names for name in exported)]
-    priced_items = (items for items in there if not items.startswith(("free", "left out")))
+    priced_items = (items for items in there if not items.startswith(("free", "excluded")))
     assert {item for items in priced_items for item in items.split(", ")} == set(bill.by_item())
 
 
@@ -273,8 +273,8 @@ def test_plans_from_a_run_have_the_tunnels_of_its_bill(tmp_path: Path) -> None:
     sections["clients"] = {"rate": "20000 /s", "size": "16 KiB", "batches": {"size": "2 MB"}}
     scenario = sim.load_scenario(sections)
     run = sim.run(scenario, tmp_path, progress=False)
-    assert "smallest size" in str(sim.export_plans(scenario, tmp_path / "plain"))
-    assert "smallest size" not in str(sim.export_plans(scenario, tmp_path / "sized", run=run))
+    assert "minimum size" in str(sim.export_plans(scenario, tmp_path / "plain"))
+    assert "minimum size" not in str(sim.export_plans(scenario, tmp_path / "sized", run=run))
     hours = sim.cost(run).frame().filter(region=OHIO, item="tunnels")["quantity"][0]
     types = [each["Type"] for each in resources(tmp_path / "sized/aws/us-east-2.template.json")]
     assert types.count("AWS::EC2::VPNConnection") == hours / 730 > 1

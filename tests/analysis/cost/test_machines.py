@@ -94,7 +94,7 @@ def test_a_table_without_bandwidth_or_cores_is_used_and_kept_with_the_run(tmp_pa
     own = {"placement": ["gcp:us-east1"], "machine_types": {"file": str(file)}}
     asked = scenario(machine="gcp:n2-standard-16", **own)
     assert figures(asked) == [(10, 4, 4)] * 4
-    assert any("no bandwidth for n2-standard-16" in text for text in warnings_of(asked))
+    assert any("no bandwidth is listed for n2-standard-16" in text for text in warnings_of(asked))
     assert sizing.fleet_lines(sizing.fleet(scenario(**own)))[0].startswith("4 x n2-standard-16")
     run = sim.run(asked, out=tmp_path)
     file.unlink()
@@ -132,18 +132,18 @@ def test_an_assumed_machine_sustains_what_is_simulated(bandwidth, workers, aws, 
 def test_a_bandwidth_that_no_machine_sustains_is_reported() -> None:
     asked = scenario({"network": {"bandwidth": "100 Gbit/s"}})
     assert plans.sizes(asked)["warning"] == [
-        "az:Standard_D192s_v6 sustains 82 Gbit/s, but runs simulate 100 Gbit/s."
+        "az:Standard_D192s_v6 sustains 82 Gbit/s, but the scenario simulates 100 Gbit/s."
     ]
 
 
 def test_machines_and_disks_that_are_too_small_are_reported() -> None:
     small = scenario(LOAD, machine="aws:c6i.large", disk={"size": "10 GiB", "retention": "1 d"})
     found = "\n".join(warnings_of(small))
-    assert "aws:c6i.large has 1 physical core, fewer than the 8 CPU workers that a" in found
+    assert "aws:c6i.large has 1 physical core, fewer than the 8 default CPU workers of a" in found
     stated = scenario(LOAD, machine="aws:c6i.large", workers={"agents": 2})
     assert "fewer than the 6 `validators.workers`" in "\n".join(warnings_of(stated))
     assert "aws:c6i.large has 4 GiB of memory, but a validator needs about 4.1 GiB" in found
-    assert "but its disk has 10 GiB" in found
+    assert "but its disk has only 10 GiB" in found
     roomy = scenario(LOAD, machine="aws:m6i.4xlarge", disk={"retention": "1 d"})
     assert not [text for text in warnings_of(roomy) if text.startswith("validators.")]
 

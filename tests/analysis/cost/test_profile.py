@@ -107,7 +107,10 @@ def test_export_measures_the_machines_at_the_peak(tmp_path: Path) -> None:
     offered = offered.filter(lane="agents", kind="transaction", outcome="offered")
     assert offered["messages"].sum() == pytest.approx(2 * 900, rel=0.1)
     limits = stored_limits(scenario, sim.run(scenario, tmp_path, progress=False))
-    assert "Its load may be below the peak 1 h into" in measured_use(scenario, limits)["in use"][0]
+    assert (
+        "Its load may be below the peak 1 h into"
+        in measured_use(scenario, limits)["utilisation"][0]
+    )
 
 
 def test_every_region_is_tested_within_two_per_cent_of_its_own_peak() -> None:
@@ -158,7 +161,7 @@ def test_moving_the_peak_changes_no_bill(clock: Any, tmp_path: Path) -> None:
         assert crossing["quantity"].to_list() == pytest.approx([by_hand] * 2, rel=0.04)
         assert bill.usage.transactions_per_s == pytest.approx(1_000, rel=0.05)
         assert not bill.warnings
-        assert any("the bill is for its mean" in note for note in bill.notes)
+        assert any("priced at its mean" in note for note in bill.notes)
     assert bills[0].total_usd == pytest.approx(bills[1].total_usd, rel=0.02)
 
 
@@ -179,7 +182,7 @@ def test_clients_of_a_table_are_billed_at_its_mean(batches: Any, tmp_path: Path)
 @pytest.mark.integration
 def test_a_run_without_load_says_that_it_cannot_be_scaled(tmp_path: Path) -> None:
     night = network(daily(amplitude="100 %"), agents=20, duration="1 s")
-    assert "the bill may be far too low" in bill_of(night, tmp_path).warnings[0]
+    assert "may be far too low" in bill_of(night, tmp_path).warnings[0]
 
 
 @pytest.mark.integration
@@ -188,7 +191,7 @@ def test_a_bill_from_few_requests_warns_of_chance(tmp_path: Path) -> None:
     count = run.frame(metrics=["transactions_offered"])["transactions_offered"].item()
     (warning,) = sim.cost(run).warnings
     assert f"only {count} transactions" in warning
-    assert f"by about {200 / math.sqrt(count):.0f} %" in warning
+    assert f"error of about {200 / math.sqrt(count):.0f} %" in warning
 
 
 @pytest.mark.integration
@@ -199,7 +202,7 @@ def test_a_run_says_which_share_of_the_peak_it_reached(tmp_path: Path) -> None:
     bursts = {"kind": "bursts", "rate": "1 /s", "burst_rate": "9 /s", "calm": "1 d", "burst": "1 s"}
     # Each of these loads starts at a ninth of its peak.
     for arrivals in (daily(), bursts, table(tmp_path)):
-        found = re.search(r"only (\d+) % of the load's peak of 900 transactions", said(arrivals))
+        found = re.search(r"only (\d+) % of the peak load of 900 transactions", said(arrivals))
         assert 9 <= int(found[1]) <= 14
     assert "peak" not in said(daily("0 s"))
     assert "peak" not in said(daily("1 s", period="2 s"))
@@ -218,8 +221,8 @@ def test_a_bill_says_first_that_its_run_was_saturated_or_had_faults(tmp_path: Pa
     }
     first, second, *others = bill_of(sim.load_scenario(scenario), tmp_path).warnings
     assert first.startswith("This deployment is saturated at the ingress servers")
-    assert second.startswith("The run has faults.")
-    assert any("without a price" in text for text in others)
+    assert second.startswith("The run has faults,")
+    assert any("unpriced" in text for text in others)
 
 
 def test_deliveries_are_billed_to_the_region_whose_gateways_serve_the_agents() -> None:

@@ -92,7 +92,7 @@ def test_a_spike_fills_only_as_much_of_a_disk_as_it_lasts() -> None:
         (network(spike(10, "8 s", until="60 s")), 1, "for 52 s, once"),
         (network(spike(10, "9500 ms", until="60 s")), 1, "once"),
         (network(spike(10, "3 s", until="60 s")), 1, "once"),
-        (network(spike(4, "8 s")), 4, "all the time"),
+        (network(spike(4, "8 s")), 4, "continuously"),
     ],
     ids=[
         *("once", "recurring", "in one region on a daily cycle", "mostly refused"),
@@ -124,7 +124,7 @@ def test_a_plan_carries_one_spike_and_does_not_pay_for_it_all_month(tmp_path: Pa
     assert plan.best.cost.usd == pytest.approx(4_450, rel=0.03)
     billed = sim.cost(sim.run(plan.best_scenario(), tmp_path, progress=False))
     assert billed.total_usd == pytest.approx(plan.best.cost.usd, rel=0.03)
-    assert plan.answer()[2].endswith("and 20 times that at its peak.")
+    assert plan.answer()[2].endswith("and 20 times as many at peak.")
     facts = dict(sim.open_plan(plan.path).wording().facts())
     assert facts["binds first"].startswith("CPU for checking transactions")
     assert plan.frame()["busiest_percent"][0] == pytest.approx(64, abs=3)

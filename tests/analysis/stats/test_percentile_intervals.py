@@ -125,7 +125,7 @@ def test_a_single_earlier_run_shows_the_errors_of_its_figures(tmp_path: Path) ->
     found = _difference([new, old])
     assert 0 < found["lower"] < found["upper"] == found["difference"]
     assert found["upper"] - found["lower"] == pytest.approx((most - least) / 1e9)
-    assert "only within these limits" in str(sim.compare(new, old, [MEDIAN]))
+    assert "only bounds this value" in str(sim.compare(new, old, [MEDIAN]))
 
 
 def test_an_estimate_is_shown_as_a_range_if_its_digits_are_in_doubt() -> None:
@@ -297,7 +297,7 @@ def test_single_runs_show_the_error_of_a_regional_percentile(
     table = rough.to_markdown([name])
     least, most = map(float, re.search(r"([\d.]+) to ([\d.]+)", table).groups())
     assert least <= true_ms <= most < 1.04 * true_ms
-    assert "only within these limits" in table
+    assert "only bounds this value" in table
     assert not re.search("±| to ", exact.to_markdown([name]))
     assert f"{name}_s" in sim.compare(exact, rough).frame()["metric"]
 

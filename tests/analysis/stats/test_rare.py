@@ -141,7 +141,7 @@ def test_a_target_that_nobody_can_reach_is_not_claimed_impossible() -> None:
     process = LateWeight([1] * 4, 1e-6, 0.9)
     found = split(process, 3, 3, chance=Chance(1, 0), effort=10, repetitions=2, levels=[])
     assert (found.interval.estimate, found.interval.upper) == (0.0, np.inf)
-    with pytest.raises(ValueError, match="levels must rise"):
+    with pytest.raises(ValueError, match="ascending order"):
         split(process, 3, 3, chance=Chance(1, 0), levels=[2, 1])
 
 

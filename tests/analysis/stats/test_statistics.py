@@ -65,7 +65,7 @@ def test_pairs_cancel_what_they_share() -> None:
     assert found.covers(3)
     assert found.half_width < 1
     assert mean_interval(right).half_width > 10
-    with pytest.raises(ValueError, match="cannot be paired"):
+    with pytest.raises(ValueError, match="differ in length"):
         paired_interval([1.0, 2.0], [1.0])
 
 
@@ -140,7 +140,7 @@ def test_warm_up_is_cut_where_it_ends() -> None:
     found = steady_mean(warm)
     assert found.mean.covers(10)
     assert not mean_interval(warm).covers(10)
-    with pytest.raises(NoSteadyState, match="run it longer"):
+    with pytest.raises(NoSteadyState, match="no steady state"):
         mser5(np.arange(1000.0) ** 2)
 
 
@@ -189,7 +189,7 @@ def test_without_censoring_survival_is_the_empirical_law() -> None:
     known = survival(ended, np.ones(int((cut & (values > 1)).sum())))
     true = -np.log(0.2)
     assert abs(known.quantile(0.8).estimate - true) < abs(np.quantile(ended, 0.8) - true)
-    with pytest.raises(ValueError, match="no times"):
+    with pytest.raises(ValueError, match="at least one observation"):
         survival([])
 
 
@@ -273,8 +273,8 @@ def test_a_pilot_has_thirty_replicates_at_least(tmp_path: Path) -> None:
     with pytest.raises(ScenarioErrors) as caught:
         load_scenario(path)
     said = " ".join(str(error) for error in caught.value.errors)
-    assert "needs a pilot of at least 30 replicates, `replicates` is 10" in said
-    assert "`commit_latency_p50` needs agents, and there are none" in said
+    assert "at least 30 pilot replicates, but `replicates` is 10" in said
+    assert "`commit_latency_p50` requires an `agents` section" in said
 
 
 def ishigami(points: np.ndarray) -> np.ndarray:
@@ -301,7 +301,7 @@ def test_sobol_indices_of_the_ishigami_function() -> None:
         few = sobol_design(3, 8, seed) @ [5, 2, 1]
         for row in sobol_indices(few, ["x", "y", "z"], chance=Chance(1, 0), resamples=19):
             assert 0 <= row.first.estimate <= row.total.estimate <= 1
-    with pytest.raises(ValueError, match="power of two"):
+    with pytest.raises(ValueError, match="power-of-two"):
         sobol_design(3, 100, 1)
     with pytest.raises(ValueError, match="no setting matters"):
         sobol_indices(np.ones(40), ["x", "y", "z"], chance=Chance(1, 0))

@@ -217,8 +217,8 @@ def test_impossible_failover_is_refused(tmp_path: Path) -> None:
     rules = {"regions": ["aws:eu-central-1"], "timeout": "5 s", "max": "1 s"}
     with pytest.raises(ScenarioErrors) as raised:
         scenario(tmp_path, **lost_region(rules))
-    assert "aws:eu-central-1 has no gateway to move to" in str(raised.value)
-    assert "is below `timeout`, 5 s" in str(raised.value)
+    assert "aws:eu-central-1 has no gateway to fail over to" in str(raised.value)
+    assert "at least `timeout` (5 s)" in str(raised.value)
 
 
 def steady(**sections: Any) -> dict[str, Any]:

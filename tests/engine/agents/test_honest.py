@@ -136,7 +136,7 @@ def as_of_an_earlier_version(done: Ran) -> Callable[[str], pl.LazyFrame]:
 
 
 def test_an_earlier_run_with_spam_has_no_honest_figures(calm: Ran, spammed: Ran) -> None:
-    with pytest.raises(NotRecorded, match="an earlier version"):
+    with pytest.raises(NotRecorded, match="an older version"):
         Outcomes(as_of_an_earlier_version(spammed), honest=True)
     requests = Outcomes(as_of_an_earlier_version(calm), honest=True).of("transaction")
     assert requests.count("served") == calm.metric("transactions_served")
@@ -190,7 +190,7 @@ def test_a_region_has_its_own_share_under_the_stated_deadline(tmp_path: Path) ->
     assert metric_of(f"served_in_time_in_{WEST}").name == f"served_in_time_in_{WEST}_ppm"
     assert west == PPM
     assert east == 0
-    with pytest.raises(ScenarioErrors, match="needs rows per second"):
+    with pytest.raises(ScenarioErrors, match="requires per-second rows"):
         scenario(tmp_path, **sections, record={"step": "2 s"})
 
 

@@ -93,11 +93,11 @@ def test_figures_know_how_many_workers_a_relay_has(tmp_path: Path) -> None:
     [
         (
             {"validators": {"count": 4, "placement": [WEST]}},
-            "no message enters another: use `direct`",
+            "no message crosses regions: use `direct`",
         ),
         (
             {"validators": {"count": 4, "placement": [WEST, EAST]}, "gateways": {"ids": [0, 3]}},
-            "2 gateways in 2 regions: a message enters a region at the only gateway",
+            "2 gateways in 2 regions, each region has only one",
         ),
         ({"hop": {**ENTRY, "link_share": "95 %"}}, "link_share"),
         ({"hop": {"kind": "direct", "servers": 2}}, "servers"),
@@ -110,7 +110,7 @@ def test_figures_know_how_many_workers_a_relay_has(tmp_path: Path) -> None:
                 "record": {"detail": "rounds"},
                 "expect": [{"metric": "batches_across", "at_most": 5}],
             },
-            "`batches_across` is not counted: add `record: {batches: true}`",
+            "`batches_across` is not recorded: add `record: {batches: true}`",
         ),
         ({"agents": None}, "there are no messages between gateways"),
     ],

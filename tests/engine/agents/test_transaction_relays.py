@@ -37,7 +37,7 @@ def test_relays_send_a_third_of_the_bytes_to_a_region_of_three(tmp_path: Path) -
 
 
 def test_relays_and_a_tree_exclude_each_other(tmp_path: Path) -> None:
-    with pytest.raises(ScenarioErrors, match="cannot also follow a relay tree"):
+    with pytest.raises(ScenarioErrors, match="cannot combine a relay tree"):
         scenario(tmp_path, agents=PEOPLE | {"transaction_relays": {}, "transaction_fanout": 2})
 
 

@@ -269,7 +269,7 @@ def test_no_voter_accepts_a_batch_without_a_certificate(tmp_path):
 @pytest.mark.parametrize(
     ("sections", "words"),
     [
-        (world(protocol={"kind": "pbft"}, quorum=None), "only blocks of the main protocol"),
+        (world(protocol={"kind": "pbft"}, quorum=None), "only the main protocol supports"),
         (
             world(
                 "agents",
@@ -290,7 +290,7 @@ def test_no_voter_accepts_a_batch_without_a_certificate(tmp_path):
                     "batches": BATCHES | {"certificates": {}, "acknowledged": True},
                 }
             },
-            "leave `acknowledged` out",
+            "remove `acknowledged`",
         ),
         (
             world(

@@ -80,7 +80,7 @@ SCRIPT = {"round": "10 ms", "rounds": 5, "batches": [{"round": 1, "gateway": 0}]
 @pytest.mark.parametrize(
     ("limit", "sections", "words"),
     [
-        ("999 B", {"clients": CLIENTS}, "too small for one transaction"),
+        ("999 B", {"clients": CLIENTS}, "must fit one transaction"),
         ("15 kB", {"agents": SMALL_BATCHES}, "use at least 16000 B"),
         (
             "20 kB",
@@ -88,7 +88,7 @@ SCRIPT = {"round": "10 ms", "rounds": 5, "batches": [{"round": 1, "gateway": 0}]
             "use at least 40000 B",
         ),
         ("99 B", {"protocol": {"kind": "pbft"}, "lockstep": SCRIPT}, "use at least 100 B"),
-        ("1 MB", {"protocol": {"kind": "program", "command": ["node"]}}, "decides this itself"),
+        ("1 MB", {"protocol": {"kind": "program", "command": ["node"]}}, "controls this itself"),
     ],
 )
 def test_a_limit_that_cannot_be_kept_is_refused(limit, sections, words, tmp_path):

@@ -148,7 +148,7 @@ def test_the_note_on_the_format_names_transactions_without_costs(
     tmp_path: Path, costs: dict[str, Any] | None, is_named: bool
 ) -> None:
     (note,) = format_notes(scenario(tmp_path, **world(10**6, costs)))
-    assert ("free transactions" in note) is is_named
+    assert ("no CPU cost per transaction" in note) is is_named
 
 
 def test_the_simulator_does_no_work_per_transaction(tmp_path: Path) -> None:

@@ -145,12 +145,12 @@ def test_defaults_are_the_providers_figures() -> None:
 
 
 REFUSED = (
-    ({"kind": "kms_outage", "nodes": {"provider": "az"}}, "hold their own keys"),
-    ({"kind": "kms_outage", "nodes": {"ids": [0, 5]}}, f"validators of {AZURE} hold"),
-    ({"kind": "kms_outage", "nodes": {"random": 2}}, f"may choose validators of {AZURE}"),
+    ({"kind": "kms_outage", "nodes": {"provider": "az"}}, "do not use a key service"),
+    ({"kind": "kms_outage", "nodes": {"ids": [0, 5]}}, f"validators in {AZURE} do not"),
+    ({"kind": "kms_outage", "nodes": {"random": 2}}, f"may select validators in {AZURE}"),
     (
         {"kind": "kms_throttle", "nodes": {"ids": [0]}, "quota": "1 /s", "per": "region"},
-        "affects 1 of 3 validators",
+        "only 1 of the 3 validators",
     ),
     ({"kind": "kms_throttle", "nodes": {"region": WEST}, "quota": "1 /s"}, "`per: region`"),
 )
@@ -169,7 +169,7 @@ def test_figures_of_services_that_nobody_uses_are_refused(tmp_path: Path) -> Non
     bound = [{"metric": "signature_max", "at_most": "1 s"}]
     local = {"custody": {"aws": {"kind": "local"}}}
     for clouds in (None, local):
-        with pytest.raises(ScenarioErrors, match="no validator keeps its key in one"):
+        with pytest.raises(ScenarioErrors, match="no validator uses one"):
             scenario(tmp_path, **SIX, clouds=clouds, expect=bound)
     assert scenario(tmp_path, **SIX, clouds=service(), expect=bound)
 
@@ -299,7 +299,7 @@ def test_more_keys_than_a_stack_holds_are_refused() -> None:
     many = "validators={count: 300, placement: {aws:us-gov-west-1: 298, az:usgovvirginia: 2}}"
     asked = load_scenario(path, [many, "agents.placement={aws:us-gov-west-1: 100 %}"])
     whole = deployment(asked)
-    with pytest.raises(ValueError, match="a stack holds 500"):
+    with pytest.raises(ValueError, match="stack limit of 500"):
         deployer.template(whole, whole.sites[0])
 
 

@@ -254,8 +254,8 @@ def test_the_command_says_which_topology_to_choose(
     assert all(len(line) <= 80 for line in page.splitlines() if str(tmp_path) not in line)
     said = " ".join(page.split())
     assert "Choose dr_five_regions_warm" in said
-    assert "The chain continues if any one region is lost" in said
-    assert "The chain halts if one region is lost" in said
+    assert "The chain continues if any one region fails" in said
+    assert "The chain halts if one region fails" in said
     assert len(pl.read_parquet(tmp_path / "recovery.parquet")) == 2 * 3 * 400
 
 

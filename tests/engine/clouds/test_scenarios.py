@@ -58,21 +58,21 @@ def test_subnets_hold_all_validators_and_zones() -> None:
 
 REFUSED = (
     ("networks: {aws:us-gov-west-2: 10.0.0.0/16}", "did you mean `aws:us-gov-west-1`?"),
-    ("networks: {aws: 10.0.0.0/16}", "networks belong to regions"),
-    ("networks: {aws:us-gov-west-1: 10.0.0.0/27}", "does not hold 2 validators in 3 zones"),
-    ("networks: {aws:us-gov-west-1: 10.17.0.0/16}", "share addresses"),
+    ("networks: {aws: 10.0.0.0/16}", "defined per region"),
+    ("networks: {aws:us-gov-west-1: 10.0.0.0/27}", "cannot fit 2 validators in 3 zones"),
+    ("networks: {aws:us-gov-west-1: 10.17.0.0/16}", "overlap"),
     ("networks: {aws:us-gov-west-1: 10.0.0.1/16}", "has host bits set"),
     ("allow: [{kind: validators, from: [gcp]}]", "has no validators"),
-    ("allow: [{kind: agents}]", "no validator may talk"),
+    ("allow: [{kind: agents}]", "no traffic between validators"),
     (
         "allow: [{kind: validators}, {kind: operators, networks: [0.0.0.0/0]}]",
-        "never open to the world",
+        "must not be public",
     ),
     ("ports: {agents: 7000}", "two services use the same port"),
     ("keys: {rotation: 30 d}", "below the minimum, 90 d"),
-    ("replicas: {aws:us-gov-west-1: aws:us-gov-west-1}", "name another region"),
-    ("replicas: {aws:us-gov-west-1: az:usgovtexas}", "not copied across separate clouds"),
-    ("replicas: {az:usgovtexas: aws:us-gov-west-1}", "leave it out"),
+    ("replicas: {aws:us-gov-west-1: aws:us-gov-west-1}", "would fail with that region"),
+    ("replicas: {aws:us-gov-west-1: az:usgovtexas}", "cannot be replicated across clouds"),
+    ("replicas: {az:usgovtexas: aws:us-gov-west-1}", "remove this entry"),
     ("replicas: {aws:us-gov-west-1: aws:eu-north-1}", "has no validators"),
     ("custody: service", "custody"),
     ("custody: {gcp: {kind: service}}", "has no validators"),
@@ -83,7 +83,7 @@ REFUSED = (
     ),
     ("custody: {aws: {kind: service, burst: 0}}", "0 is below the minimum, 1"),
     ("custody: {aws: {kind: hsm}}", "one of: local, service"),
-    ("custody: {aws: {kind: local, quota: 5 /s}}", "`quota` is not known"),
+    ("custody: {aws: {kind: local, quota: 5 /s}}", "unknown key `quota`"),
     ("audit: {delivery: {gcp: {kind: fixed, value: 1 s}}}", "has no validators"),
     (
         "audit: {delivery: {aws: {kind: known, figure: cloudtrail_deliver}}}",
@@ -92,7 +92,7 @@ REFUSED = (
     ("audit: {delivery: {aws: 5 min}}", "clouds.audit.delivery.aws"),
     (
         "custody: {aws: {kind: service, latency: 30 ms, latency_p99: 20 ms}}",
-        "20 ms is less than the median, 30 ms",
+        "at least the median (30 ms), got 20 ms",
     ),
 )
 
@@ -123,5 +123,5 @@ def test_regions_of_no_provider_are_refused(tmp_path: Path) -> None:
     )
     file = tmp_path / "bad.yaml"
     file.write_text(f"{text}\nclouds: {{}}\n", encoding="utf-8")
-    with pytest.raises(ScenarioErrors, match="a provider for which deployment plans"):
+    with pytest.raises(ScenarioErrors, match="deployment plans do not support"):
         load_scenario(file)

@@ -385,19 +385,19 @@ def test_the_scenario_meets_what_it_expects(name: str) -> None:
 
 
 REFUSED = (
-    ("sites: {WEST: WEST}", "is lost with it"),
+    ("sites: {WEST: WEST}", "would fail with that region"),
     ("sites: {WEST: aws:us-gov-west-2}", "did you mean `aws:us-gov-west-1`?"),
-    ("sites: {az:usgovtexas: EAST}", "no validator is in `az:usgovtexas`"),
-    ("survives: provider, sites: {WEST: EAST}", "must survive a provider"),
-    ("sites: {EAST: WEST}", "without aws:us-gov-west-1 60 % of the weight is left"),
+    ("sites: {az:usgovtexas: EAST}", "no validators in `az:usgovtexas`"),
+    ("survives: provider, sites: {WEST: EAST}", "which the site must survive"),
+    ("sites: {EAST: WEST}", "an outage of aws:us-gov-west-1 leaves 60 % of the weight"),
     ("sites: {WEST: EAST}, standby: none", "the sites have no standby"),
-    ("survives: provider", "applies to recovery sites, and there are none"),
-    ("records: [{at: 0 s, rate: 1 Mbit/s}]", "applies to recovery sites, and there are none"),
-    ("fail_back: {kind: fixed, value: 1 min}", "applies to recovery sites, and there are none"),
+    ("survives: provider", "no effect without recovery sites"),
+    ("records: [{at: 0 s, rate: 1 Mbit/s}]", "no effect without recovery sites"),
+    ("fail_back: {kind: fixed, value: 1 min}", "no effect without recovery sites"),
     ("stream: 1 Mbit/s, standby: none", "there is no standby"),
     (
         "sites: {WEST: EAST}, records: [{at: 9 s, rate: 1 Mbit/s}, {at: 9 s, rate: 2 Mbit/s}]",
-        "put them in order of time",
+        "in time order",
     ),
 )
 
@@ -425,9 +425,9 @@ def test_a_topology_that_breaks_its_own_rules_is_refused(
 @pytest.mark.parametrize(
     ("change", "said"),
     [
-        ({"adversaries": [{"kind": "silent", "nodes": {"ids": [0]}}]}, "leave `adversaries` out"),
-        ({"consensus": {"min_block_interval": "0 s"}}, "set a `consensus.min_block_interval`"),
-        ({"clouds": {}}, "needs `sites` in `clouds.recovery`"),
+        ({"adversaries": [{"kind": "silent", "nodes": {"ids": [0]}}]}, "remove `adversaries`"),
+        ({"consensus": {"min_block_interval": "0 s"}}, "set `consensus.min_block_interval`"),
+        ({"clouds": {}}, "requires `sites` in `clouds.recovery`"),
     ],
 )
 def test_what_a_run_cannot_move_is_refused(

@@ -165,7 +165,10 @@ def test_the_scenario_meets_what_it_expects(tmp_path: Path) -> None:
             {"clouds": {"audit": {"delivery": {"aws": {"kind": "fixed", "value": "1 s"}}}}},
             "nothing",
         ),
-        ({"expect": [{"metric": "trail_gap", "at_most": "1 s"}]}, "none is simulated"),
+        (
+            {"expect": [{"metric": "trail_gap", "at_most": "1 s"}]},
+            "requires a simulated cloud audit trail",
+        ),
     ],
 )
 def test_trails_of_nothing_are_refused(sections: Any, said: str, tmp_path: Path) -> None:

@@ -123,5 +123,5 @@ def test_consensus_alone_saturates_a_tunnel_which_is_then_the_bottleneck(tmp_pat
 
 
 def test_tunnels_within_one_provider_are_refused(tmp_path: Path) -> None:
-    with pytest.raises(ScenarioErrors, match="all validators are at aws, so no traffic crosses"):
+    with pytest.raises(ScenarioErrors, match="all validators run on aws, so no traffic crosses"):
         scenario(tmp_path, clouds={"tunnels": {}})

@@ -14,12 +14,12 @@ from tests.engine.compliance.worlds import DATA, PEOPLE, PLACES, SERVICE
 from tests.engine.worlds import EAST, scenario_text, written
 
 CASES: dict[str, tuple[dict[str, Any], str]] = {
-    "keeper": ({"audit": {"keeper": 6}}, "there is no validator 6 at genesis: 0 to 5"),
+    "keeper": ({"audit": {"keeper": 6}}, "no genesis validator 6: expected 0 to 5"),
     "witnesses": (
         {"audit": {"witnesses": {"random": 6}}},
-        "6 witnesses beside the keeper, of 6 validators: ask for at most 5",
+        "6 validators are too few for the keeper and 6 witnesses: use at most 5",
     ),
-    "rotate_at": ({"audit": {"rotate_at": "50 %"}}, "add `capacity`"),
+    "rotate_at": ({"audit": {"rotate_at": "50 %"}}, "requires `capacity`"),
     "archived": (
         {"audit": {"retention": "1 s"}, "insiders": [{"kind": "edit", "at": "1 s"}]},
         "cannot rebuild the Merkle tree over archived records",
@@ -30,7 +30,7 @@ CASES: dict[str, tuple[dict[str, Any], str]] = {
     ),
     "nobody": (
         {"people": [{"name": "ada", "roles": ["operator"]}], "data": DATA},
-        "the role data_officer, which handles requests of data subjects",
+        "the role data_officer, which handles data subject requests",
     ),
     "twice": (
         {"people": [PEOPLE[2], PEOPLE[2]]},
@@ -46,7 +46,7 @@ CASES: dict[str, tuple[dict[str, Any], str]] = {
     ),
     "replica": (
         {"data": {**DATA, "regions": ["az:usgovtexas"]}},
-        "no genesis validator lives in `az:usgovtexas`",
+        "no genesis validators in `az:usgovtexas`",
     ),
     "no data": ({"services": [SERVICE]}, "services process personal data: add `data`"),
     "withdrawn purpose": (
@@ -58,15 +58,15 @@ CASES: dict[str, tuple[dict[str, Any], str]] = {
     ),
     "unknown subject": (
         {"data": DATA, "events": [{"kind": "export", "at": "1 s", "first": 39, "subjects": 2}]},
-        "subject 40 is not known: there are 40, from 0",
+        "no subject 40: expected 0 to 39",
     ),
     "told for nothing": (
         {"data": DATA, "events": [{"kind": "breach", "at": "1 s", "subjects_after": "1 s"}]},
-        "notified only of a high risk (GDPR article 34)",
+        "notified only of high-risk breaches (GDPR article 34)",
     ),
     "too late": (
         {"insiders": [{"kind": "delete", "at": "5 s"}]},
-        "5 s is not before the end of the run, 5 s: it would never happen",
+        "5 s is not before the end of the run (5 s), so it would never happen",
     ),
     "stranger": (
         {"insiders": [{"kind": "privilege_escalation", "at": "1 s", "person": "mallory"}]},
@@ -74,11 +74,11 @@ CASES: dict[str, tuple[dict[str, Any], str]] = {
     ),
     "evasion": (
         {"insiders": [{"kind": "erasure_evasion", "at": "1 s", "region": EAST}]},
-        "evades the erasure of personal data: add `data`",
+        "requires personal data: add `data`",
     ),
     "backups": (
         {"data": {**DATA, "backups": {"every": "1 s", "kept": "1 h"}}},
-        "3,600 backups at a time; at most 1,000",
+        "3,600 backups; the limit is 1,000",
     ),
     "unknown key": ({"audit": {"keepr": 1}}, "did you mean `keeper`?"),
     "no policies": ({"access": {"policies": "nowhere.cedar"}}, "`nowhere.cedar`: No such file"),
@@ -118,7 +118,7 @@ def test_a_policy_that_does_not_type_check_is_refused_with_its_id(tmp_path: Path
 
 def test_a_metric_of_compliance_needs_the_section(tmp_path: Path) -> None:
     path = written(tmp_path, scenario_text(expect=[{"metric": "erasure_max", "at_most": "1 s"}]))
-    with pytest.raises(ScenarioErrors, match="`erasure_max` needs a `compliance` section"):
+    with pytest.raises(ScenarioErrors, match="`erasure_max` requires a `compliance` section"):
         load_scenario(path)
 
 

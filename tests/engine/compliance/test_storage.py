@@ -80,7 +80,7 @@ def test_a_later_run_starts_from_it(first: Ran, tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("sequence", "leaf", "said"),
     [
-        (7, b"somebody else", r"audit records \d+ to \d+ do not hash to their head"),
+        (7, b"somebody else", r"audit records \d+ to \d+ do not match their tree head"),
         (1_000, b"from nowhere", "audit record \\d+ is missing"),
     ],
 )
@@ -102,11 +102,11 @@ def test_a_corrupt_segment_is_refused_with_its_place(
 
 
 def test_what_does_not_fit_is_refused(first: Ran, tmp_path: Path) -> None:
-    with pytest.raises(ScenarioErrors, match="has no store in it"):
+    with pytest.raises(ScenarioErrors, match="contains no store"):
         scenario(tmp_path, **PLACES, start_from=str(tmp_path))
-    with pytest.raises(RunError, match="has accounts of 6 validators, the scenario has 4"):
+    with pytest.raises(RunError, match="accounts for 6 validators, but the scenario has 4"):
         on_disk(tmp_path, start_from=str(first.outcome.path))
-    with pytest.raises(ScenarioErrors, match="the stakes come from `start_from`"):
+    with pytest.raises(ScenarioErrors, match="cannot be combined with `start_from`"):
         scenario(
             tmp_path,
             validators={**PLACES["validators"], "stake": {"kind": "zipf", "largest": 10_000_000}},

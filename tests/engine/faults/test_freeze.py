@@ -183,9 +183,9 @@ STANDBY: Settings = {
 @pytest.mark.parametrize(
     ("sections", "words"),
     [
-        ({"agents": AGENTS, "clients": None}, "the gateways of `agents` cannot be paused"),
-        ({"compliance": {}}, "the services of `compliance` cannot be paused"),
-        (STANDBY, "standby sites cannot be paused"),
+        ({"agents": AGENTS, "clients": None}, "agent gateways cannot be frozen"),
+        ({"compliance": {}}, "`compliance` services cannot be frozen"),
+        (STANDBY, "standby health checks and replication cannot be frozen"),
         ({"lockstep": {"round": "100 ms", "rounds": 5}, "clients": None}, "acts in every round"),
     ],
 )

@@ -74,7 +74,7 @@ def test_only_monitors_that_watch_a_baseline_may_abort_its_rollout(tmp_path: Pat
     }
     assert watching & set(MONITORS) == set(MONITORS_OF_ANY_PROTOCOL)
     release = bad_release([0], abort_on={"monitors": ["jail"]})
-    with pytest.raises(ScenarioErrors, match="`jail` watches only the main protocol"):
+    with pytest.raises(ScenarioErrors, match="`jail` monitors only the main protocol"):
         scenario(tmp_path, **sections_of(tmp_path, "pbft", faults=[release]))
 
 
@@ -120,7 +120,7 @@ def test_a_block_of_tendermint_waits_for_two_more_writes(tmp_path: Path) -> None
 @pytest.mark.parametrize("kind", ["slow_disk", "failing_disk", "full_disk"])
 def test_a_program_cannot_be_told_of_its_disk(kind: str, tmp_path: Path) -> None:
     stated = fault(kind, [0], 300) | ({"write": "1 ms"} if kind == "slow_disk" else {})
-    with pytest.raises(ScenarioErrors, match="cannot be told that a write is slow or has failed"):
+    with pytest.raises(ScenarioErrors, match="slow or failed writes cannot be injected"):
         scenario(tmp_path, **sections_of(tmp_path, "program", faults=[stated]))
 
 
@@ -176,4 +176,4 @@ def test_lost_data_is_beyond_a_protocol_that_tolerates_only_crashes(tmp_path: Pa
     source = tmp_path / "mine.py"
     source.write_text(source.read_text("utf-8").replace("pass", "byzantine = False"), "utf-8")
     (warning,) = warnings_of(scenario(tmp_path, **sections))
-    assert "erases the data of validators, but the protocol tolerates only crashes" in warning
+    assert "erases validators' data, but the protocol tolerates only crashes" in warning

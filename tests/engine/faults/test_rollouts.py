@@ -271,13 +271,13 @@ def test_a_probe_counts_who_ran_the_version_and_no_others() -> None:
 @pytest.mark.parametrize(
     ("adversary", "fault", "message"),
     [
-        ("v3", {}, "no rollout is called `v3`; did you mean `v2`?"),
+        ("v3", {}, "unknown rollout `v3`; did you mean `v2`?"),
         (
             "v2",
             {"bad_version": {}},
-            "`v2` fails to start, so no validator runs it: give its `bad_version` a `factor`",
+            "`v2` fails to start, so no validator runs it: add a `factor` to its `bad_version`",
         ),
-        ("other", {"name": None}, "no rollout is called `other`; give a rollout that `name`"),
+        ("other", {"name": None}, "unknown rollout `other`; set that `name` on a rollout"),
     ],
 )
 def test_a_version_that_nobody_runs_is_refused(
@@ -311,7 +311,7 @@ def test_metrics_of_rollouts_need_one(tmp_path: Path) -> None:
     path = tmp_path / "case.yaml"
     expect = [{"metric": "validators_reached", "at_most": 1}]
     path.write_text(scenario_text(**TEN, expect=expect), encoding="utf-8")
-    with pytest.raises(ScenarioErrors, match="needs a rollout among the faults"):
+    with pytest.raises(ScenarioErrors, match="requires a rollout in `faults`"):
         load_scenario(path)
 
 

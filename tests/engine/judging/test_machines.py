@@ -117,7 +117,7 @@ def test_a_bill_lacks_no_traffic_if_the_run_did_not_slow_down(
     assert (machine.reason, machine.is_too_good) == ("machine", True)
     warning = sim.cost(run).warnings[0]
     assert warning == f"This deployment is overloaded: {run.diagnosis().limits.overload}."
-    assert warning.endswith("its results are too optimistic.")
+    assert warning.endswith("the results are too optimistic.")
 
 
 @pytest.mark.slow
@@ -212,7 +212,7 @@ def test_a_curve_names_the_leaders_uplink(tmp_path: Path) -> None:
     scenario = clients("hotstuff", "validators.count=16", "clients.costs={}", "duration=12 s")
     curves = sim.curve(scenario, points=3, replicates=1, workers=0, out=tmp_path, progress=False)
     ((_, text),) = curves.summary()
-    assert "The limit is the leader's uplink during its own views" in text
+    assert "The bottleneck is the leader's uplink during its own views" in text
 
 
 @pytest.mark.integration
@@ -222,7 +222,7 @@ def test_a_lane_that_limits_an_idle_link_is_named_with_its_share() -> None:
     summary = limits_of(clients("bullshark", clients=batches)).summary
     assert "link for transaction batches" in summary
     assert summary.endswith(
-        "the link has room, but this traffic may use only 50 % of it (`network.consensus_share`)"
+        "spare capacity, but this traffic is capped at 50 % (`network.consensus_share`)"
     )
     wide = limits_of(clients("bullshark", "network.consensus_share=10 %", clients=batches))
     assert wide.limit is None
@@ -250,14 +250,14 @@ def test_an_unlimited_link_between_clouds_is_named_with_its_rate(
     assert not limits.unlimited  # That fits a tunnel thirty times over.
     far = gateways(clouds, "agents.workload.messages.destinations.locality=0 %")
     (sentence,) = limits_of(far).unlimited
-    assert sentence.startswith("The link between AWS and Azure is assumed to be unlimited")
+    assert sentence.startswith("The link between AWS and Azure is uncapped")
     assert "clouds.tunnels" in sentence
     assert not limits_of(far.set({"clouds.tunnels": {}})).unlimited
     assert not limits_of(clients("pbft", **sections)).unlimited
     found = sim.capacity(scenario, precision=100, out=tmp_path, workers=0, progress=False)
     assert "unlimited" not in dict(sim.open_capacity(found.path).facts())
     monkeypatch.setattr("sim.search.capacity.answer.NOTABLE_LINK_BITS_PER_S", 40 * 10**6)
-    assert "assumed to be unlimited" in dict(sim.open_capacity(found.path).facts())["unlimited"]
+    assert "uncapped" in dict(sim.open_capacity(found.path).facts())["unlimited"]
 
 
 def test_a_relief_doubles_each_machines_own_lane() -> None:
@@ -278,13 +278,13 @@ def test_a_resource_that_fills_up_late_or_briefly_is_named() -> None:
     """The executor is asked for 250 % of its time, from the first commit on."""
     costs = {"rate": "2500 /s", "costs": {"verify": "0 s", "execute": "1 ms"}}
     late = limits_of(clients("pbft", "consensus.min_block_interval=500 ms", clients=costs))
-    assert late.summary.startswith("from 1 s on, the limit is the CPU for executing transactions")
+    assert late.summary.startswith("from 1 s, the bottleneck is the CPU for executing transactions")
     throttle = {"kind": "throttle", "nodes": {"ids": [3]}, "bandwidth_left": "3 %"}
     brief = limits_of(
         clients("pbft", duration="8 s", faults=[throttle | {"at": "3 s", "until": "5 s"}])
     )
     assert brief.limit is None
-    assert "for consensus of validator 3 (aws:us-east-1) is full from 3 s to " in brief.summary
+    assert "for consensus of validator 3 (aws:us-east-1) is saturated from 3 s to " in brief.summary
 
 
 def test_a_mesh_loads_the_uplinks_with_what_it_delivers() -> None:
@@ -296,7 +296,7 @@ def test_a_mesh_loads_the_uplinks_with_what_it_delivers() -> None:
 def test_a_mempool_that_refuses_transactions_is_the_limit() -> None:
     """Four mempools of 10 hold 40 transactions, which take about 0.1 s: 400 of 1,000 per second."""
     limits = limits_of(clients("pbft", "clients.mempool=10", duration="2 s"))
-    assert limits.summary == "the limit is the space in the mempool: 100.0 % in use"
+    assert limits.summary == "the bottleneck is the space in the mempool: 100.0 % utilisation"
     assert upgrade_of(limits.account.scenario, "block", limits.limit.lane).after == "20"
 
 

@@ -66,7 +66,7 @@ def verdict_of(protocol: str = "creto", broadcast: str = "star", **more: Any) ->
 
 def reasons(verdict: Verdict) -> dict[str, str]:
     """Return why each part of a scenario had no effect, and check that the outcome follows."""
-    lead = "it had no effect, since "
+    lead = "it had no effect because "
     lines = [line for line in verdict.lines if line.found.startswith(lead)]
     assert verdict.outcome == ("not tested" if lines else "met"), verdict.evidence
     return {line.expectation: line.found.removeprefix(lead) for line in lines}
@@ -99,7 +99,7 @@ def test_an_attack_without_an_occasion_is_not_tested(protocol: str, stated: Sett
     verdict = verdict_of(protocol, adversaries=[stated])
     name = f"adversaries.0 ({stated['kind']})"
     assert reasons(verdict) == {name: "it never changed, dropped, delayed or added anything"}
-    assert verdict.lines[0].found == f"no invariant broke, but {name} had no effect"
+    assert verdict.lines[0].found == f"no invariant was violated, but {name} had no effect"
 
 
 @pytest.mark.integration
@@ -165,7 +165,7 @@ def test_twins_need_an_honest_validator_on_each_side() -> None:
 def test_a_double_vote_that_reaches_nobody_is_not_tested() -> None:
     lost = {"kind": "link_loss", "from": {"ids": [1]}, "at": "0 s"}
     found = reasons(verdict_of(adversaries=[attack("double_vote")], faults=[lost]))
-    assert "none of its messages could leave" in found["adversaries.0 (double_vote)"]
+    assert "messages from its validators were dropped" in found["adversaries.0 (double_vote)"]
 
 
 @pytest.mark.integration
@@ -223,7 +223,7 @@ def test_a_rule_without_an_occasion_is_named_if_another_one_acts(expect: list[Se
 
 
 DOWN = "its validators were already down"
-UNCHANGED = "it left its validators as they were"
+UNCHANGED = "it did not change its validators' state"
 LONG_CRASH = fault("crash", 100, 300)
 OUTAGE = {"kind": "region_outage", "regions": [EAST], "at": "150 ms"}
 """It strikes only validator 3."""
@@ -273,7 +273,7 @@ def test_users_faults_are_judged_too(times: int, tmp_path: Path) -> None:
 def test_a_link_fault_must_meet_a_message(broadcast: str, more: Settings, has_effect: bool) -> None:
     loss = {"kind": "link_loss", "at": "100 ms", "between": [{"ids": [1]}, {"ids": [3]}]}
     verdict = verdict_of("creto", broadcast, faults=[loss | more], clients=None)
-    assert list(reasons(verdict).values()) == ([] if has_effect else ["it met no message"])
+    assert list(reasons(verdict).values()) == ([] if has_effect else ["it matched no message"])
 
 
 DHT = {"directory": {"routing": {"kind": "kademlia", "nodes": {"kind": "agents"}}}}
@@ -296,7 +296,7 @@ ONE_SHARD = {"directory": {"shards": 1}}
         (
             LIAR | {"hosts": {"ids": [3]}},
             {"workload": LOOKUPS, **ONE_SHARD},
-            "its hosts gave no false answer",
+            "its hosts sent no false response",
         ),
         (LIAR | {"hosts": {"ids": [0]}}, {"workload": LOOKUPS, **ONE_SHARD}, ""),
         (

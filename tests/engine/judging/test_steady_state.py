@@ -71,7 +71,7 @@ LEASES = {
 )
 def test_an_expectation_without_room_for_the_steady_state_names_the_duration(check, agents, needed):
     scenario = network(check, **agents)
-    assert doubt(scenario).partition("needs a run of ")[2] == (needed or "")
+    assert doubt(scenario).partition("need a run of ")[2].partition(" to ")[0] == (needed or "")
     assert not doubt(scenario, seconds=6_000)
 
 
@@ -83,7 +83,7 @@ def test_a_short_run_does_not_pass_the_latency_that_a_longer_one_misses(tmp_path
     short = network(P99)
     assert verdict(short) == "not tested"
     assert verdict(short.set({"duration": "60 s", "agents.count": 500})) == "missed"
-    assert "needs a run of 50 min" in untested_warnings(short)[0]
+    assert "need a run of 50 min" in untested_warnings(short)[0]
     with pytest.raises(ValueError, match="steady state"):
         sim.capacity(short, out=tmp_path, workers=0, progress=False)
 

@@ -81,7 +81,7 @@ def test_a_stopped_run_with_real_signatures_says_why_it_has_no_checkpoint(tmp_pa
     )
     _, result = part_of(scenario, tmp_path / "run", tmp_path / "c" / "0-0", S // 4)
     assert result.simulated_ns < scenario.duration_ns
-    assert "`signatures: real` rules it out" in caplog.text
+    assert "not supported with `signatures: real`" in caplog.text
 
 
 @pytest.mark.slow
@@ -195,7 +195,7 @@ def test_a_run_goes_on_when_its_checkpoint_cannot_be_written(tmp_path, monkeypat
     (tmp_path / "file").touch()
     scenario = seven_nodes("duration=1 s")
     assert part_of(scenario, tmp_path / "a", tmp_path / "file" / "c", S)[1].state == "complete"
-    assert "no checkpoint at 0.25 s" in caplog.text
+    assert "cannot save a checkpoint at 0.25 s" in caplog.text
 
 
 def test_views_share_their_memory_again_and_zeros_take_no_room(tmp_path):

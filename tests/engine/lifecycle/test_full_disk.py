@@ -55,7 +55,7 @@ def test_a_checkpoint_that_finds_the_disk_full_loses_no_rows(
             signal.raise_signal(signal.SIGINT)
 
     outcome = run(scenario, tmp_path, progress=progress)
-    assert "no checkpoint at 0.5 s" in caplog.text
+    assert "cannot save a checkpoint at 0.5 s" in caplog.text
     if stops:
         outcome = resume_study(outcome.path, workers=0)
         assert "resuming from checkpoint 0-0 at 1 s" in caplog.text

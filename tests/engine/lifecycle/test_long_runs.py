@@ -87,7 +87,7 @@ def test_long_runs_are_drawn_by_the_minute(runs, hours, unit):
     data = runs[0][0]
     long = replace(data, scenario=replace(data.scenario, duration_ns=hours * 3_600 * SECOND))
     assert len(long.edges) == 60 * hours + 1
-    assert f"({unit}); means of 60 s" in figures.throughput(long).axes[-1].get_xlabel()
+    assert f"({unit}); 60 s means" in figures.throughput(long).axes[-1].get_xlabel()
 
 
 @pytest.mark.integration
@@ -113,7 +113,7 @@ def test_messages_expire_though_their_agents_never_return(tmp_path):
 
 
 def test_a_step_is_whole_seconds():
-    with pytest.raises(ValueError, match="not a whole number of seconds"):
+    with pytest.raises(ValueError, match="must be a whole number of seconds"):
         sim.load_scenario(SCENARIOS / "smoke.yaml", ["record.step=1500ms"])
 
 

@@ -105,7 +105,7 @@ def test_a_fork_is_shrunk_to_a_scenario_that_run_repeats(
         (
             "self.log, self.pool,",
             "assert not disk; self.log, self.pool,",
-            "a failure of the program",
+            "a program failure",
         ),
         pytest.param('kind == "Timeout":  #', "False:  #", "a stall", marks=pytest.mark.slow),
     ],
@@ -164,7 +164,7 @@ def test_searches_that_read_messages_refuse_a_program(starter: Starter) -> None:
         sim.explore(file, faults=1)
     with pytest.raises(ValueError, match="use `explore` with a budget"):
         sim.fuzz(file, runs=1)
-    with pytest.raises(ValueError, match="can only be attacked by rules"):
+    with pytest.raises(ValueError, match="only message-rule attacks"):
         sim.worst(file, goal="fork", stake="30 %")
 
 

@@ -54,7 +54,10 @@ def test_a_program_of_an_earlier_release_gets_a_process_for_each_run(starter, tm
     ("serve", "text"),
     [
         (f"{FAILING}serve(new, lambda: None)", "AssertionError"),
-        ("serve(Validator, lambda: 1 / 0)", "got the event `reset` before this one, and then exit"),
+        (
+            "serve(Validator, lambda: 1 / 0)",
+            "received a `reset` event before this one, and then exit",
+        ),
     ],
     ids=["variable", "failure"],
 )

@@ -73,7 +73,7 @@ def test_an_answer_without_a_finding_says_what_it_has_covered(tmp_path, monkeypa
     assert ("link_duplication" in faults, "partition" in faults) == (True, False)
     assert depth.startswith("No run lasted longer than ")
     assert "not exhaustive" in exhaustive
-    assert "cannot see which lines" in code
+    assert "Code coverage is not available" in code
 
 
 def test_the_depth_is_that_of_the_deepest_run_also_after_a_pause(tmp_path, monkeypatch) -> None:
@@ -111,7 +111,7 @@ def test_the_effort_states_the_time_of_shrinking(tmp_path, monkeypatch) -> None:
     monkeypatch.setattr("sim.search.explore.programs.search.shrink_scenario", shrunk)
     found = sim.explore(small_raft(tmp_path, "half_is_a_majority"), **QUIETLY)
     assert found.values()["shrinking_cpu_s"] == 58
-    assert "and 58.0 s more to shrink" in dict(found.card().lines)["effort"]
+    assert "plus 58.0 s to shrink" in dict(found.card().lines)["effort"]
 
 
 def test_a_storm_of_messages_is_given_up_and_gives_no_verdict(tmp_path, monkeypatch) -> None:
@@ -124,7 +124,7 @@ def test_a_storm_of_messages_is_given_up_and_gives_no_verdict(tmp_path, monkeypa
     found = sim.explore(file, nodes=3, **QUIETLY)
     assert (found.exit_code, found.runs, found.storms) == (3, 0, 1)
     ((label, text),) = found.card().warnings
-    assert (label, text.startswith("1 run given up in a storm")) == ("no result", True)
+    assert (label, text.startswith("1 run aborted by a message storm")) == ("no result", True)
 
 
 def test_a_budget_of_cpu_time_counts_the_processes_of_the_program(tmp_path, monkeypatch) -> None:
@@ -216,6 +216,6 @@ def test_only_a_program_may_have_three_validators(tmp_path, monkeypatch) -> None
     options = ["--nodes", "3", "--budget", "10 min", "--workers", "0", "--out", str(tmp_path)]
     small_raft(tmp_path, None)
     result = CliRunner().invoke(app, ["explore", str(tmp_path / "raft.yaml"), *options])
-    assert (result.exit_code, "1 run of 3 validators" in result.output) == (0, True)
+    assert (result.exit_code, "1 run with 3 equally weighted" in result.output) == (0, True)
     result = CliRunner().invoke(app, ["explore", "pbft", *options])
-    assert (result.exit_code, "from 4 to 13" in result.output) == (2, True)
+    assert (result.exit_code, "between 4 and 13" in result.output) == (2, True)

@@ -63,7 +63,7 @@ def test_invalid_signatures_name_their_sender(run):
 def test_a_run_of_an_earlier_version_does_not_claim_that_no_view_failed(run):
     earlier = replace(run, manifest={**run.manifest, "versions": {"creto-sim": "0.5.0"}})
     assert "failed_views" not in earlier.tables()
-    with pytest.raises(sim.RunError, match="an earlier version made this run"):
+    with pytest.raises(sim.RunError, match="from an older version"):
         earlier.table("failed_views")
 
 

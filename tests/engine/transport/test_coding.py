@@ -303,5 +303,5 @@ def test_settings_that_cannot_be_honoured_are_refused(tmp_path: Path) -> None:
     with pytest.raises(ScenarioErrors, match=r"needs `consensus\.dissemination"):
         scenario(tmp_path, adversaries=withholding(1))
     process = {"process": {}, "workers": {"consensus": 1}}
-    with pytest.raises(ScenarioErrors, match="not modelled for `coded`"):
+    with pytest.raises(ScenarioErrors, match="not supported with `coded`"):
         scenario(tmp_path, **coded(4, {}, validators=process))

@@ -138,7 +138,7 @@ def test_a_rule_selects_the_chunks_and_requests_of_a_relay(rules, kinds):
 @pytest.mark.parametrize(
     ("changes", "error"),
     [
-        (ruled(0, CHUNKS | DROP), "no block is coded"),
+        (ruled(0, CHUNKS | DROP), "requires coded blocks"),
         (CODED | ruled(0, CHUNKS | {"action": "repeat"}), "can only be dropped or delayed"),
     ],
 )

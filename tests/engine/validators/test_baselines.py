@@ -191,4 +191,4 @@ def test_full_blocks_are_named_as_the_limit(tmp_path) -> None:
     found = on_disk(tmp_path, **asked)
     scenario = load_scenario(found.run.path / "scenario.yaml")
     said = dict(headlines(found.run, scenario, found.outcome.results[0]))
-    assert said["overloaded"].endswith("space for transactions in blocks: 100.0 % in use")
+    assert said["overloaded"].endswith("space for transactions in blocks: 100.0 % utilisation")

@@ -120,5 +120,5 @@ def test_batches_stay_out_of_blocks_and_outlast_a_crash(tmp_path: Path, kind: st
 
 
 def test_a_batch_below_one_transaction_is_refused(tmp_path: Path) -> None:
-    with pytest.raises(ScenarioErrors, match="too small for one transaction"):
+    with pytest.raises(ScenarioErrors, match="must fit one transaction"):
         scenario(tmp_path, **world(clients={"batches": {"size": "511 B"}}))

@@ -127,8 +127,8 @@ def test_a_protocol_may_have_its_own_method_of_the_name(tmp_path):
     [
         ("lane_phases = Finalize", "must be a tuple of phases"),
         ("lane_phases = ('Finalize',)", "must be a tuple of phases"),
-        ("lane_phases = (Finalize,)", "needs the rules of these phases in `upon_lanes`"),
-        ("def upon_lanes(self): pass", "nothing calls `Mine.upon_lanes`"),
+        ("lane_phases = (Finalize,)", "requires rules for these phases in `upon_lanes`"),
+        ("def upon_lanes(self): pass", "`Mine.upon_lanes` is never called"),
     ],
 )
 def test_lanes_that_are_declared_wrongly_are_refused(tmp_path, body, error):

@@ -61,7 +61,10 @@ def test_the_data_lost_is_the_percentile_of_the_assumed_lag():
     scenario = topology()
     rto, rpo = judged(scenario, survivals_of(scenario, {"region": None}))
     assert rpo.figure.value / 1e9 == pytest.approx(30 * 2.718**1.645, rel=0.1)
-    assert (rto.verdict, rto.reason) == ("open", "the outcome of a loss is not confirmed by a run")
+    assert (rto.verdict, rto.reason) == (
+        "open",
+        "the effect of an outage is not confirmed by a run",
+    )
 
 
 @pytest.mark.integration
@@ -103,7 +106,7 @@ def test_the_recovery_is_unclear_unless_a_run_followed_the_most_crowded_region()
 def test_a_protocol_that_cannot_have_a_standby_is_not_told_to_add_one():
     scenario = sim.load_scenario({"validators": {"count": 4}, "protocol": {"kind": "pbft"}})
     _, rpo = judged(scenario, survivals_of(scenario, {"region": None}))
-    assert (rpo.verdict, rpo.reason) == ("open", "only the main protocol can have standbys")
+    assert (rpo.verdict, rpo.reason) == ("open", "only the main protocol supports standbys")
 
 
 @pytest.mark.integration

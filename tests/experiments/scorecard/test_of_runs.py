@@ -48,7 +48,7 @@ def test_a_small_run_can_miss_a_target_but_not_meet_it(smoke):
     assert "`--limit agents=400`" in rows["agents"].reason
     at_its_size = main_rows(smoke, AT_ITS_SIZE | {"message_routing": "1 s"})
     assert at_its_size["message_routing"].verdict == "met"
-    assert at_its_size["consensus_round"].reason.endswith("blocks; raise `duration`")
+    assert at_its_size["consensus_round"].reason.endswith("blocks measured; increase `duration`")
     metrics = smoke.results[0].metrics
     assert rows["consensus_round"].figure.value == metrics["block_latency_p99_ns"]
     assert rows["message_routing"].figure.value == metrics["delivery_latency_p99_ns"]
@@ -124,7 +124,7 @@ def test_the_margin_of_the_agents_is_the_room_in_the_busiest_resource(tmp_path):
 def test_agents_are_not_served_by_an_overload_or_with_a_missed_expectation(tmp_path):
     overloaded = gateways_at(3, tmp_path)
     assert (overloaded.verdict, overloaded.margin) == ("missed", None)
-    assert overloaded.reason.startswith("the load is not carried")
+    assert overloaded.reason.startswith("the network cannot sustain the load")
     slow = gateways_at(1, tmp_path, expect=[{"metric": "delivery_latency_p50", "at_most": "1 ms"}])
     assert slow.verdict == "missed"
     assert "at most 1 ms" in slow.reason
@@ -147,7 +147,7 @@ def test_a_few_lookups_give_no_percentile(tmp_path):
     run = short_run(tmp_path, {"agents.workload.lookups": {"by_id": poisson(0.02)}})
     row = main_rows(run, AT_ITS_SIZE | {"agent_query": "10 s"})["agent_query"]
     assert row.verdict == "open"
-    assert row.reason.endswith("lookups; raise `duration`")
+    assert row.reason.endswith("lookups measured; increase `duration`")
 
 
 def test_lookups_that_route_messages_neither_hide_queries_nor_stand_for_them(tmp_path):

@@ -77,7 +77,7 @@ def test_another_scheme_is_not_judged_by_the_time_of_ml_dsa(monkeypatch):
     figures = signature_figures(monkeypatch, {"signatures": {"kind": "bls"}})
     (main,) = (each for each in figures if each.is_main)
     assert main.value is None
-    assert "only ML-DSA-87 is timed" in main.doubt
+    assert "only ML-DSA-87 is benchmarked" in main.doubt
 
 
 def test_weights_are_timed_for_the_scenarios_formula_and_size():

@@ -44,8 +44,8 @@ def test_all_wrong_limits_are_named_at_once():
     assert "did you mean `recovery_time`?" in first
     assert "`agent_query`" in second
     assert "unit" in second
-    assert third == "the limit `agents`: it must be above zero"
-    with pytest.raises(Unworkable, match="every target is switched off"):
+    assert third == "limit `agents`: must be greater than zero"
+    with pytest.raises(Unworkable, match="all targets are disabled"):
         limits_of(dict.fromkeys(TARGETS, "off"))
 
 

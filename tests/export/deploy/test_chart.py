@@ -100,7 +100,7 @@ def test_a_rebuilt_image_is_pulled(own):
 @pytest.mark.integration
 @pytest.mark.parametrize(
     ("size", "is_packed", "said"),
-    [(510_000, False, "only 500,000"), (390_000, True, "when Helm compresses them")],
+    [(510_000, False, "limit of 500,000"), (390_000, True, "Helm release limit")],
 )
 def test_files_that_kubernetes_would_refuse_are_not_exported(tmp_path, size, is_packed, said):
     with pytest.raises(ValueError, match=said):

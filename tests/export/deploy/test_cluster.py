@@ -196,7 +196,7 @@ def test_the_charts_processes_commit_survive_a_kill_and_raise_the_right_alert(
         assert not prometheus.query(f'count_over_time(ALERTS{{alertname=~"{wrong}"}}[1h])')
         assert not processes.addresses_beyond_loopback()
         assert [processes.end(name, signal.SIGTERM) for name in pods.addresses] == [0] * 7
-        assert "is a test bed" in processes.log("validator-0")
+        assert "only as a testbed" in processes.log("validator-0")
     (tmp_path / "records").mkdir()
     for name in pods.addresses:
         (record,) = tmp_path.glob(f"{name}/**/records.jsonl")

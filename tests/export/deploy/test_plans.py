@@ -424,7 +424,7 @@ def test_a_plan_uses_only_zones_that_offer_its_machines() -> None:
     assert zones == ["usw2-az1", "usw2-az2", "usw2-az3"]
     groups = _of_type(plan, "AWS::EKS::Nodegroup")
     assert [group["ScalingConfig"]["DesiredSize"] for group in groups] == [3, 2, 2]
-    with pytest.raises(ValueError, match="eu-central-2 does not offer the machine type c6i"):
+    with pytest.raises(ValueError, match="eu-central-2 does not offer instance type c6i"):
         planned("aws:eu-central-2", "aws:c6i.8xlarge")
 
 

@@ -85,8 +85,8 @@ def test_validators_agree_while_leaders_change_under_faults(rules, monkeypatch):
 @pytest.mark.parametrize(
     ("kind", "stated", "refusal"),
     [
-        ("pbft", {}, "its primary stays"),
-        ("simplex", {"blocks": 9}, "goes by failed turns"),
+        ("pbft", {}, "keeps its primary"),
+        ("simplex", {"blocks": 9}, "counts failed turns"),
         ("simplex", {}, ""),
         ("tusk", {"blocks": 9}, ""),
     ],

@@ -97,7 +97,7 @@ def test_calibration_measures_and_reads_back(tmp_path: Path) -> None:
     assert costs.load_costs(str(path), "pycryptodome") == model
     path.write_text(costs.costs_text({"mine": model, **models}), encoding="utf-8")
     assert costs.load_costs(str(path), "pycryptodome") == model
-    with pytest.raises(ValueError, match="which suite is meant"):
+    with pytest.raises(ValueError, match="select one of them"):
         costs.load_costs(str(path), "pqcrypto")
     with pytest.raises(ValueError, match="at least 20"):
         costs.calibrate(samples=5)
@@ -110,7 +110,10 @@ def test_bad_calibration_files_say_what_is_wrong(tmp_path: Path) -> None:
     for broken, words in (
         ("{", "file:1:2: not valid YAML"),
         ("[]", "schema must be"),
-        (text.replace("verify_ns", "verify"), "(?s)`verify_ns` is missing.*8:7: `verify`"),
+        (
+            text.replace("verify_ns", "verify"),
+            "(?s)`verify_ns` is missing.*8:7: unknown key `verify`",
+        ),
         (text.replace(str(model.verify_ns), "1.5"), "8:20: verify_ns: expected a whole number"),
         ('{"schema": "creto-sim/costs/1", "suites": {}}', "no suites"),
     ):

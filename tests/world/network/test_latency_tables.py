@@ -77,14 +77,17 @@ def test_neither_the_unit_nor_the_direction_is_guessed() -> None:
     ("table", "said"),
     [
         ("rtt (ms),x,y\nx,0,fast\ny,1,0\n", "t.csv:2:3: column `y`: `fast` is not a number"),
-        ("rtt (ms),x,y\nx,0,1\nX,1,0\n", "t.csv:3:1: .* has an earlier row"),
+        ("rtt (ms),x,y\nx,0,1\nX,1,0\n", "t.csv:3:1: .*duplicate row"),
         ("rtt (ms),x,y\nx,0,1\n,1,0\n", "t.csv:3:1: .* is empty"),
         ("rtt (s),x,y\nx,0,700\n", "more than 10 min"),
         ("stake,city\n1,x\n2,y\n", "expected a matrix"),
         ("from,to,rtt_ms,p99\nx,y,10,9\n", "`9` is less than `rtt_ms`"),
         ("from,to,rtt_ms,loss\nx,y,10,0.1\n", "add `loss_unit: '%'`"),
-        ("from,to,rtt_ms\nx,y,10\nz,w,10\n", "no delay between `x` and `z` .and 1 more pair"),
-        ("from,to,rtt_ms\nx,y,10\n", "region `z` is not known"),
+        (
+            "from,to,rtt_ms\nx,y,10\nz,w,10\n",
+            "no delay is known between `x` and `z` .and 1 more pair",
+        ),
+        ("from,to,rtt_ms\nx,y,10\n", "unknown region `z`"),
     ],
 )
 def test_a_bad_table_gets_its_cause(table: str, said: str) -> None:
@@ -103,7 +106,7 @@ def test_missing_pairs_are_filled_and_counted() -> None:
         "latency: t.csv: 3 of 3 rows used",
         "latency: columns of t.csv: `from`; `to`; `rtt_ms` as delay (10 ms to 90 ms)",
         "latency: 12 pairs in use, 9 missing, filled in: 3 from the opposite direction, 2 from "
-        "built-in measurements, 4 by the shortest path through a third place",
+        "built-in measurements, 4 by the shortest path through a third location",
     ]
     with pytest.raises(sim.ScenarioErrors, match=r"and 2 more pairs.*`missing: refuse`"):
         scenario(table, places, missing="refuse")
@@ -129,7 +132,7 @@ def test_a_table_that_no_link_uses_gets_a_warning() -> None:
 
 
 @pytest.mark.parametrize(
-    ("unit", "said"), [("s", "median round trip is 70 s"), ("us", "beat light"), ("ms", "")]
+    ("unit", "said"), [("s", "median round trip is 70 s"), ("us", "faster than light"), ("ms", "")]
 )
 def test_a_wrong_unit_gets_a_warning(unit: str, said: str) -> None:
     table = "from,to,rtt\nus-east-1,eu-west-1,70\n"
@@ -230,7 +233,7 @@ def test_two_places_in_one_town_are_close(edition: int | None, rtt_ms: float) ->
     loaded = sim.load_scenario({"network": network, "validators": validators}, edited)
     assert one_way_ms(loaded)[0][1] == rtt_ms / 2
     # Four of the six links are between the two places.
-    assert "66.7 % of the links between validators are fitted" in data_notes(loaded)[0]
+    assert "66.7 % of inter-validator links are estimated" in data_notes(loaded)[0]
 
 
 def test_places_are_found_in_any_spelling() -> None:
@@ -264,7 +267,7 @@ def test_the_command_states_how_far_the_fits_are_from_the_measured_pairs() -> No
     said = " ".join(CliRunner().invoke(app, ["regions", "af-south-1"]).stdout.split())
     for fitted_ns in (fit_of_2024_ns, fit_of_2025_ns):
         percent = 100 * np.median(abs(fitted_ns / measured_ns - 1))
-        assert f"off by {percent:.0f} % or more for half the pairs" in said
+        assert f"median error of {percent:.0f} %" in said
     far_off = 100 * np.mean(abs(fit_of_2025_ns / measured_ns - 1) > 0.25)
     assert f"{far_off:.0f} % of the pairs are off by more" in regions.sources()["distance-curve"]
 
@@ -285,7 +288,7 @@ def test_a_city_stands_for_the_point_at_which_the_scenario_has_its_validators() 
 def test_agents_are_refused_in_too_many_regions() -> None:
     workload = {"messages": {"arrivals": {"kind": "poisson", "rate": "1 /s"}}}
     validators = {"count": 257, "placement": [f"@0,{east - 128}" for east in range(257)]}
-    with pytest.raises(sim.ScenarioErrors, match="257 regions, but agents can be simulated"):
+    with pytest.raises(sim.ScenarioErrors, match="257 regions, but the agent model"):
         sim.load_scenario({"validators": validators, "agents": {"count": 9, "workload": workload}})
 
 

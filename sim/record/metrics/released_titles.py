@@ -1,0 +1,27 @@
+"""The titles that metrics had in earlier releases, which `--metric` and the API still accept."""
+
+RELEASED_TITLES = {
+    "held messages sent on": "messages_released",
+    "requests given up": "messages_dropped",
+    "validators punished": "offenders_punished",
+    "increases of the quorum": "level_ups",
+    "decreases of the quorum": "level_downs",
+    "least weight that reaches the quorum": "quorum_weight_ppm",
+    "share of the requests to victims served in time": "victim_served_in_time_ppm",
+    "honest requests served in time": "served_in_time_ppm",
+    "honest transactions served in time": "transactions_served_in_time_ppm",
+    "honest messages served in time": "messages_served_in_time_ppm",
+    "honest lookups served in time": "lookups_served_in_time_ppm",
+    "honest registrations served in time": "registrations_served_in_time_ppm",
+    "share of stale directory answers": "stale_answers_ppm",
+    "moves of agents to another gateway": "agents_re_homed",
+    "moves of agents in a failover": "agents_failed_over",
+    "availability for agents": "agent_availability_ppm",
+    "availability for agents in the worst region": "worst_region_availability_ppm",
+    "time for agents to be served again": "agent_recovery_time_ns",
+    "longest time to apply a withdrawal of consent": "withdrawal_max_ns",
+    "longest use of a revoked right": "acts_stale_max_ns",
+    "returns from a standby site": "validators_moved_back",
+    "voting weight needed for a quorum": "quorum_weight_ppm",
+    "agent-minutes without service": "agent_minutes_lost",
+}

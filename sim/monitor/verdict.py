@@ -38,7 +38,7 @@ from sim.scenario.sections.checks import (
     summary_name,
     traits_of,
 )
-from sim.settings.quantities import DURATION, SHARE, SIZE, Approximate, AtLeast, Between
+from sim.settings.quantities import DURATION, SHARE, SIZE, Approximate, AtLeast, Between, merged
 
 NOT_TESTED = "not tested"
 OUTCOMES = ("met", NOT_TESTED, "inconclusive", "missed", "violated")
@@ -435,9 +435,11 @@ def _judge_metric(
         found = f"between {least} and {most}; the recorded data is too coarse to decide"
         return VerdictLine(text, NOT_TESTED, found)
     if isinstance(value, Between):
-        is_wide = _text(check, value, digits=3) != _text(check, value.most, digits=3)
-        is_wide |= any(value <= (bound or -1) <= value.most for bound in (at_least, at_most))
-        found = f"between {figure} and {_text(check, value.most, digits=6)}" if is_wide else figure
+        is_close = any(value <= (bound or -1) <= value.most for bound in (at_least, at_most))
+        ends = (int(value), value.most)
+        ends = ends if is_close else merged(ends, is_share=isinstance(check, ShareCheck))
+        least, *most = dict.fromkeys(_text(check, end, 6 if is_close else 4) for end in ends)
+        found = f"between {least} and {most[0]}" if most else least
         if complete and at_least is not None and value.most < at_least:
             return VerdictLine(text, "missed", found)
     halt = _halt_text(metrics)

@@ -104,9 +104,10 @@ class Dimension:
     def approximate(self, value: int, digits: int = 6) -> str:
         """Return a text with `digits` significant digits, in the largest decimal unit that fits.
 
-        An estimate that is not known to so many digits is given as its range.
+        An estimate that is not known to so many digits gets fewer, or is given as its range.
         """
-        return " to ".join(self._rounded_text(each, digits) for each in shown_values(value, digits))
+        ends = merged(shown_values(value, digits), is_share=self is SHARE)
+        return " to ".join(dict.fromkeys(self._rounded_text(each, digits) for each in ends))
 
     def _rounded_text(self, value: int, digits: int) -> str:
         rounded = round(value, min(0, digits - len(str(abs(value)))))
@@ -339,6 +340,18 @@ def shown_values(value: int, digits: int) -> tuple[int, ...]:
         if max(value - value.least, value.most - value) > last_digit:
             return value.least, value.most
     return (int(value),)
+
+
+def merged(ends: tuple[int, ...], *, is_share: bool = False) -> tuple[int, ...]:
+    """Replace a range whose ends are within 1 % by its midpoint, rounded to the known digits.
+
+    For a share in parts per million, what the ends lack of 100 % must also be within 1 %.
+    """
+    least, most = ends[0], ends[-1]
+    scale = min(abs(least), abs(10**6 - most)) if is_share else abs(least)
+    if not 0 < 100 * (most - least) <= scale:
+        return ends
+    return (round((least + most) // 2, 1 - len(str(3 * (most - least)))),)
 
 
 def range_of(value: float) -> tuple[float, float]:

@@ -14,7 +14,7 @@ from sim.record.metrics.measures import SharedMetricData
 from sim.record.metrics.outcomes import Tables
 from sim.scenario.model import Scenario
 from sim.scenario.names import place_texts
-from sim.settings.quantities import AtLeast, range_of
+from sim.settings.quantities import AtLeast, merged, range_of
 
 _NAMED_REGIONS = 3
 _MINUTE_S = 60
@@ -113,8 +113,8 @@ def _agent_time(lost_ns: int) -> str:
 
 def _share_text(share_ppm: int) -> str:
     """Format an availability, or the range that it lies in."""
-    ends = (_percent(int(end)) for end in range_of(share_ppm))
-    return " to ".join(dict.fromkeys(ends))
+    ends = merged(tuple(map(int, range_of(share_ppm))), is_share=True)
+    return " to ".join(dict.fromkeys(map(_percent, ends)))
 
 
 def _percent(share_ppm: int) -> str:

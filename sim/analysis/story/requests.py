@@ -12,7 +12,7 @@ from sim.analysis.formatting import DIGITS, UNRECORDED, deadline_text, join, rat
 from sim.protocol.units import PPM
 from sim.record.metrics.outcomes import OUTCOMES, RequestCounts, outcome_of
 from sim.scenario.sections.checks import HONEST
-from sim.settings.quantities import SHARE, AtLeast, Between, shown_values
+from sim.settings.quantities import SHARE, AtLeast, Between, merged, shown_values
 from sim.world.agents.kinds import GROUPS
 
 Metrics = Mapping[str, int | None]
@@ -56,7 +56,7 @@ def share_text(share_ppm: int) -> str:
         ends = (share_ppm,)
     else:
         ends = shown_values(share_ppm, DIGITS)
-    return " to ".join(dict.fromkeys(map(_rounded_share, ends)))
+    return " to ".join(dict.fromkeys(map(_rounded_share, merged(ends, is_share=True))))
 
 
 def _rounded_share(share_ppm: int) -> str:

@@ -26,18 +26,16 @@ _PER_OTHER_MESSAGE = 3
 class Budget:
     """The work that runs may still do. `spares` scales the part for optional runs."""
 
-    def __init__(self, spares: int = 1) -> None:
+    def __init__(self, spares: int = 1, multiple: int = 1) -> None:
         self._spent = 0
         self._spares = spares
-        self._reserve = _RESERVE * MESSAGES
+        self._limit = multiple * MESSAGES
+        self._has_reserve = True
 
     def take_reserve(self) -> Budget | None:
         """Return a separate budget for one longer run, or None if it has already been taken."""
-        if not self._reserve:
-            return None
-        reserve = Budget()
-        reserve._spent, self._reserve = MESSAGES - self._reserve, 0
-        return reserve
+        had_reserve, self._has_reserve = self._has_reserve, False
+        return Budget(multiple=_RESERVE) if had_reserve else None
 
     @property
     def is_ample(self) -> bool:
@@ -47,7 +45,7 @@ class Budget:
     def affords(self, scenario: Scenario, timeouts: float) -> bool:
         """Return whether so many views may time out, in each of which all validators broadcast."""
         messages = timeouts * scenario.validators.count**2
-        return self._spent + messages * _per_message(scenario) < MESSAGES
+        return self._spent + messages * _per_message(scenario) < self._limit
 
     def outlasts(self, replicate: Replicate) -> bool:
         """Return whether a repetition of a finished run could get further than that did."""
@@ -55,7 +53,7 @@ class Budget:
 
     def is_spent_by(self, replicate: Replicate) -> bool:
         """Return whether a run that is under way has used up the rest."""
-        return self._spent + _work(replicate) >= MESSAGES
+        return self._spent + _work(replicate) >= self._limit
 
     def charge(self, replicate: Replicate) -> None:
         """Take the work of a finished run from the budget."""

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../sim/scenario/schema.json
 extends: retry_storm.yaml
-title: Five remedies for a retry storm of a million agents
+title: Five mitigations for a retry storm among a million agents
 question: >-
-  Which single setting ends the storm of `retry_storm`? The first point changes nothing, and each
-  other point has one remedy. The notebook `retry_storm` compares the runs. Expected: every message
-  is accounted for.
+  Which single setting ends the retry storm in `retry_storm`? The first point is the baseline, and
+  each of the others adds one mitigation. The `retry_storm` notebook compares the runs. Expected:
+  every message is accounted for.
 record: {detail: rounds}
 
 expect:

@@ -19,6 +19,7 @@ import polars as pl
 
 from sim.api.results import Result, open_run
 from sim.api.running import run_study
+from sim.api.scenarios import Scenario, load_scenario
 from sim.docs.notebook_outputs import execute, with_few_colours
 from sim.docs.starters import notebook_files
 from sim.experiments.examples import DATA, EARLIER_DATA
@@ -41,13 +42,23 @@ class StoredExample:
     scenario: str
     left_out: tuple[str, ...] = ()
     """Large tables that no reader of this example needs. The others ship in the wheel."""
+    duration: str | None = None
+    """Replaces the scenario's duration."""
+
+    def load(self) -> Scenario:
+        """Return the scenario as it is run for this example."""
+        overrides = {"duration": self.duration} if self.duration else {}
+        return load_scenario(shipped() / f"{self.scenario}.yaml", overrides)
 
 
 RUNS = {
     "main_run": StoredExample("phase7_under_fire"),
     "hidden_attackers": StoredExample("hidden_attackers"),
     "phase7": StoredExample("phase7"),
-    "halt_repairs": StoredExample("halt_repairs", ("stations", "machines")),
+    # The halt must visibly outlast the stalls that precede it.
+    "halt_repairs": StoredExample(
+        "halt_repairs", ("stations", "machines", "traffic", "certificates", "audit"), "130 s"
+    ),
     "retry_remedies": StoredExample("retry_remedies"),
 }
 
@@ -57,7 +68,7 @@ def keep_run(name: str) -> Result:
     example = RUNS[name]
     left_out = shutil.ignore_patterns(*(f"{table}.parquet" for table in example.left_out))
     with tempfile.TemporaryDirectory() as out:
-        run = run_study(shipped() / f"{example.scenario}.yaml", out, workers=0)
+        run = run_study(example.load(), out, workers=0)
         shutil.rmtree(DATA / name, ignore_errors=True)
         shutil.copytree(run.path, DATA / name, ignore=left_out)
     return open_run(DATA / name)
@@ -114,9 +125,9 @@ def main(names: Sequence[str]) -> None:
     for name in names or wholes:
         if name in makers:
             makers[name]()
-            print(f"made {name}")
+            print(f"regenerated {name}")
         else:
-            print(f"{name} stays as it is, because the notebooks of earlier releases check it")
+            print(f"{name} was not regenerated, because notebooks of earlier releases need it")
 
 
 if __name__ == "__main__":

@@ -1,13 +1,13 @@
 schema: creto-sim/2
 name: halt_repairs
-title: The cheapest known halt of Phase 7, against single repairs
-question: 'Many small identities waste their turns as leaders until the quorum is 82 %, and then stop
-  voting. Which single change defeats this attack? The notebook `price_of_a_halt` compares the runs. Expected:
-  safety holds, and the attacker loses no stake. Where the quorum never reaches 82 %, the attackers never
-  stop voting, so the verdict is "not tested".'
+title: Three mitigations for the cheapest known halt of Phase 7
+question: 'Sybil validators skip their turns as leader until the quorum rises to 82 %, and then stop voting.
+  Which single mitigation defeats this attack? The `price_of_a_halt` notebook compares the runs. Expected:
+  safety holds, and the attacker loses no stake. If the quorum never reaches 82 %, the attackers keep
+  voting, so the verdict is "not tested".'
 seed: 2026
 replicates: 1
-duration: 104 s
+duration: 130 s
 record:
   detail: rounds
   sample: 0.1 %

@@ -117,6 +117,5 @@ def events(data: RunData, ax: Axes | None = None) -> Figure | None:
     axis.set(ylim=(len(shown) - 0.4, -0.6))
     data.time_axis(axis)
     axis.grid(visible=False, axis="y")
-    groups = ", ".join(dict.fromkeys(lane.group for lane in shown)).capitalize()
-    axis.set_title(f"{groups}\n({rest} more not shown)" if rest else f"{groups} over time")
+    axis.set_title(f"Event timeline\n({rest} more not shown)" if rest else "Event timeline")
     return figure

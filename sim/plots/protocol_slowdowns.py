@@ -46,7 +46,7 @@ def slowdowns(frame: pl.DataFrame, *, ax: Axes | None = None) -> Figure:
         for cell in cells.iter_rows(named=True):
             _draw_cell(axis, protocols.index(cell["protocol"]), cell)
         stakes = sorted({number_text(each, 2) for each in cells["stake_percent"]}, key=float)
-        label = cells["attackers"][0]
+        label = cells["attackers"][0].replace("the most that is", "maximum")
         span = f"{' to '.join(dict.fromkeys((stakes[0], stakes[-1])))} %"
         stake = f"{span} of the stake"
         axis.set_title(stake if label == span else f"{label}\n{stake}", size=9)

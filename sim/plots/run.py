@@ -246,7 +246,7 @@ def stations(data: RunData, ax: Axes | None = None) -> Figure | None:
     names = Names(data.scenario)
     for place, load in zip(places, loads.iter_rows(named=True), strict=True):
         region = place_text(load["region"]).split(":")[-1]
-        who = shorten_name(names.own(load["validator"])) or f"validator {load['validator']}"
+        who = shorten_name(names.own(load["validator"])) or f"node {load['validator']}"
         axis.annotate(
             literal(f"{load['sustained_percent']:.1f} %, {who}, {region}"),
             (1, place), (3, 0), xycoords=("axes fraction", "data"), textcoords="offset points",

@@ -49,7 +49,7 @@ function factsAt(time) {
   ];
   if (weight.voting[step] < weight.signing[step])
     facts.push(["voting", percent(weight.voting[step])]);
-  if (weight.second[step]) facts.push(["second partition", percent(weight.second[step])]);
+  if (weight.second[step]) facts.push(["other side", percent(weight.second[step])]);
   if (weight.attackers[step]) facts.push(["attackers", percent(weight.attackers[step])]);
   const counts = data.state_names.map((name, state) => [
     data.states.filter(row => +row[step] === state).length,
@@ -71,7 +71,7 @@ function factsAt(time) {
   if (busy.length) facts.push(["busiest", busy.sort((a, b) => b[0] - a[0])[0][1]]);
   const waiting = valuesOf(data.waiting, (name, value) => `${number(value)} ${name}`);
   if (waiting.length) facts.push(["waiting", waiting.map(each => each[1]).join(", ")]);
-  if (view >= 0) facts.push(["view", viewName(view)], ...viewFacts(view));
+  if (view >= 0) facts.push(["current", viewName(view)], ...viewFacts(view));
   const active = data.lanes.filter(lane =>
     lane.spans.some(([from, to]) => from <= time && time <= to),
   );

@@ -54,17 +54,15 @@ def test_a_study_answers_with_the_point_that_failed_and_shows_it(study, tmp_path
     assert tally.startswith("Of 2 runs at 2 points, 1 ")
     assert tally.endswith("and 1 missed an expectation.")
     assert failed.startswith("At point 1 (start 1 s, count 2), the run missed an expectation: ")
-    assert "at most 6 s” (the wait can never end). The chain halted after its last" in failed
-    assert cause.startswith(
-        "The cause of the halt is that 2 validators with 50 % of the voting weight"
-    )
+    assert "at most 6 s” (the chain has halted). The chain halted after its last" in failed
+    assert cause.startswith("The halt occurred because 2 validators with 50 % of the voting weight")
     cli("report", study.path, "--figures", tmp_path)
     page = study.path / "report.html"
     assert opening(page) == f"{tally} {failed} {cause}"
     text = page.read_text("utf-8")
     assert "show replicate 0 of point 1" in text
     assert "<b>validators" not in text
-    assert "longest_commit_gap at most" not in text.partition("Reproducing this run")[0]
+    assert "longest_commit_gap at most" not in text.partition("<h2>Reproducibility")[0]
     assert {file.suffix for file in tmp_path.glob("latency.*")} == {".svg", ".png", ".pdf", ".csv"}
 
 
@@ -75,7 +73,7 @@ def test_a_replicate_is_named_with_its_punishments_and_an_untitled_study_by_its_
     study = sim.sweep(cheat, axes, replicates=2, workers=0, out=tmp_path)
     shown = answer(study)[1]
     assert shown.startswith("In replicate 0 of point 0 (")
-    assert "“double vote”. 1 validator was punished." in shown
+    assert "“double vote”. 1 validator was slashed or jailed." in shown
     assert study.card().title == net.card().title == "cheat"
 
 
@@ -91,7 +89,7 @@ def test_a_gap_that_is_still_open_at_the_end_does_not_meet_its_bound(tmp_path):
 def test_a_capacity_search_is_shown_and_reported(tmp_path):
     found = sim.open_capacity(CAPACITY)
     limit, failure, cause = found.answer()
-    assert f"a headroom of {found.headroom * 100:.0f} %" in limit
+    assert f"{found.headroom * 100:.0f} % headroom" in limit
     assert ", the network fails because of a growing backlog." in failure
     assert cause.startswith(f"The bottleneck is the {found.bottleneck.resource}")
     assert limit in cli("show", CAPACITY)

@@ -47,7 +47,7 @@ def test_a_halt_stands_beside_its_fault(tmp_path: Path) -> None:
     assert halt.left + halt.width == pytest.approx(100, abs=0.02)
     (incident,) = found["incidents"]
     assert incident.when.startswith("since ")
-    assert incident.what.startswith("only 50 % of the voting weight can still sign")
+    assert incident.what.startswith("only 50 % of the voting weight can still")
     assert "due to the fault “crash” (`faults.2`)" in incident.why
     page = render(halted)
     marks = ['"badge halted"', '"answer"', '"course"', "<h2>Incidents", "<h2>Verdict"]

@@ -173,7 +173,7 @@ def test_show_prints_the_indices(
     assert ended.value.code == 0
     said = capsys.readouterr().out
     assert re.search(r"blocks committed +consensus\.min_block_interval +\d\.\d\d ± ", said)
-    assert "takes part in (Sobol)" in " ".join(said.split())
+    assert "Sobol indices" in " ".join(said.split())
 
 
 @pytest.mark.integration

@@ -41,7 +41,7 @@ def test_an_outage_beyond_the_quorum_is_explained(run_of) -> None:
     text, data = read(run_of("outage").view())
     assert "halted since" in text
     assert "From 1 s on, 3 validators with 42.9 % of the voting weight were down" in text
-    assert "“region outage” (faults.0). These are all the validators of aws:us-gov-east-1" in text
+    assert "“region outage” (faults.0). These are all the validators in aws:us-gov-east-1" in text
     assert (
         "could collect only 57.1 % of the voting weight in time, and a certificate needs 67 %"
         in text
@@ -115,15 +115,15 @@ def test_events_are_not_named_like_validators_or_forks(run_of) -> None:
 
 @pytest.mark.slow
 def test_a_quorum_that_is_lost_after_the_last_commit_is_dated(run_of) -> None:
-    assert "a quorum could sign until 2 s" in read(run_of("late").view())[0]
-    assert "could sign until" not in read(run_of("outage").view())[0]
+    assert "a quorum was available until 2 s" in read(run_of("late").view())[0]
+    assert "was available until" not in read(run_of("outage").view())[0]
 
 
 @pytest.mark.fixed_leaders
 def test_conflicting_certificates_without_a_fork_are_explained(run_of) -> None:
     text = read(run_of("certified").view())[0]
     assert "Two different blocks were certified in one view. No honest validators" in text
-    assert "Two quorums of 67 % need to share only 34 %" in text
+    assert "Two quorums of 67 % may overlap in only 34 %" in text
     assert (
         "42.9 % of the voting weight signed on both sides in the attack “twins” (adversaries.0)"
         in text
@@ -154,7 +154,7 @@ def test_a_throttle_is_blamed_and_not_the_attackers_that_sign(run_of) -> None:
 def test_a_fork_far_behind_the_chain_is_explained_and_drawn(run_of) -> None:
     run = run_of("late_fork")
     text, data = read(run.view())
-    forked = r"Fork at 1[6-9]\S* s Honest validators committed different blocks from height 15 on"
+    forked = r"Fork at 1[6-9]\S* s Honest validators committed different blocks from height 15\b"
     assert re.search(forked, text)
     assert "signed on both sides in the attack “twins” (adversaries.0)" in text
     assert not re.search("No honest validators|Cause unknown|validity", text)
@@ -170,8 +170,8 @@ def test_an_overload_leads_with_the_requests_of_honest_users(run_of) -> None:
     run = run_of("spam")
     text, data = read(run.view())
     waiting = run.results[0].metrics["honest_transactions_waiting"]
-    backlog = f"a backlog builds up, and at the end {waiting:,} transactions of honest users"
-    assert re.search(rf"overloaded from \d s on, {backlog}", text)
+    backlog = f"leaving {waiting:,} transactions of honest users pending"
+    assert re.search(rf"overloaded a backlog grows from \d s, {backlog}", text)
     curves = {curve["name"]: curve["values"] for curve in data["waiting"] + data["resources"]}
     assert curves["transactions"][-1] == waiting
     assert curves["uplink for transaction batches"][-1] > 90
@@ -197,7 +197,7 @@ def test_a_fork_has_two_branches_and_two_quorums(run_of) -> None:
     run = run_of("fork")
     text, data = read(run.view())
     assert "2 validators with 50 % of the voting weight signed on both sides" in text
-    assert "share only 34 %" in text
+    assert "overlap in only 34 %" in text
     assert data["weight"]["signing"][-1] == data["weight"]["second"][-1] == 75
     broken = run.table("violations").filter(monitor="agreement").collect()
     assert data["fork"] == pytest.approx(broken["time_ns"][0] / 1e9, abs=1e-6)

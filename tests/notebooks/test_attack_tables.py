@@ -57,7 +57,7 @@ def test_the_longest_gap_is_a_lower_bound_only_if_the_chain_has_stopped(tmp_path
     halted, calm = (sim.run(each, tmp_path) for each in (with_newcomers(), NETWORK))
     assert halted.frame(metrics=["longest_commit_gap"])["lower_bounds"][0] == "longest_commit_gap_s"
     assert calm.frame(metrics=["longest_commit_gap"])["lower_bounds"][0] is None
-    assert dict(content(halted)["facts"])["validators"] == "7, and 7 more that attackers register"
+    assert dict(content(halted)["facts"])["validators"] == "7, plus 7 registered by attackers"
     assert "> >" not in str(halted.verdict.lines)
 
 
@@ -96,6 +96,6 @@ def test_an_attack_by_agents_is_drawn() -> None:
     table = sim.experiments.measure_attacks([spam])
     assert table.select("attackers", "validators", "weight_percent").row(0) == (0, 7, 0)
     axes = sim.experiments.plot_attacks(table).axes
-    assert words(axes[0].get_yticklabels())[0].endswith("by agents, without a validator")
-    assert axes[2].get_title(loc="left") == "Honest requests served in time (%)"
+    assert words(axes[0].get_yticklabels())[0].endswith("agents only, no validators")
+    assert axes[2].get_title(loc="left") == "Honest requests on time (%)"
     assert table["calm_served_percent"].item() == 100

@@ -66,6 +66,9 @@ def test_the_targets():
 def test_the_price_of_a_halt():
     book = run_cells("price_of_a_halt", until_tag="own_rule")
     assert book["outcomes"]["halted_since_s"].is_not_null().to_list() == [True, False, False, False]
+    assert book["outcomes"]["point"].to_list() == ["baseline", *book["MITIGATIONS"].values()]
+    halted, *live = book["outcomes"]["longest_commit_gap_s"]
+    assert halted > 2 * max(live), "the run must last long enough to tell a halt from a stall"
     assert book["outcomes"]["attacker_stake_slashed"].sum() == 0
     peak = book["at_their_peak"].row(0, named=True)
     expected = 0.4 * peak["stake_percent"] + 0.6 * peak["seats_percent"]
@@ -82,8 +85,8 @@ def test_the_fork():
     assert set(book["convictions"]["node"]) == set(book["attackers"]["validator"]) == {0, 1, 2, 3}
     assert book["partitions"].rows() == [(2, 11)]
     assert book["convictions"]["first_accused_s"].min() > 11
-    assert book["undone"]["blocks_undone"].to_list() == [book["rivals"].height] * 3
-    assert book["undone"]["transactions_returned"].min() > book["rivals"]["transactions"].sum()
+    assert book["undone"]["blocks_reverted"].to_list() == [book["orphaned"].height] * 3
+    assert book["undone"]["transactions_returned"].min() > book["orphaned"]["transactions"].sum()
 
 
 @pytest.mark.slow
@@ -102,6 +105,7 @@ def test_the_retry_storm():
     unchanged, backoff, jitter, budget, deadline, queue = book["summary"].sort("point").to_dicts()
     assert book["summary"].filter("is_bad_at_the_end").to_dicts() == [unchanged, backoff]
     assert book["summary"].row(0, named=True) == jitter
+    assert list(book["labels"].values()) == ["baseline", *book["MITIGATIONS"].values()]
     assert (
         max(each["bad_seconds"] for each in (jitter, deadline, queue)) < budget["bad_seconds"] / 3
     )
@@ -119,11 +123,11 @@ def test_the_protocols():
     book = run_cells("protocols")
     creto, hotstuff, tendermint = book["differences"].to_dicts()
     assert 0 < creto["from_ms"] < hotstuff["from_ms"]
-    assert not tendermint["is_clear"]
+    assert not tendermint["is_significant"]
     by_link = book["medians"].pivot("protocol.kind", index="mbit_per_s", values="mean")
     slow, fast = by_link["creto"] / by_link["pbft"]
     assert slow > fast > 1
-    beyond_a_crash = book["worst"].filter(pl.col("by_the_worst_rules") > 2 * pl.col("by_a_crash"))
+    beyond_a_crash = book["worst"].filter(pl.col("worst_attack") > 2 * pl.col("crash"))
     assert beyond_a_crash["protocol"].to_list() == ["pbft"]
 
 

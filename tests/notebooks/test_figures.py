@@ -17,6 +17,7 @@ from sim.experiments.phase_plot import draw as draw_phase
 from sim.experiments.validation import plots, rows
 from sim.plots import spacetime
 from sim.plots.attacks import attackers_weight, block_tree, owned_share
+from sim.plots.style import PALETTE, SERIES
 from sim.search.capacity.search import open_capacity
 
 
@@ -26,6 +27,16 @@ def stored(name: str) -> pl.DataFrame:
 
 def words(texts: Any) -> list[str]:
     return [text.get_text() for text in texts]
+
+
+@pytest.mark.parametrize("sheet", ["report/base.html.j2", "viewer/viewer.css"])
+def test_pages_use_the_palette_of_the_plots(sheet: str) -> None:
+    text = (Path(sim.__file__).parent / "export" / sheet).read_text("utf-8").upper()
+    assert [name for name, colour in PALETTE.items() if colour not in text] == []
+
+
+def test_no_series_has_the_colour_of_an_event() -> None:
+    assert not {PALETTE[name] for name in ("fault", "attack", "stall", "failure")} & set(SERIES)
 
 
 def test_every_exported_name_resolves_and_completes() -> None:
@@ -50,10 +61,10 @@ def test_a_cell_on_the_wrong_side_of_its_limit_is_explained() -> None:
 def test_conflicting_histories_are_drawn_apart_under_their_partition() -> None:
     axis = Figure().subplots()
     assert block_tree(sim.open_run(experiments.example("fork")), ax=axis) is axis.figure
-    one, other = (dots for dots in axis.collections if "history" in dots.get_label())
+    one, other = (dots for dots in axis.collections if "branch" in dots.get_label())
     assert one.get_offsets()[0][1] == other.get_offsets()[0][1]
     assert (one.get_facecolor() != other.get_facecolor()).any()
-    assert [patch.get_label() for patch in axis.patches] == ["twins 0: 1 s to 9 s"]
+    assert [patch.get_label() for patch in axis.patches] == ["twins: 1 s to 9 s"]
 
 
 @pytest.mark.integration
@@ -87,7 +98,7 @@ def test_attacks_show_their_size_and_their_cost_in_a_panel_of_its_own() -> None:
 
 
 def test_attacks_are_measured_only_where_there_is_one() -> None:
-    with pytest.raises(ValueError, match="smoke: give a scenario that has `adversaries`"):
+    with pytest.raises(ValueError, match=r"smoke: .* `adversaries`"):
         experiments.measure_attacks(["smoke"])
 
 
@@ -103,7 +114,7 @@ def test_the_capacity_has_a_tick_at_each_trial_and_forecasts_in_per_cent() -> No
     # By hand, the busiest uplink is 24.5 % busy with one million agents.
     ahead = found.forecast_frame().row(0, named=True)
     assert ahead["lower_percent"] < 245 < ahead["upper_percent"]
-    assert "3.82x holds, 4.2x does not" in repr(found)
+    assert "3.82x passes, 4.2x fails" in repr(found)
 
 
 def test_depths_have_error_bars_and_a_legend_outside() -> None:
@@ -163,8 +174,8 @@ def test_a_replay_marks_attackers_and_histories_and_keeps_its_labels_whole() -> 
     figure.draw_without_rendering()
     (axis,) = figure.axes
     (label,) = axis.texts
-    assert label.get_text() == "agreement broken"
+    assert label.get_text() == "agreement violated"
     assert label.get_window_extent().x1 < axis.get_window_extent().x1
     assert words(axis.get_yticklabels()) == ["0", "1", "2 (attacker)"]
     assert "3,200" in words(axis.get_xticklabels())
-    assert len({line.get_color() for line in axis.lines if "history" in line.get_label()}) == 2
+    assert len({line.get_color() for line in axis.lines if "branch" in line.get_label()}) == 2

@@ -5,7 +5,6 @@ from __future__ import annotations
 import ast
 import json
 import re
-from pathlib import Path
 
 import polars as pl
 import pytest
@@ -22,7 +21,6 @@ from tests.shared_runs import shared_run
 from tests.support.figures import unless_outdated
 from tests.support.paths import python_path
 
-ROOT = Path(__file__).parents[2]
 MOST_BYTES = 11_000_000
 """The limit on all stored results together, which ship in the wheel."""
 LIBRARIES = ("sim", "polars", "networkx", "matplotlib.pyplot", "matplotlib.colors")
@@ -54,8 +52,7 @@ def test_a_notebook_opens_with_its_answer_and_ends_with_its_limits(name):
     assert question.endswith("?")
     assert "(attachment:answer.png)" in opening
     assert cells(name, "markdown")[0]["attachments"]["answer.png"]["image/png"]
-    assert "## What the data cannot show" in ending
-    assert "## Try next" in ending
+    assert re.findall(r"(?m)^## (.*)", ending)[-2:] == ["Try next", "Limitations"]
 
 
 @pytest.mark.parametrize("name", FILES)
@@ -159,7 +156,7 @@ def test_the_stored_runs_are_the_measured_ones():
 @unless_outdated("main_job", "notebook_runs")
 @pytest.mark.parametrize("name", RUNS)
 def test_a_stored_run_is_what_its_scenario_gives(name):
-    again = sim.open_run(shared_run(ROOT / "scenarios" / f"{RUNS[name].scenario}.yaml").path)
+    again = sim.open_run(shared_run(RUNS[name].load()).path)
     stored = sim.open_run(example(name))
     assert again.verdict == stored.verdict
     for old, new in zip(stored.results, again.results, strict=True):
@@ -180,4 +177,4 @@ def test_an_unknown_result_is_refused_and_an_earlier_one_is_kept(capsys):
     with pytest.raises(ValueError, match=r"choose one of evidence, "):
         example("../README.md")
     main(["first_run"])
-    assert capsys.readouterr().out.startswith("first_run stays as it is")
+    assert capsys.readouterr().out.startswith("first_run was not regenerated")

@@ -143,7 +143,7 @@ def test_a_fork_of_later_attackers_is_shown_apart_from_the_verdict(tmp_path):
     book = run_cells("forks", run)
     assert "agreement" not in run.frame("violations")["monitor"].to_list()
     assert book["disagreement"].row(0) == (0, None, 4)
-    assert book["undone"]["blocks_undone"].to_list() == [4, 4, 4]
+    assert book["undone"]["blocks_reverted"].to_list() == [4, 4, 4]
 
 
 def test_views_that_are_replayed_after_the_loss_of_a_disk_do_not_count(tmp_path):
@@ -186,7 +186,7 @@ def test_a_fork_that_outlasts_an_epoch_stays(tmp_path):
     fork = sim.load_scenario("threats/fork_undone", {"consensus.epoch_blocks": 14})
     run = sim.run(fork, tmp_path)
     book = run_cells("forks", run)
-    assert book["endings"].select("histories", "never_attacked", "attacked_afterwards").rows() == [
+    assert book["endings"].select("branches", "never_attacked", "attacked_afterwards").rows() == [
         ([1], 3, 0),
         ([1, 2], 0, 4),
         ([2], 3, 0),
@@ -355,7 +355,7 @@ def test_a_collapsed_network_has_no_latency_and_a_warning_on_its_bill(tmp_path):
     crowded = {"clients": {"rate": "5000 /s"}, "network": {"bandwidth": "100 Mbit/s"}}
     book = run_cells("targets", sim.run(CALM | crowded | {"duration": "10 s"}, tmp_path))
     assert "commit_latency_p50_s" in book["metrics"]["lower_bounds"].item()
-    assert "does not carry its load. A growing backlog" in book["bill"].warnings[0]
+    assert "cannot sustain its load" in book["bill"].warnings[0]
 
 
 @pytest.mark.slow

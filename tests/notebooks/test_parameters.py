@@ -71,7 +71,7 @@ def test_paths_start_beside_or_above_the_notebooks(clone, monkeypatch):
     with pytest.raises(sim.RunError, match="typo"):
         sim.notebook_result("results/typo/latest")
     Path("mine.yaml").write_text(MINE)
-    with pytest.raises(ValueError, match="give the full path"):
+    with pytest.raises(ValueError, match="is ambiguous"):
         sim.notebook_result("mine.yaml")
 
 

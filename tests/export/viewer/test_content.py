@@ -170,7 +170,7 @@ def test_an_overload_leads_with_the_requests_of_honest_users(run_of) -> None:
     run = run_of("spam")
     text, data = read(run.view())
     waiting = run.results[0].metrics["honest_transactions_waiting"]
-    backlog = f"leaving {waiting:,} transactions of honest users pending"
+    backlog = f"leaving {waiting:,} transactions from honest users pending"
     assert re.search(rf"overloaded a backlog grows from \d s, {backlog}", text)
     curves = {curve["name"]: curve["values"] for curve in data["waiting"] + data["resources"]}
     assert curves["transactions"][-1] == waiting

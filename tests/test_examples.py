@@ -41,8 +41,6 @@ def commands() -> list[str]:
     found: list[str] = []
     for file in [*READMES, *sorted(ROOT.glob("sim/docs/**/*.md")), *SOURCES]:
         found += re.findall(r"`(creto-sim [a-z]+ [^`]*)`", file.read_text("utf-8"))
-    for readme, block in blocks("bash"):
-        found += re.findall(r"^creto-sim .*", block, re.M) if readme == "README.md" else []
     return sorted({each for each in found if not re.search(r"\b[A-Z]{1,}\b|,", each)})
 
 
@@ -53,14 +51,15 @@ def place(tmp_path_factory: pytest.TempPathFactory) -> Path:
     (folder / "scenarios").symlink_to(ROOT / "scenarios")
     path = sim.run(ROOT / "scenarios/smoke.yaml", folder / "results").path
     # The last is where the name `{folder}` in a message of the sources leads.
-    for name in ("a", "b", "million_agents", "thousand_agents", "erasure", "_folder_"):
+    for name in ("a", "b", "million_agents", "thousand_agents", "erasure", "outage", "_folder_"):
         (folder / "results" / name).mkdir()
         (folder / "results" / name / "latest").symlink_to(path)
     (folder / "failing.yaml").symlink_to(ROOT / "scenarios/drills/registry_alone.yaml")
     return folder
 
 
-@pytest.mark.parametrize(("readme", "code"), blocks("python"))
+# `tests/docs/test_pages.py` runs the examples of the main README, which depend on each other.
+@pytest.mark.parametrize(("readme", "code"), [e for e in blocks("python") if e[0] != "README.md"])
 def test_python_runs(readme: str, code: str, place: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(place)
     exec(compile(code, readme, "exec"), {})

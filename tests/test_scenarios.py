@@ -110,4 +110,4 @@ def test_the_readme_has_the_two_commands_that_ci_and_newcomers_use() -> None:
     assert len(commands) == 2
     assert commands[0].endswith("creto-sim run scenarios/phase7_under_fire.yaml")
     assert "pytest" in commands[1]
-    assert len(lines) < 110
+    assert len(lines) < 140

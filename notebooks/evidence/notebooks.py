@@ -40,8 +40,8 @@ def _stored_runs() -> pl.DataFrame:
 
 
 def _stored_runs_fingerprint() -> Fingerprint:
-    scenarios = [notebook_data.RUNS[name].scenario for name in _STORED_HERE]
-    return fingerprints.of(_settings(scenarios), runs=fingerprints.of_designs("phase7"))
+    settings = [fingerprints.of_settings(notebook_data.RUNS[name].load()) for name in _STORED_HERE]
+    return fingerprints.of(settings, runs=fingerprints.of_designs("phase7"))
 
 
 def _slowdowns() -> pl.DataFrame:

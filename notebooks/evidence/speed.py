@@ -24,6 +24,13 @@ from tests.support.browsers import QUIET
 
 MAIN_JOB = RUNS["main_run"].scenario
 _CLIENTS = {"clients": {"rate": "1000 /s"}, "consensus": {"timer_base": "5 s"}}
+_LAUNCHER = """
+import resource, subprocess, sys
+subprocess.run(sys.argv[1:], stdout=subprocess.DEVNULL, check=True)
+used = resource.getrusage(resource.RUSAGE_CHILDREN)
+print(used.ru_utime + used.ru_stime, used.ru_maxrss)
+"""
+"""A child inherits its parent's peak memory, so a small process starts the timed command."""
 
 
 def _consensus_alone(protocol: str, validators: int, seconds: int) -> sim.Scenario:
@@ -49,16 +56,13 @@ def _time_command(folder: Path, *arguments: str, compiled: bool) -> dict[str, An
     if not compiled:
         settings["CRETO_SIM_COMPILED"] = "0"
     began_s = time.monotonic()
-    command = [sys.executable, "-m", "sim", *arguments]
-    child = subprocess.Popen(command, env=settings, stdout=subprocess.DEVNULL)
-    _, status, used = os.wait4(child.pid, 0)
-    child.returncode = os.waitstatus_to_exitcode(status)
-    assert child.returncode == 0, command
+    command = [sys.executable, "-c", _LAUNCHER, sys.executable, "-m", "sim", *arguments]
+    cpu_s, peak_kib = subprocess.check_output(command, env=settings).split()
     return {
         "compiled": compiled,
         "wall_s": round(time.monotonic() - began_s, 1),
-        "cpu_s": round(used.ru_utime + used.ru_stime, 1),
-        "peak_mib": used.ru_maxrss >> 10,
+        "cpu_s": round(float(cpu_s), 1),
+        "peak_mib": int(peak_kib) >> 10,
     }
 
 

@@ -37,7 +37,7 @@ _FIGURES: dict[str, tuple[str, Callable[[int], str]]] = {
     _BLOCKS: ("Blocks committed", str),
     _IN_TIME: ("Transactions on time", _percent),
     "victim_stake_slashed": ("Honest stake slashed", "{:,}".format),
-    "longest_commit_gap_ns": ("Longest pause", partial(time_text, digits=2)),
+    "longest_commit_gap_ns": ("Longest stall", partial(time_text, digits=2)),
     "consensus_bytes": ("Consensus traffic", lambda size: f"{size / 1e9:.1f} GB"),
     "attackers_blocks_ppm": ("Attacker's blocks", _percent),
     "monthly_usd": ("Monthly cost", rounded_dollars),

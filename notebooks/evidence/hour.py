@@ -14,7 +14,7 @@ from notebooks.evidence import fingerprints
 from notebooks.evidence.fingerprints import Fingerprint
 from notebooks.evidence.measurement import IMAGES, Measurement, save_picture
 from notebooks.evidence.targets import RECOMMENDED
-from sim.plots.style import COLOURS, new_figure, style
+from sim.plots.style import PALETTE, SERIES, new_figure, style
 from sim.protocol.units import SECOND_NS
 
 SCENARIO = f"{RECOMMENDED}_hour"
@@ -86,11 +86,11 @@ def draw(rows: pl.DataFrame) -> None:
         "Query latency at the gateway, p99 (ms)": 1_000 * rows["lookup_id_p99_s"],
     }
     for axes, (title, values) in zip(panels, curves.items(), strict=True):
-        axes.axvspan(outage.start, outage.stop, color=COLOURS[1], alpha=0.15, linewidth=0)
-        axes.stairs(values, range(rows.height + 1), baseline=None, color=COLOURS[0], linewidth=1.5)
+        axes.axvspan(outage.start, outage.stop, color=PALETTE["fault"], alpha=0.15, linewidth=0)
+        axes.stairs(values, range(rows.height + 1), baseline=None, color=SERIES[0], linewidth=1.5)
         axes.set(title=title, xlim=(0, rows.height), ylim=(0, 1.15 * values.max()))
     middle = (outage.start + outage.stop) / 2
-    panels[0].text(middle, 0.4, "region outage", ha="center", color=COLOURS[1])
+    panels[0].text(middle, 0.4, "region outage", ha="center", color=PALETTE["fault"])
     panels[-1].set(xlabel="Simulated time (minutes)")
     save_picture(figure, IMAGES / "hour.png", dpi=130, facecolor="white")
 

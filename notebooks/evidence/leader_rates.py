@@ -20,7 +20,7 @@ from notebooks.evidence.fingerprints import Fingerprint
 from notebooks.evidence.measurement import IMAGES, Measurement, save_picture
 from sim.api.scenarios import Scenario, load_scenario
 from sim.engine.probe import Probe
-from sim.plots.style import COLOURS, MARKERS, new_figure, style
+from sim.plots.style import MARKERS, SERIES, new_figure, style
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.metrics.unfinished import CommitWaits, commits_ns
 from sim.scenario.sybils import groups_of
@@ -39,7 +39,7 @@ _KINDS = {"mute": "mute_leader", "late": "delay_proposals"}
 _PANELS = {
     "block_rate": ("Block rate (% of baseline)", 100),
     "in_time": ("Within the deadline (%)", 100),
-    "pauses_per_hour": ("Pauses per hour", 1),
+    "pauses_per_hour": ("Stalls per hour", 1),
 }
 """Each figure, with the title of its panel and the factor by which it is drawn."""
 
@@ -130,7 +130,7 @@ def draw(runs: pl.DataFrame, file: Path) -> None:
     caption = f"{runs['validators'][0]} honest validators; mean and range of the seeds"
     figure, panels = new_figure(caption, columns=len(_PANELS), size=(7.5, 2.7))
     for axes, (name, (title, factor)) in zip(panels, _PANELS.items(), strict=True):
-        for design, colour, marker in zip(DESIGNS, COLOURS, MARKERS, strict=False):
+        for design, colour, marker in zip(DESIGNS, SERIES, MARKERS, strict=False):
             curve = rates.filter(design=design, figure=name)
             percent = 100 * curve["stake"]
             axes.plot(percent, factor * curve["mean"], marker=marker, ms=3, c=colour, label=design)

@@ -18,7 +18,7 @@ from notebooks.evidence.targets import DOCUMENTED, RATE, SEEDS, SHORT, fingerpri
 from sim.experiments.scorecard.catalogue import limits_of
 from sim.experiments.scorecard.of_runs import run_figures
 from sim.experiments.scorecard.verdicts import judge_all
-from sim.plots.style import COLOURS, INK, new_figure, style
+from sim.plots.style import INK, PALETTE, SERIES, new_figure, style
 
 SIZE = "agents.workload.transactions.size"
 OWN_RATE = 0.011
@@ -117,10 +117,10 @@ def draw_map(trials: pl.DataFrame) -> None:
     points = map_points(trials)
     edge = points.filter(edge="holds")
     figure, (axes,) = new_figure("", size=(6.0, 3.6))
-    axes.fill_betweenx(edge["kib"], 1, edge["per_hour"], color=COLOURS[0], alpha=0.15, linewidth=0)
+    axes.fill_betweenx(edge["kib"], 1, edge["per_hour"], color=SERIES[0], alpha=0.15, linewidth=0)
     for holds, marker, colour, label in (
-        (True, "o", COLOURS[0], "a run serves them"),
-        (False, "X", COLOURS[1], "a run does not, or cannot tell"),
+        (True, "o", SERIES[0], "sustained"),
+        (False, "X", PALETTE["failure"], "not sustained, or inconclusive"),
     ):
         some = points.filter(holds=holds)
         axes.plot(some["per_hour"], some["kib"], marker, color=colour, label=label)

@@ -239,6 +239,7 @@ def _changed_settings(path: str, a: object, b: object) -> Iterator[tuple[str, ob
 
 def _value(scenario: Scenario, key: str, value: object) -> str:
     text = unset_text(scenario, key) if value is None else value_text(value)
+    text = "set" if isinstance(value, dict) and len(text) > _LONGEST_VALUE else text
     return shorten(text, _LONGEST_VALUE, placeholder=" ...")
 
 

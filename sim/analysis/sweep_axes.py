@@ -194,7 +194,7 @@ class Study:
 
 
 def path_name(path: str) -> str:
-    """Return a setting's name in words: `timer base`, `validators count`, `attackers' stake`."""
+    """Return a setting's name in words: `timer base`, `number of agents`, `attackers' stake`."""
     parts = path.replace("_", " ").split(".")
     if parts[-2:-1] == ["nodes"] and parts[0] in _PARTIES:
         party = _PARTIES[parts[0]]
@@ -203,7 +203,8 @@ def path_name(path: str) -> str:
         return f"number of {party}" if parts[-1] in _COUNTS else f"{party} ({parts[-1]})"
     if parts[-1].isdigit() or parts[-1] in _VAGUE or parts[-2:-1] == ["nodes"]:
         section = [part for part in parts[:-1] if not part.isdigit()][-1:]
-        return " ".join([*section, parts[-1]])
+        is_count = parts[-1] == "count" and section[0].endswith("s")
+        return f"number of {section[0]}" if is_count else " ".join([*section, parts[-1]])
     return parts[-1]
 
 

@@ -116,7 +116,7 @@ def print_card(screen: Console, card: Card) -> None:
     """Print a card, wrapped to the screen."""
     if card.title:
         head = f"{card.title}: {card.verdict}" if card.verdict else card.title
-        screen.out(head, style=f"bold {COLOURS.get(card.verdict, '')}")
+        print_hanging(screen, "", head, f"bold {COLOURS.get(card.verdict, '')}")
     if card.answer:
         print_hanging(screen, "", card.answer, "bold")
     width = max((len(label) + 2 for label, _ in (*card.warnings, *card.lines) if label), default=0)

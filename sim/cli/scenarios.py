@@ -363,9 +363,7 @@ def new(
     source = Path("program") if program else source
     file = file or (Path("first_run") if notebook else source and source.with_suffix(".yaml"))
     if file is None:
-        raise UsageError(
-            "specify a file: creto-sim new mine.yaml, or new --protocol my_protocol.py"
-        )
+        raise UsageError("specify a file: creto-sim new mine.yaml, or new --protocol mine.py")
     if not file.name:
         raise UsageError(f"{file}: is a folder; specify a file")
     if notebook and file.suffix != ".ipynb":

@@ -49,6 +49,7 @@ def with_few_colours(png: bytes) -> bytes:
     from PIL import Image
 
     small = BytesIO()
-    picture = Image.open(BytesIO(png))
-    picture.quantize(128, Image.Quantize.FASTOCTREE).save(small, "png", optimize=True)
+    picture = Image.open(BytesIO(png)).convert("RGB")
+    # An octree would merge the pale bands that mark faults with the white background.
+    picture.quantize(128, Image.Quantize.MAXCOVERAGE, kmeans=1).save(small, "png", optimize=True)
     return small.getvalue()

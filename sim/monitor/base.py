@@ -87,7 +87,7 @@ class Violation:
             else value
             for key, value in self.proof.items()
         }
-        return f"{self.monitor} broken at {when}{where}{times}: {_format_proof(proof)}"
+        return f"{self.monitor} violated at {when}{where}{times}: {_format_proof(proof)}"
 
 
 def _format_proof(proof: Mapping[str, Any]) -> str:

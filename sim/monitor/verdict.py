@@ -436,10 +436,10 @@ def _judge_metric(
         return VerdictLine(text, NOT_TESTED, found)
     if isinstance(value, Between):
         is_close = any(value <= (bound or -1) <= value.most for bound in (at_least, at_most))
-        ends = (int(value), value.most)
-        ends = ends if is_close else merged(ends, is_share=isinstance(check, ShareCheck))
-        least, *most = dict.fromkeys(_text(check, end, 6 if is_close else 4) for end in ends)
-        found = f"between {least} and {most[0]}" if most else least
+        both = (int(value), value.most)
+        ends = both if is_close else merged(both, is_share=isinstance(check, ShareCheck))
+        first, *rest = dict.fromkeys(_text(check, end, 6 if is_close else 4) for end in ends)
+        found = f"between {first} and {rest[0]}" if rest else first
         if complete and at_least is not None and value.most < at_least:
             return VerdictLine(text, "missed", found)
     halt = _halt_text(metrics)

@@ -49,7 +49,7 @@ def test_an_alert_without_a_control_run_is_marked(late_voter, monkeypatch) -> No
     frame = late_voter.timeline()
     assert frame.select("alerted_s", "no_control").rows() == [(1, "cost")]
     assert "1.00?" in shown(frame)
-    assert "There is no control run, because" in shown(frame)
+    assert "No control run was made because" in shown(frame)
 
 
 def test_a_run_of_another_version_must_repeat_its_own_alerts(late_voter, monkeypatch) -> None:

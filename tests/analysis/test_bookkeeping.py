@@ -61,7 +61,7 @@ def test_a_cosmos_list_is_grouped_by_hoster_and_not_by_heights_or_times(tmp_path
     found = sim.resilience(scenario, simulate=False)
     assert [each.label for each in found.groupings if each.label] == ["hoster"]
     assert "unbonding" not in repr(found)
-    assert "Left out as bookkeeping: 2 columns with figures" in " ".join(repr(found).split())
+    assert "Not used for grouping: 2 columns containing figures" in " ".join(repr(found).split())
     left_out = found.values()["left_out"]
     assert left_out["unbonding_height"] == left_out["unbonding_time"] == "figures"
     assert sim.resilience(scenario, by="unbonding_height", simulate=False).fewest(

@@ -11,8 +11,8 @@ def test_tables_are_declared_by_the_worst_that_lookups_met() -> None:
 
     assert said(None, None) is None
     assert said(0, 0) == (
-        "routing tables converged: 0.00 % of the buckets lacked contacts, and 0.00 % of the "
+        "routing tables converged: 0.00 % of buckets were short of contacts, and 0.00 % of the "
         "contacts were gone"
     )
-    assert (said(12_300, 0) or "").startswith("routing tables under-filled: 1.23 % of the buckets")
+    assert (said(12_300, 0) or "").startswith("routing tables under-filled: 1.23 % of buckets")
     assert (said(12_300, 50) or "").startswith("routing tables stale: 1.23 %")

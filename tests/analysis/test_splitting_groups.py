@@ -92,7 +92,7 @@ def test_the_fewest_are_those_of_a_brute_force_search(tmp_path):
         assert network.halts_without(fewest), network
         assert "at most" not in said(found)
         if len(fewest) < network._replace(graph=None).fewest_by_brute_force():
-            assert "that loss splits the graph" in said(found)
+            assert "their failure partitions the graph" in said(found)
             helped_by_the_graph.append(len(fewest))
     assert len(helped_by_the_graph) >= NETWORKS // 4
     assert {1, 2} <= set(helped_by_the_graph)
@@ -131,7 +131,7 @@ def test_a_small_hoster_with_the_only_bridge_is_shown_and_run(tmp_path):
     scenario = bridged(3, 1)._replace(hosters=[*"ABCABD", "Tiny"]).scenario(tmp_path)
     found = sim.resilience(scenario, by="hoster", largest=1, out=tmp_path, workers=0)
     assert found.fewest("hoster") == ["Tiny"]
-    assert "1 of 5, with 4.0 % of the weight: Tiny; that loss splits the graph" in said(found)
+    assert "4.0 % of the weight: Tiny; their failure partitions the graph" in said(found)
     assert "Tiny halts 1 4.0 % 0" in said(found)
     row = found.frame().filter(group="Tiny").select("chain", "basis", "among_fewest")
     assert row.rows() == [("halts", "run", True)]
@@ -160,12 +160,12 @@ def test_with_too_many_combinations_the_answer_is_an_upper_bound(tmp_path):
     found = sim.resilience(bridged(20, 5).scenario(tmp_path), by="hoster", simulate=False)
     assert found.fewest("hoster") == [f"tiny{n}" for n in range(5)]
     assert "at most 5 of 45" in said(found)
-    assert "this is an upper bound, and the fewest are 4 or more" in said(found)
-    assert "with more than 16 groups" in said(found)
+    assert "the true minimum is at least 4" in said(found)
+    assert "for more than 16 groups" in said(found)
     assert found.values()["at_least"] == {"hoster": 4}
 
 
 def test_a_graph_without_a_quorum_in_any_part_needs_no_loss(tmp_path):
     found = sim.resilience(bridged(3, 0).scenario(tmp_path), by="hoster", simulate=False)
     assert found.fewest("hoster") == []
-    assert "0 of 6: the graph is split" in said(found)
+    assert "0 of 6: the graph is already partitioned" in said(found)

@@ -29,7 +29,7 @@ def flat(text: object) -> str:
 def test_a_run_of_five_equal_stakes_states_two_thirds_everywhere(tmp_path):
     halted = sim.load_scenario(FIVE).with_fault("crash", nodes={"ids": [3, 4]}, at="1 s")
     run = sim.run(halted, tmp_path, progress=False)
-    assert "can still sign together, and the quorum is more than two thirds" in flat(run)
+    assert "can still vote together, and the quorum is more than two thirds" in flat(run)
     (incident,) = run.diagnosis().incidents
     assert "a certificate needs more than two thirds" in " ".join(incident.sentences)
     assert "80 %" not in flat([run, incident.sentences])

@@ -227,7 +227,7 @@ def test_a_lasting_eclipse_of_one_agent_has_no_time_of_recovery(tmp_path: Path) 
     assert frame.select("recovered_s", "recovery_unknown").row(0) == (None, "victims")
     table = Timeline(frame, [], has_alerts=False).card().table
     assert table.rows[0][-1] == "unknown"
-    assert any("single victims" in note for note in table.notes)
+    assert any("individual victims" in note for note in table.notes)
 
 
 @pytest.mark.parametrize(

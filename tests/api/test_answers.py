@@ -153,7 +153,7 @@ def test_a_spent_budget_claims_nothing_and_resuming_gives_the_whole_answer(name,
     assert cut.exit_code == 3
     assert not any(value for key, value in printed["values"].items() if key != "goal")
     assert "0 s of CPU time" in dict(printed["card"]["warnings"])["unfinished"]
-    assert "No attack was found" not in json.dumps(printed["card"])
+    assert "Found no way" not in json.dumps(printed["card"])
     assert "unfinished" in invoke("show", printed["path"]).stdout
     whole = json.loads(invoke(*CASES[name].split(), "--out", "other", "--json").stdout)
     for file in FILES:

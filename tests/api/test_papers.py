@@ -39,11 +39,11 @@ def study(tmp_path_factory: pytest.TempPathFactory) -> sim.Result:
 @pytest.mark.integration
 def test_numbers_lie_on_the_x_axis_and_protocols_are_series(study: sim.Result) -> None:
     axes = study.plot(METRIC).axes[0]
-    assert axes.get_xlabel().startswith("validators count")
+    assert axes.get_xlabel().startswith("number of validators")
     curves = [line for line in axes.lines if line.get_linestyle() == "-"]
     assert [line.get_label() for line in curves] == PROTOCOLS
     grid = study.plot(METRIC, kind="heat_map").axes[0]
-    assert (grid.get_xlabel(), grid.get_ylabel()) == ("validators count", "protocol kind")
+    assert (grid.get_xlabel(), grid.get_ylabel()) == ("number of validators", "protocol kind")
 
 
 @pytest.mark.integration

@@ -156,7 +156,7 @@ def test_the_points_of_a_zip_have_names(tmp_path):
     assert "middle" in str(study)
     for kind in ("curves", "differences"):
         said = words(study.plot(LATENCY, kind=kind))
-        assert all(each in said for each in (*names, "validators count", "delay"))
+        assert all(each in said for each in (*names, "number of validators", "delay"))
 
 
 def test_the_values_of_a_grid_have_names(tmp_path):

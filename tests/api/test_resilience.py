@@ -184,7 +184,7 @@ def test_each_loss_is_the_run_of_that_fault(network):
     assert data["C"]["latency_p50_s"] == alone["commit_latency_p50_ns"] / 1e9
     assert data["B"]["latency_p50_s"] is None
     names = [label.get_text() for label in found.plot().axes[1].get_yticklabels()]
-    assert names == ["no loss", "hoster: B", r"hoster: \$A\$", "hoster: C"]
+    assert names == ["fault-free", "hoster: B", r"hoster: \$A\$", "hoster: C"]
 
 
 @pytest.mark.integration

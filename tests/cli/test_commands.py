@@ -239,9 +239,9 @@ def test_a_wrong_scenario_gives_all_errors_and_writes_nothing(
     result = call("run", "bad.yaml", "--set", "record.sample=3")
     assert result.exit_code == 2
     assert result.stderr.splitlines() == [
-        "bad.yaml:4:1: sed: `sed` is not known here; did you mean `seed`?",
-        "bad.yaml:5:11: duration: 1 is a bare number; a duration needs a unit, such as `1 ms`",
-        "--set:1:15: record.sample: 3 is a bare number; a share needs a unit, such as `3 %`",
+        "bad.yaml:4:1: sed: unknown key `sed`; did you mean `seed`?",
+        "bad.yaml:5:11: duration: 1 has no unit; a duration needs one, as in `1 ms`",
+        "--set:1:15: record.sample: 3 has no unit; a share needs one, as in `3 %`",
         "creto-sim: 3 errors; nothing was run",
     ]
     assert not (here / "results").exists()
@@ -359,7 +359,7 @@ def test_check_says_what_a_run_will_be(call: Callable[..., Result]) -> None:
     assert first.startswith("scenarios/small.yaml: ok: 4 validators in 1 region, 1 s simulated")
     assert not result.stderr
     capped = call("check", "small", "--set", "weights.cap=20 %")
-    assert "warning: weights.cap: 20 % cannot hold for 4 members" in capped.stderr
+    assert "warning: weights.cap: 20 % is too low for 4 members" in capped.stderr
 
 
 def test_commands_to_paste_are_quoted() -> None:
@@ -370,7 +370,7 @@ def test_a_file_where_a_folder_is_needed(call: Callable[..., Result], here: Path
     (here / "blocked").touch()
     result = call("run", "small", "--out", "blocked/x")
     assert result.exit_code == 2
-    assert "this is a file, but a folder is needed" in result.stderr
+    assert "expected a folder, but this is a file" in result.stderr
 
 
 def test_check_goes_on_after_a_bad_one(call: Callable[..., Result], here: Path) -> None:
@@ -440,7 +440,7 @@ def test_verify_finds_what_was_changed(call: Callable[..., Result], here: Path) 
     scenario.write_text(before.replace("seed: 5", "seed: 6"))
     result = call("verify", path)
     assert result.exit_code == 1
-    assert "scenario.yaml is not the scenario of the manifest" in result.stdout
+    assert "scenario.yaml does not match the manifest" in result.stdout
     scenario.write_text(before)
     manifest = here / path / "manifest.json"
     text = manifest.read_text()

@@ -1,4 +1,4 @@
-"""The output of `run` fits a screen, opens with the answer, and agrees with all other summaries."""
+"""The output of `run` fits a screen, opens with a summary block, and agrees with `show`."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ import pytest
 from typer.testing import CliRunner
 
 import sim
+from sim.analysis.formatting import time_text
 from sim.analysis.story.answer import answer
 from sim.analysis.story.expectations import remark
 from sim.analysis.story.requests import share_text
@@ -21,7 +22,7 @@ from tests.monitor.test_accountability import FORK, TWINS
 
 pytestmark = pytest.mark.integration
 
-SCREEN_LINES = 30
+SCREEN_LINES = 36
 OCCASIONAL_LINES = 2
 """The file that a scenario's name refers to, and the advice to compile."""
 PROGRESS_LINES = 3
@@ -113,7 +114,7 @@ def test_the_shape_of_the_main_job_fits_a_screen(
 ) -> None:
     lines = ran(like_the_main_job(), columns=columns, terminal=True) if terminal else main
     labels = {line[:14].strip() for line in lines}
-    assert labels >= {"in time", "blocks", "transactions", "messages", "machine needs"}
+    assert labels >= {"Safety", "Liveness", "Service", "Blocks", "Transactions", "Messages"}
     assert lines[0] == lines[-1]
     assert any(line.startswith("╭") for line in lines) == terminal
     rows = sum(-(-len(line) // columns) for line in lines)
@@ -129,21 +130,22 @@ def test_the_main_job_fits_a_terminal_of_80_columns() -> None:
     assert sum(-(-len(line) // 80) for line in lines) <= SCREEN_LINES, "\n".join(lines)
 
 
-def test_the_result_opens_with_the_answer_and_ends_as_programs_expect(main: list[str]) -> None:
+def test_the_result_opens_with_a_summary_and_ends_as_programs_expect(main: list[str]) -> None:
     run = sim.open_run(main[-1])
-    verdict, happened = sentences = answer(run)
+    metrics = run.results[0].metrics
     assert main[2] == "verdict: met; now repeating the run to test the causes"
-    assert flowing(main[3:]).startswith(" ".join(sentences))
-    assert re.match(r"Honest users had .* of their requests served within 5 s", happened)
-    assert verdict.startswith("The run met all expectations, but the chain paused ")
+    assert main[3] == "Safety        held; 1 validator was slashed or jailed"
+    assert main[4].startswith("Liveness ")
+    assert f" {time_text(metrics['longest_commit_gap_ns'])} at " in main[4]
     # The partition takes the quorum away. The outage only fails some leaders before that.
-    assert verdict.endswith("due to the fault “partition” (faults.1).")
-    began_earlier = "Commits had stopped before 3 s" in " ".join(
-        run.diagnosis().incidents[0].sentences
-    )
-    assert ("from the rest from 3 s" in verdict) == began_earlier
+    cause, _, rest = flowing(main[5:]).partition(" Service ")
+    assert cause.endswith("due to the fault “partition” (faults.1)")
+    assert rest.startswith(f"{share_text(metrics['served_in_time_ppm'])} of honest requests")
+    latencies = " ".join(time_text(metrics[f"block_latency_{p}_ns"]) for p in ("p50", "p99"))
+    assert f"Blocks {metrics['blocks_committed'] / 12:.3g}/s {latencies} Transactions" in rest
     assert main[0] == main[-1]
-    assert main[-4].startswith("met: 6 expectations; for details, run `creto-sim show` ")
+    assert main[-6] == "met: 6 expectations"
+    assert flowing(main[-5:-3]) == f"Next: creto-sim show {main[-1]} creto-sim view {main[-1]}"
     assert main[-3] == "verdict: met"
     assert main[-2].endswith(f"run digest {run.digest[:16]}")
 
@@ -154,14 +156,15 @@ def test_run_show_the_card_and_the_report_give_the_same_figures(main: list[str])
     metrics = run.results[0].metrics
     page = html.unescape(re.sub(r"<[^>]+>", " ", render(run).partition("<h2>Figures")[0]))
     others = [flowing(each) for each in (printed("show", run.path, "--all"), [repr(run)], [page])]
-    first = next(place for place, line in enumerate(main) if line.startswith("in time"))
-    quoted = [*answer(run), *(flowing([line[14:]]).replace("`", "") for line in main[first:-4])]
+    rows = [line[14:] for line in main if line.startswith(("Blocks", "Transactions", "Messages"))]
+    quoted = [*answer(run), *(cell for row in rows for cell in re.split(" {2,}", row.strip()))]
+    assert len(rows) == 3
     offered, served = metrics["transactions_offered"], metrics["transactions_served"]
     for text in (each.replace("`", "") for each in others):
         assert [words for words in quoted if words not in text] == []
         assert f"of {offered:,} offered: {served:,} (" in text
-        assert "(vanished without an outcome; this checks the simulator" in text
-        assert "not of the agents' lookups" in text
+        assert "(a self-check of the simulator" in text
+        assert "not the agents' lookups" in text
         assert "a certificate needs" in text
         assert "No commit from" in text or "Pause: no commit for" in text
     counts = re.findall(r"(?:chain|blocks) committed:? (?:at least 5:? )?(\d+)", " ".join(others))
@@ -182,7 +185,7 @@ def test_each_expectation_that_is_not_met_is_printed_and_show_has_all() -> None:
     lines = ran({"duration": "500 ms", "validators": {"count": 4}, "expect": expect})
     outcomes = [line.rpartition(":")[0] for line in lines if line.startswith("missed: ")]
     assert outcomes == [f"missed: blocks_committed at least {least}" for least in (500, 600)]
-    assert lines[-4].startswith("met: 2 other expectations; ")
+    assert lines[-6] == "met: 2 other expectations"
     shown = printed("show", lines[-1])
     assert sum(bool(re.match("(met|missed): blocks committed at least", e)) for e in shown) == 4
 
@@ -236,17 +239,15 @@ def test_spam_does_not_read_as_service() -> None:
     in_time_ppm = metrics["transactions_served_in_time_ppm"]
     assert in_time_ppm < 500_000
     assert answer(run)[1].startswith("The network was overloaded: ")
-    assert f"(but only {share_text(in_time_ppm)} of their transactions)" in answer(run)[1]
-    rate = float(re.search(r"transactions ([\d.]+)/s confirmed", text)[1])
+    assert f"(but only {share_text(in_time_ppm)} of transactions)" in answer(run)[1]
+    rate = float(re.search(r"Transactions ([\d.]+)/s", text)[1])
     assert rate == pytest.approx(metrics["honest_transactions_served"] / 12, rel=0.01)
     assert rate < 100, "honest agents offer 200 per second"
     theirs = metrics["transactions_offered"] - metrics["honest_transactions_offered"]
-    assert f"attackers sent {theirs:,} transactions" in text
+    assert f"Attackers sent {theirs:,} transactions" in text
     assert metrics["agent_availability_ppm"] < 850_000
     shown = flowing(printed("show", run.path))
-    assert (
-        "% (were served, averaged over time; `served_in_time` averages over the requests)" in shown
-    )
+    assert "% (averaged over time; `served_in_time` averages over requests)" in shown
     assert "including the attackers' own requests" in shown
 
 

@@ -45,14 +45,14 @@ def test_every_scenario_that_ships_is_found_by_name(call: Callable[..., Result])
     # Those that extend one another find their parents from anywhere.
     result = call("check", "million_agents_dht", "clouds/lose_any_region", "scenarios/smoke.yaml")
     assert result.exit_code == 0, result.output
-    assert result.stdout.startswith("million_agents_dht (ships with creto-sim): ok: ")
+    assert result.stdout.startswith("million_agents_dht (built in): ok: ")
 
 
 @pytest.mark.integration
 def test_a_file_of_the_user_wins_over_one_that_ships(
     call: Callable[..., Result], tmp_path: Path
 ) -> None:
-    assert scenarios.label(scenarios.find("smoke")) == "smoke (ships with creto-sim)"
+    assert scenarios.label(scenarios.find("smoke")) == "smoke (built in)"
     _own(tmp_path / "smoke.yaml", "Mine")
     result = call("run", "smoke", "--set", "duration=6 s", "--set", "expect=[{safety: held}]")
     assert result.exit_code == 0, result.output
@@ -75,8 +75,8 @@ def test_unknown_names_bring_the_nearest(call: Callable[..., Result], tmp_path: 
         result = call("run", name)
         assert result.exit_code == 2
         assert f"{name}: no such scenario; did you mean {nearest}" in result.stderr
-    assert "no such scenario; creto-sim list shows all" in call("run", "zzz").stderr
-    assert "creto-sim list threats shows what is in it" in call("run", "threats").stderr
+    assert "no such scenario; run creto-sim list to see all" in call("run", "zzz").stderr
+    assert "list its scenarios with creto-sim list threats" in call("run", "threats").stderr
     for outside in ("../smoke", "../sim/cli/starter", "/smoke"):
         assert call("check", outside).exit_code == 2
 
@@ -94,7 +94,7 @@ def test_list_shows_the_projects_own_and_then_what_ships(
 ) -> None:
     result = call("list")
     assert result.exit_code == 0, result.output
-    assert "smoke  Four validators, four hundred agents" in result.stdout
+    assert "smoke  Smoke test" in result.stdout
     assert re.search(r"^threats/ +\d+  Each file asks what an attack can do", result.stdout, re.M)
     _own(tmp_path / "scenarios" / "harbour.yaml", "Harbour")
     shown = call("list").stdout
@@ -102,7 +102,7 @@ def test_list_shows_the_projects_own_and_then_what_ships(
     inside = call("list", "drills").stdout
     assert "drills/registry_alone  " in inside
     assert max(map(len, inside.splitlines())) <= 80
-    assert "the shipped folders are baselines, clouds" in call("list", "nonesuch").stderr
+    assert "folders are baselines, clouds" in call("list", "nonesuch").stderr
 
 
 @pytest.mark.integration
@@ -110,7 +110,7 @@ def test_the_checkout_is_listed_once(
     call: Callable[..., Result], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(ROOT)
-    assert call("list").stdout.count("Four validators, four hundred agents") == 1
+    assert call("list").stdout.count("Smoke test") == 1
 
 
 def test_an_installed_package_has_them_inside(

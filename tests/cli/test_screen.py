@@ -11,6 +11,7 @@ from rich.console import Console
 from sim.analysis.formatting import amount, interval
 from sim.analysis.stats.intervals import Interval
 from sim.cli import runs
+from sim.cli.results import print_verdict
 from sim.engine.run import RunOutcome
 from sim.monitor.verdict import Verdict, VerdictLine
 from sim.scenario.loading.load import load_scenario
@@ -44,8 +45,8 @@ def test_banner_and_verdict_fit_the_terminal(width: int, monkeypatch: pytest.Mon
     made, text = _console(width, terminal=True)
     scenario = load_scenario(ROOT / "scenarios" / "million_agents.yaml")
     _tell(monkeypatch, "150 validators in 14 regions, " * 4, "weights.cap: " * 9)
-    runs.print_banner(made, scenario)
-    runs.print_verdict(made, _outcome())
+    runs.print_banner(made, scenario, is_shipped=False)
+    print_verdict(made, _outcome())
     lines = text.getvalue().splitlines()
     assert max(len(line) for line in lines) <= width
     whole = " ".join(text.getvalue().replace("│", " ").split())
@@ -59,8 +60,8 @@ def test_without_a_terminal_there_are_plain_whole_lines(monkeypatch: pytest.Monk
     made, text = _console(80, terminal=False)
     scenario = load_scenario(ROOT / "scenarios" / "smoke.yaml")
     _tell(monkeypatch, "facts " * 30, "take care " * 20)
-    runs.print_banner(made, scenario)
-    runs.print_verdict(made, _outcome("interrupted"))
+    runs.print_banner(made, scenario, is_shipped=False)
+    print_verdict(made, _outcome("interrupted"))
     lines = text.getvalue().splitlines()
     assert lines[0] == f"{scenario.title}: {'facts ' * 30}"
     assert lines[1].startswith("format: creto-sim/1 assumes ")

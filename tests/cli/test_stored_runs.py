@@ -129,7 +129,11 @@ def test_report_says_which_run_it_took(monkeypatch: pytest.MonkeyPatch) -> None:
     ("added", "options", "remark"),
     [
         ("# A comment changes nothing.", [], ""),
-        ("seed: 2", [], "warning: this run is not of mine.yaml as it is now: they differ in seed;"),
+        (
+            "seed: 2",
+            [],
+            "warning: this run does not match mine.yaml as it is now: they differ in seed;",
+        ),
         ("seed: 2", ["--set", "seed=1"], "note: this run was made with --set seed=1"),
         ("seed: 2", ["--seed=1"], "note: this run was made with --seed 1"),
         ("seed: 2\ntitle: New", ["--seed", "1"], "as it is now: they differ in title;"),
@@ -151,7 +155,7 @@ def test_a_file_that_differs_from_its_latest_run_is_remarked_on(
 def test_list_qualifies_a_met_run_that_served_few() -> None:
     jammed = {"clients": {"rate": "500 /s"}, "consensus.max_block_transactions": 1}
     sim.run(sim.load_scenario("mine.yaml", jammed | {"request_deadline": "200 ms"}), "jam")
-    assert " met, but poor service " in call("list", "jam").stdout
+    assert " met, with failures " in call("list", "jam").stdout
 
 
 @pytest.mark.integration
@@ -173,7 +177,7 @@ def test_every_parameter_for_a_run_follows_the_rule() -> None:
         *("resume", "verify", "compare", "cost", "report", "view", "timeline", "replay"),
         *("targets", "export", "metrics", "evidence"),
     }
-    assert "results/smoke holds no run" in call("report", "smoke").stderr
+    assert "results/smoke has no run" in call("report", "smoke").stderr
 
 
 def test_show_prints_the_scenario_unless_an_option_asks_for_a_result() -> None:

@@ -161,9 +161,7 @@ def test_names_that_are_no_text_here_are_reported_or_taken(here: Path) -> None:
     assert manifest["command"][2] == "größe.yaml"
     code, _, complaints = _process("run", "small", "--out", "größe", **latin)
     assert code == 2
-    assert complaints.startswith(
-        "creto-sim: größe: Parquet files need a folder whose name is UTF-8"
-    )
+    assert complaints.startswith("creto-sim: größe: Parquet files need a UTF-8 folder name")
     assert not (here / "größe").exists()
 
 

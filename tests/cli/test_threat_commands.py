@@ -82,7 +82,7 @@ def test_the_timeline_of_a_folder_runs_it_first(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     ("arguments", "words"),
-    [((), "name either runs, or"), (("--threats", "."), "no scenarios there")],
+    [((), "specify either runs or"), (("--threats", "."), "contains no scenarios")],
 )
 def test_what_has_no_timeline_is_reported(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, arguments: tuple[str, ...], words: str

@@ -59,7 +59,7 @@ def test_a_run_that_is_not_repeated_announces_nothing() -> None:
 def test_a_suggested_command_is_whole_on_a_narrow_screen(monkeypatch) -> None:
     monkeypatch.setattr("sim.analysis.diagnosis.experiments._AUTOMATIC_S", 0.001)
     lines = ran(HALTING, columns=40)
-    assert f"creto-sim show {lines[-1]} --causes tests it." in lines
+    assert f"Next: creto-sim show {lines[-1]} --causes" in lines
 
 
 @pytest.mark.integration
@@ -76,6 +76,36 @@ def test_met_never_stands_alone_above_a_run_that_served_nobody_in_time() -> None
     assert but in run.card().html()
     assert but in render(run).partition("<header>")[2].partition("</header>")[0]
     assert answer(run)[0].startswith("The run met all expectations, but ")
+
+
+@pytest.mark.integration
+def test_met_never_stands_alone_below_a_halted_chain() -> None:
+    lines = ran(HALTING | {"expect": [{"safety": "held"}]})
+    assert sim.open_run(lines[-1]).exit_code == 0
+    assert lines[-3] == "verdict: met, but the chain halted"
+    assert "Safety        held" in lines
+    assert any(line.startswith("Liveness      halted ") for line in lines)
+
+
+def test_a_study_says_how_many_of_its_met_runs_failed() -> None:
+    running = {"halted_since_ns": None, "stalled_since_ns": None}
+    runs = [running, running | {"stalled_since_ns": 1}, running | {"violations": 1}]
+    but = "but an invariant was violated, or the chain stalled in 2 of 3 runs"
+    assert [reservation("met", runs[:1]), reservation("met", runs)] == ["", but]
+
+
+@pytest.mark.integration
+def test_a_violation_of_liveness_is_not_reported_as_one_of_safety() -> None:
+    lines = ran(HALTING | {"expect": [{"liveness": {"commit_within": "300 ms"}}]})
+    assert {"verdict: violated", "Safety        held"} <= set(lines)
+
+
+@pytest.mark.integration
+def test_only_a_users_own_file_gets_a_note_on_its_format() -> None:
+    short = ("--set", "duration=1 s", "--set", "expect=[]")
+    Path("mine.yaml").write_text("extends: smoke\n", "utf-8")
+    for name, has_note in (("smoke", False), ("mine.yaml", True)):
+        assert any(line.startswith("format: ") for line in printed("run", name, *short)) == has_note
 
 
 @pytest.mark.parametrize(
@@ -104,5 +134,5 @@ def test_no_causes_repeats_nothing_and_says_how_to_test_the_suspects(more, monke
     ended = CliRunner().invoke(app, ["run", "halting.yaml", "--no-causes", *more])
     assert ended.exit_code == 1
     assert "now repeating" not in ended.output
-    assert "--causes tests it" in " ".join(ended.output.split())
+    assert re.search(r"^Next: creto-sim show \S+ --causes$", ended.output, re.M)
     assert not list(Path("results").rglob("causes.json"))

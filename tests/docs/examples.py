@@ -154,11 +154,12 @@ def _check(page: Path, *, renews: bool) -> int:
 
 
 def _keep_pictures(page: Path) -> None:
-    """Replace each picture of the page by the least nested file of its name, if there is one."""
+    """Replace each picture of the page by the oldest of the least nested files of its name."""
     from sim.docs.notebook_outputs import with_few_colours
 
     for link in re.findall(r"!\[.*?\]\((.+?\.png)\)", page.read_text("utf-8")):
-        if drawn := sorted(Path().rglob(Path(link).name), key=lambda file: len(file.parts)):
+        drawn = Path().rglob(Path(link).name)
+        if drawn := sorted(drawn, key=lambda file: (len(file.parts), file.stat().st_mtime)):
             (page.parent / link).write_bytes(with_few_colours(drawn[0].read_bytes()))
 
 

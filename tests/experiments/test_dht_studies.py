@@ -185,10 +185,10 @@ def test_sessions_timeouts_and_alpha_act_on_the_churn_study(monkeypatch) -> None
 @pytest.mark.parametrize(
     ("words", "message"),
     [
-        ("depth --alpha 2", "does not use alpha; it takes k"),
+        ("depth --alpha 2", "does not use alpha; its options are k"),
         ("churn --k 0", "k 0: need 1 to 64"),
         ("churn --timeout 5", "timeout: "),
-        ("churn --shape 0", "shape 0.0: need 0.4 to 10"),
+        ("churn --shape 0", "shape 0.0: must be 0.4 to 10"),
     ],
 )
 def test_an_option_without_effect_or_out_of_range_is_refused(words: str, message: str) -> None:

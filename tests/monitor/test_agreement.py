@@ -147,7 +147,7 @@ def test_in_a_run_whose_validators_believe_forged_certificates(
     assert commits["height"].is_unique().all()
     assert done.rows("forks", kind="finality")
     assert done.rows("violations", monitor="agreement")
-    assert done.evidence.startswith("violated: safety held: agreement broken at ")
+    assert done.evidence.startswith("violated: safety held: agreement violated at ")
     assert done.judgement.exit_code == 1
 
 

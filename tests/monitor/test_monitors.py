@@ -141,7 +141,7 @@ def test_agreement() -> None:
     assert (found.window_from_ns, found.window_to_ns, found.time_ns) == (100, 200, 200)
     assert found.proof["block"] == two.id.hex()
     assert found.proof["other_block"] == one.id.hex()
-    assert "agreement broken at 200 ns, validator 1 (2 times)" in str(found)
+    assert "agreement violated at 200 ns, validator 1 (2 times)" in str(found)
 
 
 def test_who_is_corrupted_is_believed_no_longer() -> None:

@@ -179,7 +179,9 @@ def test_the_worst_line_decides_and_comes_first() -> None:
         "missed",
         "inconclusive",
     ]
-    assert verdict.evidence[0].endswith("agreement broken at 5 ns, validator 2 (4 times): height 7")
+    assert verdict.evidence[0].endswith(
+        "agreement violated at 5 ns, validator 2 (4 times): height 7"
+    )
     assert verdict.evidence[1] == "missed: forks at least 9,999: 1,234"
 
 
@@ -310,8 +312,8 @@ def test_every_metric_of_a_latency_declares_that_it_is_one() -> None:
 @pytest.mark.parametrize(
     ("at_least_ppm", "most_ppm", "found"),
     [
-        (900_000, 977_476, "97.7458 %"),
-        (900_000, 990_000, "between 97.7458 % and 99 %"),
+        (900_000, 977_476, "97.75 %"),
+        (900_000, 990_000, "between 97.75 % and 99 %"),
         (977_470, 977_476, "between 97.7458 % and 97.7476 %"),
     ],
 )

@@ -219,7 +219,7 @@ def test_the_headline_of_resilience_follows_from_its_runs(stakes, fewest, alone,
     assert f"hoster {fewest} of {len(stakes)}" in said(found)
     unrun = sim.resilience(settings, by="hoster", simulate=False)
     assert f"; {fewest} may be enough" in said(unrun)
-    assert "not confirmed by a run" in unrun.card().answer
+    assert "without simulation" in unrun.card().answer
 
 
 @pytest.mark.integration

@@ -51,7 +51,7 @@ def test_the_command_escapes_the_manifest(manifest: Path, monkeypatch: pytest.Mo
     monkeypatch.setattr("sim.study.verify._repeat", lambda run, folder: run)
     result = CliRunner().invoke(app, ["verify", str(manifest.parent)])
     assert (result.exit_code, "\x1b" in result.output) == (0, False)
-    assert r"numpy \x1b[2J1.0" in result.output
+    assert r"numpy was \x1b[2J1.0" in result.output
 
 
 def test_a_second_run_that_differs_fails(manifest: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -169,7 +169,7 @@ class Conclusion:
             return UNKNOWN
         text = suspects_text(self.suspects)
         if obstacle in _ON_REQUEST:
-            return f"{text}; to test this, run `{self.command}`"
+            return f"{text}; run `{self.command}` to test this"
         return f"{text}, but the run cannot be repeated to test this"
 
     @property
@@ -245,4 +245,4 @@ def _change_text(setting: Cause) -> str:
 
 
 def _cause_clause(cause: Cause, clause: str) -> str:
-    return cause.behind(clause) if clause else f"{cause.name} took effect"
+    return cause.behind(clause) if clause else f"{cause.name} was active"

@@ -287,7 +287,7 @@ class RunLimits:
             return ""
         sent, received = (BANDWIDTH.approximate(round(rate), DIGITS) for rate in use[:2])
         written = SIZE.approximate(round(use.written_bytes_per_s), DIGITS)
-        cores = f"{number_text(use.cores, 2)} busy cores" if use.cores >= 0.1 else "1 core"
+        cores = f"{number_text(use.cores, 2)} cores" if use.cores >= 0.1 else "1 core"
         leads = any(load.name == f"uplink, {LEADER}" for load in self.loads)
         work = f"{cores}, {written}/s of disk writes"
         if self.account.scenario.protocol.kind == "program":

@@ -118,7 +118,7 @@ class ServiceEvidence:
 
 def _backlog_text(since_ns: int, requests: RequestCounts, what: str) -> str:
     waiting = f"{requests.count('waiting'):,} {what}"
-    return f"a backlog grows from {moment_text(since_ns)}, leaving {waiting} pending"
+    return f"a backlog has been growing since {moment_text(since_ns)}, with {waiting} pending"
 
 
 def _is_idle(limits: RunLimits) -> bool:

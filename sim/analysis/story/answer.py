@@ -185,7 +185,7 @@ def _outcome(lines: Headlines) -> str:
     blocks = plural(result.metrics.get("blocks_committed") or 0, "block")
     chain = f"the chain committed {blocks} in {time_text(result.simulated_ns)}"
     # Another sentence tells of a pause, which says more about the chain than its count of blocks.
-    text = users if users and worst is not None else join(users, chain, by=", and ")
+    text = users if users and worst is not None else join(chain, users, by=", and ")
     if "stranded" in found:
         agents = plural(result.metrics["agents_stranded"] or 0, "agent")
         return f"the network left {agents} without a gateway: {text}"

@@ -27,7 +27,7 @@ def narrate_incidents(
         if previous is not None and _is_alike(each, previous):
             new = [text for text in sentences if text not in previous.sentences]
             if new != sentences:
-                sentences = [*new, "Otherwise as above."] if new else ["As above."]
+                sentences = [*new, "The rest is as above."] if new else ["As above."]
         narrative.append((each, sentences))
         caveats.add(each.caveat)
         previous = each

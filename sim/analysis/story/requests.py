@@ -141,7 +141,7 @@ def unregistered_text(metrics: Metrics) -> str:
     if in_time_ppm is None or refused_ppm - (PPM - in_time_ppm) < _MANY_REFUSED_PPM:
         return ""
     share = share_text(refused_ppm)
-    return f"the {share} of messages that were refused (for example, after a registration lapsed)"
+    return f"the {share} of messages that were refused"
 
 
 def _rate_text(metrics: Metrics, group: str, duration_ns: int) -> str:

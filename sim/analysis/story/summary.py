@@ -63,7 +63,9 @@ def _liveness(lines: Headlines, waited: Incident | None) -> str:
     open_ns = diagnosis.unfinished_pause_ns
     ongoing = f"no commit in the last {time_text(open_ns)}" if open_ns else ""
     if waited is None:
-        return ongoing or "no stalls"
+        gap_ns = lines.result.metrics.get("longest_commit_gap_ns")
+        gap = "" if gap_ns is None else f"longest gap between commits {time_text(gap_ns)}"
+        return ongoing or join("no stalls", gap, by="; ")
     pauses = diagnosis.pauses(0, lines.result.simulated_ns)
     span = f"{time_text(waited.to_ns - waited.from_ns)} at {instant_text(waited.from_ns)}"
     which = "longest" if pauses[0] == (waited.from_ns, waited.to_ns) else "one of"

@@ -99,7 +99,7 @@ function drawWeight() {
       stepped("quorum", "ink", indices(steps).map(statedQuorum), { dash: "dash", width: 1.5 }),
       lacking("quorum shortfall", "failure", weight.signing, i => isShort(weight.signing, i)),
       lacking(
-        "shortfall from silence",
+        "withheld votes",
         "attack",
         weight.voting,
         i => isShort(weight.voting, i) && !isShort(weight.signing, i),

@@ -295,17 +295,17 @@ def estimate_text(scenario: Scenario) -> str:
     cpu_s = START_S + sum(one.cpu_s for one in each) * scenario.replicates
     extras = ""
     if lacks_kernels(points[0]) and not takes_sources(points[0]):
-        extras += f"plus {_time_text(KERNELS_S)} to compile kernels once, "
+        extras += f", plus {_time_text(KERNELS_S)} to compile kernels once"
     has_suspects = any(point.faults or point.adversaries for point in points)
     if has_suspects and FEWEST_RERUNS * min(one.cpu_s for one in each) <= RERUNS_S:
-        extras += f"plus up to {_time_text(RERUNS_S)} if it reruns to find causes, "
+        extras += f", plus up to {_time_text(RERUNS_S)} for diagnosis"
     memory = max(one.memory_bytes for one in each)
     available = machine_memory_bytes()
     over = f" (this machine has only {_rough(available, _SIZES)})" if memory > available else ""
     suites = dict.fromkeys(map(_signer, points))
     return (
-        f"needs roughly {cpu_text(cpu_s)} and {_rough(memory, _SIZES)}{over}, {extras}"
-        f"assumes the signature costs of {' and '.join(suites)}"
+        f"needs roughly {cpu_text(cpu_s)} and {_rough(memory, _SIZES)}{over}{extras}; "
+        f"signature costs: {' and '.join(suites)}"
     )
 
 

@@ -27,7 +27,7 @@ def size_of(scenario: Scenario, *, needs: bool = True) -> str:
     parts = [_validators(scenario)]
     needs = needs and scenario.protocol.kind != "program"  # Only the program knows its needs.
     parts += [plural(scenario.agents.count, "agent")] if scenario.agents is not None else []
-    return ", ".join([*parts, _runs(scenario), *([estimate_text(scenario)] if needs else [])])
+    return ", ".join([*parts, _runs(scenario)]) + (f"; {estimate_text(scenario)}" if needs else "")
 
 
 def outline(scenario: Scenario) -> dict[str, list[str]]:

@@ -53,14 +53,14 @@ def file_notes(scenario: Scenario) -> list[str]:
     notes = []
     stakes = genesis_stakes(validators)
     if roster.stake_column is not None:
-        scale = f" times 10^{roster.stake_exponent}" if roster.stake_exponent else ""
+        scale = f", scaled by 10^{roster.stake_exponent}" if roster.stake_exponent else ""
         notes.append(
-            f"stakes come from the `{roster.stake_column}` column of {validators.file}{scale}; the "
-            f"largest {over_a_third(stakes)} hold over a third of the stake"
+            f"stakes come from the `{roster.stake_column}` column of {validators.file}{scale}; it "
+            f"takes {plural(over_a_third(stakes), 'validator')} to exceed a third of the stake"
         )
         if knows_weights(scenario):
             fewest = over_a_third(voting_weights(scenario, stakes))
-            notes[0] += f", and the largest {fewest} hold over a third of the voting weight"
+            notes[0] += f", and {fewest} to exceed a third of the voting weight"
     notes += roster.account
     counts = {
         label: len(set(map(fold_label, values)) - {""}) for label, values in roster.labels.items()

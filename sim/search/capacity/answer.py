@@ -176,7 +176,7 @@ class Capacity(SearchResult, Answer):
             return f"Even at capacity, the network recovers {promise}"
         missed = next(each.missed for each in self.recovery.trials if each.amount == edge.failed)
         return (
-            f"The network recovers {promise} only up to {amount_text(of, edge.held)}. "
+            f"At loads up to {amount_text(of, edge.held)}, the network recovers {promise}. "
             f"At {amount_text(of, edge.failed)}, {missed}"
         )
 

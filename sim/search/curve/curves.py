@@ -232,7 +232,7 @@ class Curves(Answer):
     def card(self) -> Card:
         """Return the summary card."""
         return Card(
-            title="Latency against throughput",
+            title="Latency vs. throughput",
             warnings=[("note", note) for note in self.notes],
             lines=self.summary(),
             table=self.table(),

@@ -377,7 +377,7 @@ class Wording:
 
     def turned_down(self) -> TextTable:
         """Return what was ruled out, how that was found, and why."""
-        rows = [
+        rows: list[tuple[str, str, str]] = [
             (
                 f"{each.validators} validators{' with relays' if each.relays else ''}",
                 "estimate" if each.stage == "arithmetic" else each.stage,

@@ -300,7 +300,7 @@ class Worst(Answer):
         judged = [each for each in tried if not each.aims_at_halt]
         if best is None and self.rules_tried and not judged:
             return (
-                f"No attack was found to {goal}. The search tried "
+                f"Found no way to {goal}. The search tried "
                 f"{plural(self.rules_tried, 'message-rule attack')}. {_NO_PROOF}"
             )
         if best is None and self.candidate is not None:
@@ -309,7 +309,7 @@ class Worst(Answer):
                 f"{self.candidate.describe()}."
             )
         if best is None and not judged and tried and self.exit_code == MET:
-            return f"No attack was found to {goal} by halting the chain. {_NO_PROOF}"
+            return f"Found no way to {goal} by halting the chain. {_NO_PROOF}"
         if best is None and not judged:
             return "The result is inconclusive, because no attack ran to completion."
         if best is None and self.request.goal == "deny":
@@ -317,11 +317,11 @@ class Worst(Answer):
             staked = max(judged, key=lambda each: each.stake)
             if staked.stake and staked.means != most:
                 most += f", or {staked.means}"
-            return f"No attack was found to {goal} with up to {most}. {_NO_PROOF}"
+            return f"Found no way to {goal} with up to {most}. {_NO_PROOF}"
         if best is None:
             stakes = [each.stake for each in tried]
             return (
-                f"No attack was found to {goal} with up to {share_text(max(stakes))} of the stake. "
+                f"Found no way to {goal} with up to {share_text(max(stakes))} of the stake. "
                 f"The search tried {plural(len(stakes), 'attack')}, "
                 f"{stakes.count(max(stakes)):,} of them at that stake. {_NO_PROOF}"
             )

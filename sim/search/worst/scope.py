@@ -193,7 +193,7 @@ def _plans_text(strategy: Strategy) -> str:
         tried += f" Floods of {' and of '.join(floods)} ran at full size only."
     undrawn = [kind for kind in space.moves if not moves[kind]]
     if undrawn and not strategy.is_below_small:
-        tried += f" More trials would also try {', '.join(undrawn)}."
+        tried += f" With more trials, the random search would also try {', '.join(undrawn)}."
     return tried
 
 

@@ -342,7 +342,7 @@ def test_a_misspelt_row_is_reported_although_other_rows_apply(tmp_path: Path) ->
     assert found.by_item()["disks"] == pytest.approx(600 * 0.096 + AZURE_DISKS_GIB * 0.01)
     (warning,) = found.warnings
     assert warning.endswith(
-        "known: `m6i.8xlarg` (did you mean `m6i.8xlarge`?), "
+        "types: `m6i.8xlarg` (did you mean `m6i.8xlarge`?), "
         f"`aws:us-gov-west1` (did you mean `{GOV}`?), `eu-south-9`."
     )
 
@@ -384,7 +384,7 @@ def test_a_scenario_or_a_plan_in_place_of_a_run_gets_advice(tmp_path: Path) -> N
     (tmp_path / "ours.yaml").touch()
     (tmp_path / "runs" / "bill" / "latest").mkdir(parents=True)
     for path, advice in (
-        (tmp_path / "ours.yaml", "expected a run"),
+        (tmp_path / "ours.yaml", "needs a run"),
         (tmp_path, "runs/bill/latest"),
     ):
         told = call("cost", path)

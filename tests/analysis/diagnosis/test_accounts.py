@@ -200,8 +200,8 @@ def test_a_dag_says_who_was_absent_and_blames_no_leader(tmp_path: Path) -> None:
     three = fault("crash", nodes={"ids": [0, 1, 2]})
     dag = {"protocol": {"kind": "bullshark"}, "validators": {"count": 10}, "duration": "4 s"}
     rounds, absent = worst(run_of(tmp_path, faults=[three], **dag)).how
-    assert rounds.endswith("rounds failed for reasons that the tables do not show.")
-    assert absent.startswith("In this time, 3 validators with 30 % of the voting weight were down")
+    assert rounds.endswith("rounds failed for unknown reasons.")
+    assert absent.startswith("Meanwhile, 3 validators with 30 % of the voting weight were down")
 
 
 def test_a_lost_quorum_is_not_put_down_to_leaders(tmp_path: Path) -> None:
@@ -246,7 +246,7 @@ def test_with_fewer_tables_the_account_stays_true(tmp_path: Path) -> None:
     assert worst(sim.open_run(run.path)).how == whole
     (run.folder(0, 0) / "rounds.parquet").unlink()
     unknown, absent = worst(sim.open_run(run.path)).how
-    assert unknown == "The tables do not record the views of this run."
+    assert unknown == "This run did not record its views."
     assert "2 validators with 28.6 % of the voting weight were down" in absent
 
 
@@ -277,7 +277,7 @@ def test_incidents_come_in_the_order_of_time_without_repeating_a_sentence(tmp_pa
     assert len(starts) > 1
     assert starts == sorted(starts)
     assert not set(told[0][1]) & set(told[1][1])
-    assert told[1][1][-1] == "Otherwise as above."
+    assert told[1][1][-1] == "The rest is as above."
 
 
 def test_a_large_block_after_the_failed_views_is_part_of_the_account(tmp_path: Path) -> None:
@@ -285,7 +285,7 @@ def test_a_large_block_after_the_failed_views_is_part_of_the_account(tmp_path: P
     slow = incident.account.slow_view
     # The leader sends the block to the five others that run, over one link.
     assert slow.waited_ns > 4 * slow.payload_bytes * 8 / 40e6 * 1e9
-    assert incident.how[1].startswith("Besides, a block with ")
+    assert incident.how[1].startswith("In addition, a block with ")
 
 
 def test_a_mute_leader_fails_as_collector_too_and_is_not_said_to_withhold_votes(tmp_path: Path):

@@ -104,7 +104,7 @@ def test_a_halt_after_a_fork_names_the_crash_that_it_took_as_well() -> None:
     stop = diagnosis_of(4, "6 s", **sections).stop
     assert sets_of(stop) == [["faults.0", "adversaries.0"]]
     assert (
-        "due to the fault “crash” (`faults.0`) and honest validators stopped for good"
+        "due to the fault “crash” (`faults.0`) and honest validators stopped permanently"
         in stop.reason
     )
 

@@ -13,7 +13,7 @@ NETWORK = {
     "signatures": {"kind": "ed25519"},
     "consensus": {"timer_base": "200 ms", "min_block_interval": "50 ms"},
 }
-EARLY = "ended views by early timeouts"
+EARLY = "cut views short with early timeouts"
 
 
 def attack(kind, ids, **keys):

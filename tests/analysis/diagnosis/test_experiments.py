@@ -84,7 +84,7 @@ def test_a_delay_on_links_that_a_ring_lacks_is_no_cause() -> None:
     delay = {"kind": "link_delay", "at": "0 s", "amount": "30 s", "between": sides}
     stop = run_of(TWELVE, consensus=ring, faults=[crash(3, 9, at="2 s"), delay]).diagnosis().stop
     assert places(stop.causes) == [("faults", 0)]
-    assert "The graph of peers fell apart into 2 parts" in " ".join(stop.sentences)
+    assert "The peer graph split into 2 components" in " ".join(stop.sentences)
 
 
 @pytest.mark.slow
@@ -94,7 +94,7 @@ def test_a_lost_hub_is_not_blamed_on_leaders(protocol: str) -> None:
     sections = {"protocol": {"kind": protocol}, "validators": {"count": 7}, "duration": "4 s"}
     run = run_of(sections, consensus=star, faults=[crash(0, at="1 s")])
     assert answer(run)[-1].endswith(
-        "due to the fault “crash” (faults.0), so the graph of peers fell apart."
+        "due to the fault “crash” (faults.0), so the peer graph was partitioned."
     )
     assert "leaders failed" not in str(run).lower()
 
@@ -150,7 +150,7 @@ def test_a_missed_expectation_gets_its_cause_on_every_page() -> None:
     assert (missed.kind, places(missed.causes)) == ("missed", [("faults", 1)])
     assert answer(run)[-1] == "The expectation failed because of the fault “link delay” (faults.1)."
     for page in (run.report(), run.view()):
-        assert "The same happens with faults.1 alone" in Path(page).read_text("utf-8")
+        assert "It happens with faults.1 alone" in Path(page).read_text("utf-8")
 
 
 def test_a_costly_run_lists_suspects_until_they_are_tested(monkeypatch) -> None:
@@ -159,8 +159,10 @@ def test_a_costly_run_lists_suspects_until_they_are_tested(monkeypatch) -> None:
     stop = run.diagnosis().stop
     assert (stop.causes, stop.certainty) == ((), "untested")
     assert places(stop.suspects) == [("faults", 1)], "the first crash was long over"
-    assert answer(run)[-1].startswith("No quorum could sign from ")
-    assert answer(run)[-1].endswith(f"(faults.1); creto-sim show {run.path} --causes tests it.")
+    assert answer(run)[-1].startswith("No quorum was available from ")
+    assert answer(run)[-1].endswith(
+        f"(faults.1); run creto-sim show {run.path} --causes to test this."
+    )
     shown = show(run.path, "--causes")
     assert shown.exit_code == 0
     assert "with only faults.1: it recurs" in shown.output
@@ -200,7 +202,7 @@ def test_the_code_of_a_received_run_is_executed_only_on_request(monkeypatch) -> 
     run = run_of(FOUR, faults=[crash(0, 1)], adversaries=[idle])
     shutil.rmtree("executed")
     monkeypatch.setenv("XDG_CONFIG_HOME", str(Path("somebody else").resolve()))
-    assert "The suspect is the fault “crash”" in " ".join(show(run.path).output.split())
+    assert "The suspected cause is the fault “crash”" in " ".join(show(run.path).output.split())
     assert show(run.path, "--causes", "--no-code").exit_code == 2
     assert not Path("executed").exists()
     assert places(run.diagnosis(test=True).stop.causes) == [("faults", 0)]
@@ -212,7 +214,7 @@ def test_a_stall_that_does_not_come_back_keeps_its_suspects(monkeypatch) -> None
     monkeypatch.setattr(Variation, "injections", lambda *_: ())
     stop = run.diagnosis().stop
     assert (stop.causes, places(stop.suspects)) == ((), [("faults", 0)])
-    assert stop.reason.endswith("but the run cannot be repeated to test it")
+    assert stop.reason.endswith("but the run cannot be repeated to test this")
 
 
 @pytest.mark.parametrize("from_ns", [0, 700_000_000])
@@ -247,8 +249,10 @@ def test_the_suspects_of_a_pause_get_a_short_sentence_of_their_own(monkeypatch) 
     run = run_of(FOUR, faults=[crash(0, 1, at="200 ms", until="1 s")])
     verdict, happened, suspects = answer(run)
     assert "suspect" not in verdict + happened
-    assert "but the chain paused for" in verdict
-    assert suspects.startswith("For this pause, the suspect is the fault “crash” (faults.0); ")
+    assert "but the chain stalled for" in verdict
+    assert suspects.startswith(
+        "For this stall, the suspected cause is the fault “crash” (faults.0); "
+    )
 
 
 def test_all_incidents_and_readers_of_a_run_share_one_budget(monkeypatch) -> None:

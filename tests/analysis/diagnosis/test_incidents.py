@@ -67,7 +67,7 @@ FAULTS = {
     "throttle": (fault("throttle", nodes=THREE, bandwidth_left="0.01 %"), "for the uplink"),
     "key service": (fault("kms_outage", nodes=THREE), "could not sign"),
     "full disk": (fault("full_disk", nodes=THREE), "could not write to disk"),
-    "slow disk": (fault("slow_disk", nodes=THREE, write="1 s"), "held votes back"),
+    "slow disk": (fault("slow_disk", nodes=THREE, write="1 s"), "withheld votes"),
     "failing disk": (fault("failing_disk", nodes=THREE, share="95 %"), "were silent"),
     "a leader": (fault("crash", nodes={"ids": [5]}), "leaders failed because validator 5"),
 }
@@ -170,7 +170,7 @@ def test_a_backlog_that_outlasts_its_throttle_is_not_told_as_a_wait(tmp_path: Pa
     backlog_ns = queued.filter(queued["what"].is_in(["uplink", "downlink"]))["value"].max()
     assert pause.kind == "pause"
     assert backlog_ns > 2 * (pause.to_ns - pause.from_ns)
-    assert f"{time_text(backlog_ns)} of work, at the throttled rate, queued" in pause.summary
+    assert f"{time_text(backlog_ns)} of work queued for the throttled" in pause.summary
 
 
 def test_faults_that_only_stop_the_chain_together_are_all_named(tmp_path: Path) -> None:
@@ -318,7 +318,7 @@ def test_a_run_without_the_evidence_gets_a_modest_answer(name, tmp_path) -> None
     (run.folder(0, 0) / "pauses.parquet").unlink()
     stop = diagnose(open_run(run.path)).stop
     assert stop.causes == (("faults", 0, FAULTS[name][0]["kind"]),)
-    assert "The run did not record who signed in this time." in stop.sentences
+    assert "The run did not record who signed during this period." in stop.sentences
 
 
 def test_a_healthy_run_has_no_incident_and_records_no_pause(tmp_path: Path) -> None:

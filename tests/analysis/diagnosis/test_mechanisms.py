@@ -46,7 +46,7 @@ def test_a_block_that_begins_a_pause_is_known_to_have_reached_too_few(tmp_path: 
         for view in pause.account.views:
             (proposer,) = lost.filter(view=view.view)["proposer"]
             assert (view.failure, view.validator) == (FailureKind.HEARD_BY_FEW, proposer)
-        assert "heard by too few in the attack" in pause.reason
+        assert "reached too few peers in the attack" in pause.reason
 
 
 def test_without_a_known_mechanism_no_missing_votes_are_cited(tmp_path: Path) -> None:
@@ -58,7 +58,7 @@ def test_without_a_known_mechanism_no_missing_votes_are_cited(tmp_path: Path) ->
     slow_after(
         1,
         [
-            ("adversaries", {"kind": "equivocate", "nodes": TWO}, "proposed rival blocks"),
+            ("adversaries", {"kind": "equivocate", "nodes": TWO}, "proposed conflicting blocks"),
             (
                 "faults",
                 {"kind": "clock_skew", "nodes": TWO, "rate": 0.1, "at": "0 s"},
@@ -99,4 +99,4 @@ def test_the_explanations_say_that_they_leave_pauses_out(tmp_path: Path) -> None
     lines = Headlines(diagnosis.run, diagnosis.scenario, diagnosis.result)
     lines.diagnosis = diagnosis
     told = " ".join(text for _, text in lines._evidence())
-    assert told.count(f"Of {count} pauses, the 3 longest are explained.") == 1
+    assert told.count(f"Only the 3 longest of {count} stalls are explained.") == 1

@@ -61,14 +61,14 @@ def two_parts(folder, edges=TRIANGLES, **keys):
     ("edges", "keys", "between"),
     [
         (TRIANGLES, {}, "no path between them"),
-        (TRIANGLES + "a d\n", {"directed": True}, "paths between them in one direction at most"),
+        (TRIANGLES + "a d\n", {"directed": True}, "at most one-way paths between them"),
     ],
 )
 def test_a_graph_in_two_parts_is_named_before_and_after_the_run(edges, keys, between, tmp_path):
     scenario = two_parts(tmp_path, edges, **keys)
-    clause = f"the graph of peers has 2 parts with {between}"
+    clause = f"the peer graph has 2 components with {between}"
     (warning,) = [each for each in warnings_of(scenario) if clause in each]
-    assert warning.endswith("the smallest has `d`, `e`, `f`")
+    assert warning.endswith("the smallest contains `d`, `e`, `f`")
     stop = stop_of(scenario, tmp_path)
     assert (stop.kind, stop.causes, stop.is_explained) == ("halt", (GRAPH,), True)
     assert stop.reason == f"{clause} (`consensus.dissemination.graph`)"
@@ -82,7 +82,9 @@ def test_a_connected_graph_gets_no_warning(tmp_path):
 def test_an_untested_halt_has_the_graph_as_its_suspect(tmp_path):
     stop = stop_of(two_parts(tmp_path), tmp_path, test=False)
     assert (stop.causes, stop.suspects) == ((), (GRAPH,))
-    assert stop.reason.startswith("the suspect is the setting `consensus.dissemination.graph`")
+    assert stop.reason.startswith(
+        "the suspected cause is the setting `consensus.dissemination.graph`"
+    )
 
 
 def ring(column, value):
@@ -117,7 +119,7 @@ SLOW = {
         {"network": FAR | {"connections": {"slow_start": {"initial_window": 1}}}},
         {},
         {SLOW_START},
-        "on a connection that starts slowly",
+        "on a connection in slow start",
     ),
     "loss": (
         {"network": FAR | {"loss": "2 %", "connections": {"congestion_control": "reno"}}},
@@ -129,8 +131,8 @@ SLOW = {
     "flow beside a fault": (SLOW_FLOW | {"faults": [HARMLESS]}, {}, {FLOW_LIMIT}, "on a flow"),
     "links": ({"network": {"bandwidth": "12 Mbit/s"}}, {}, {UPLINK}, "uplink"),
     "downlinks": (ONE_LEADER, MACHINES, {DOWNLINK}, "downlink"),
-    "narrow edges": (over("p.csv"), ring("bandwidth", "1 Mbit/s"), {GRAPH}, "cross the graph"),
-    "long edges": (over("p.csv"), ring("latency", "2 s"), {GRAPH}, "cross the graph"),
+    "narrow edges": (over("p.csv"), ring("bandwidth", "1 Mbit/s"), {GRAPH}, "cross the peer graph"),
+    "long edges": (over("p.csv"), ring("latency", "2 s"), {GRAPH}, "cross the peer graph"),
     "table": (TABLE, PATHS, {PATH_LIMITS}, "on a path of 1 Mbit/s"),
     "tunnel": (
         MAIN | TWO_CLOUDS | {"clouds": {"tunnels": {"bandwidth": "1 Mbit/s"}}},

@@ -42,8 +42,8 @@ def test_a_quarter_of_the_clients_is_not_served(fault, deadline, cause, tmp_path
     ((label, text),) = troubles_of(run.diagnosis())
     assert label == "unserved"
     reason = f"validator 3 is {cause} due to the fault “{fault['kind']}”"
-    assert text.endswith(f"transactions wait; cause: {reason} (`faults.0`)")
-    assert answer(run)[-1] == f"Transactions wait because {reason} (faults.0)."
+    assert text.endswith(f"transactions pending; cause: {reason} (`faults.0`)")
+    assert answer(run)[-1] == f"Transactions are stuck because {reason} (faults.0)."
 
 
 def test_a_short_run_far_over_its_capacity_is_not_called_healthy(tmp_path: Path) -> None:

@@ -12,6 +12,7 @@ from sim.analysis.load.judge import judge_load
 from sim.analysis.load.service_levels import missed_levels
 from sim.analysis.load.trend import growth
 from sim.analysis.story.headlines import Headlines
+from sim.analysis.story.summary import status_lines
 from sim.engine.judging.machine_use import MachineAccount
 from sim.engine.probe import Probe
 from sim.search.capacity.search import CapacityRequest, measure_capacity
@@ -57,8 +58,8 @@ def test_requests_that_keep_failing_are_not_carried_although_no_backlog_grows(tm
     assert (diagnosis.load.state, diagnosis.load.reason) == ("overloaded", "failures")
     assert 0.12 < diagnosis.load.findings[0].share < 0.25
     assert diagnosis.load.findings[0].setting == "agents.directory.replicas"
-    lines = dict(Headlines(diagnosis.run, scenario, diagnosis.result).at_a_glance())
-    assert lines["load"].startswith("not carried, because of failed requests")
+    lines = dict(status_lines(Headlines(diagnosis.run, scenario, diagnosis.result)))
+    assert lines["Load"].startswith("not sustained, because of failed requests")
 
 
 @pytest.mark.slow

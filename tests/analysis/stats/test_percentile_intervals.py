@@ -30,7 +30,7 @@ from sim.record.metrics.measures import in_time, latency_measure
 from sim.record.metrics.outcomes import honest_tables
 from sim.scenario.sections.checks import DurationCheck
 from sim.scenario.sections.until import Until
-from sim.settings.quantities import Approximate, Between, AtLeast, range_of
+from sim.settings.quantities import Approximate, AtLeast, Between, range_of
 from sim.study.schedule import next_target
 from sim.world.agents.state import counts as agent_counts
 
@@ -135,7 +135,7 @@ def test_an_estimate_is_shown_as_a_range_if_its_digits_are_in_doubt() -> None:
     assert time_text(Approximate(305 * MS, 305 * MS - 1, 305 * MS + 1)) == "305 ms"
     assert time_text(Approximate(9_700 * MS, 9_690 * MS, 9_712 * MS)) == "9.7 s"
     assert time_text(Approximate(9_701 * MS, 9_690 * MS, 9_712 * MS), digits=6) == "9.7 s"
-    assert share_text(Between(977_458, 977_520)) == "97.7 %"
+    assert share_text(Between(977_380, 977_510)) == "97.7 %"
     assert share_text(Between(991_000, 998_000)) == "99.1 % to 99.8 %"
     assert [deadline_text(ns) for ns in (1_999 * MS, 2_001_500_000)] == ["1.999 s", "2.0015 s"]
 

@@ -16,6 +16,7 @@ from sim.analysis.formatting import rate_text
 from sim.analysis.results import results_of, shown_replicate
 from sim.analysis.story.answer import answer
 from sim.analysis.story.headlines import Headlines, headlines
+from sim.analysis.story.summary import notes
 from sim.cli.main import app
 from sim.record.folder.compare import damaged_tables
 from sim.record.folder.runs import ReplicateResult, RunError
@@ -43,7 +44,7 @@ def test_a_halted_chain_is_reported_with_its_cause(tmp_path: Path) -> None:
     found = lines(on_disk(tmp_path, duration="20 s", agents=AGENTS, faults=[fault]))
     assert found["halted"].startswith("since 2.9")
     assert (
-        "only 50 % of the voting weight can still sign together, and the quorum is 67 %"
+        "only 50 % of the voting weight can still vote together, and the quorum is 67 %"
         in found["halted"]
     )
     assert next(iter(found)) == "halted"
@@ -51,7 +52,7 @@ def test_a_halted_chain_is_reported_with_its_cause(tmp_path: Path) -> None:
     median_s = float(re.search(r"latency p50 > ([\d.]+) s, p99 > 1[67]", found["transactions"])[1])
     assert median_s == pytest.approx(7, abs=1.2)  # Four standard errors of the median of 1,100
     assert "overloaded" not in found
-    assert found["blocks"].endswith("longest time without a commit: > 17 s")
+    assert found["blocks"].endswith("longest gap between commits: > 17 s")
     assert re.match(r"\d+ rules fired; critical: .*commits_stalled", found["alerts"])
 
 
@@ -71,8 +72,8 @@ def test_an_overload_names_the_station_that_fills_up(tmp_path: Path) -> None:
     agents = {"count": 60, "placement": [WEST], "workload": {"transactions": flow}}
     done = on_disk(tmp_path, duration="12 s", agents=agents, network={"bandwidth": "40 Mbit/s"})
     found = lines(done)
-    assert found["overloaded"].startswith("from ")
-    assert "wait; the limit is the uplink for transaction batches" in found["overloaded"]
+    assert found["overloaded"].startswith("a backlog has been growing since ")
+    assert "; the bottleneck is the uplink for transaction batches" in found["overloaded"]
     assert "link for transaction batches of validator" in found["busiest"]
     metrics = done.metrics()
     assert isinstance(metrics["commit_latency_p99_ns"], AtLeast)
@@ -85,7 +86,7 @@ def test_an_overload_names_the_station_that_fills_up(tmp_path: Path) -> None:
         (
             750_000,
             False,
-            "only 75 % of the voting weight can still sign together, and the quorum is 82 %",
+            "only 75 % of the voting weight can still vote together, and the quorum is 82 %",
         ),
         (750_000, True, "only 75 % of"),
         (600_000, False, "only 60 % of"),
@@ -155,7 +156,7 @@ def test_run_prints_the_headlines_before_the_verdict(tmp_path: Path) -> None:
     asked = scenario(tmp_path, duration="2 s", agents=AGENTS)
     (tmp_path / "brief.yaml").write_text(asked.to_yaml())
     said = call("run", tmp_path / "brief.yaml", "--out", tmp_path / "out").stdout.splitlines()
-    begins = ("blocks ", "transactions ", "messages ", "machine needs ", "verdict: ")
+    begins = ("Safety ", "Liveness ", "Blocks ", "Transactions ", "Messages ", "verdict: ")
     places = [next(i for i, line in enumerate(said) if line.startswith(b)) for b in begins]
     assert places == sorted(places)
     assert max(len(said[place]) for place in places) <= 80
@@ -173,10 +174,11 @@ def test_after_a_fork_the_figures_say_which_branches_they_count() -> None:
     }
     run = sim.run(settings, progress=False)
     found = Headlines(run, load_scenario(settings), shown_replicate(run).result)
-    said = dict(found.at_a_glance())
+    said = dict(found.in_full())
+    assert notes(found)[0].startswith("only the blocks of the main branch are counted, but ")
     assert said["blocks"].startswith("on the main branch: ")
-    assert said["in time"].endswith("counting every branch of the fork")
+    assert said["service"].endswith("counted on every branch of the fork")
     blocks = run.table("blocks").filter(status="committed").collect()
     kept = rate_text(blocks["transactions"].sum(), found.result.simulated_ns)
-    assert said["transactions"].endswith(f"the main branch has {kept}")
-    assert "includes confirmations on a rival branch" in " ".join(answer(run))
+    assert said["transactions"].partition("\n")[0].endswith(f"the main branch has {kept}")
+    assert "including confirmations on a conflicting branch" in " ".join(answer(run))

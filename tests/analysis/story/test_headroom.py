@@ -41,7 +41,7 @@ def test_a_long_wait_at_the_end_is_told_although_it_is_no_stall_yet(tmp_path):
     committed = run.table("blocks").filter(status="committed").collect()
     waited_ns = 12 * 10**9 - committed["committed_ns"].max()
     assert run.results[0].metrics["stalled_since_ns"] is None
-    assert f"nothing had been committed for {time_text(waited_ns)}" in " ".join(answer(run))
+    assert f"othing was committed in the last {time_text(waited_ns)}" in " ".join(answer(run))
 
 
 @pytest.mark.integration
@@ -55,7 +55,10 @@ def test_a_used_up_quota_of_the_key_service_is_the_cause_of_a_pause(tmp_path):
 
 def test_messages_that_expired_are_named_beside_the_share_in_time():
     metrics = {"messages_expired": 18, "messages_offered": 100}
-    assert expired_text(metrics) == "18 % of the messages expired while they were held"
+    assert (
+        expired_text(metrics)
+        == "the 18 % of messages that expired while their recipients were offline"
+    )
     assert expired_text(metrics | {"messages_offered": 100_000}) == ""
 
 
@@ -70,4 +73,4 @@ def test_messages_that_lapsed_leases_refuse_are_named_beside_the_share_in_time(t
     run = sim.run(FLAT | {"consensus": {"min_block_interval": "1 s"}, "agents": agents}, tmp_path)
     refused = run.results[0].metrics["messages_refused_share_ppm"]
     assert refused > 800_000
-    assert f"{share_text(refused)} of the messages were refused" in " ".join(answer(run))
+    assert f"{share_text(refused)} of messages that were refused" in " ".join(answer(run))

@@ -114,7 +114,7 @@ def test_a_duration_on_the_command_line_shortens_and_in_a_file_is_an_error(tmp_p
     file = written(tmp_path, scenario_text(duration=None, **long))
     short = load_scenario(file, ["duration=2s"])
     assert untested_warnings(short) == [
-        "the shortened run ends too early for adversaries.0 (double_vote), faults.0 (crash)"
+        "the shortened run ends too early to test adversaries.0 (double_vote), faults.0 (crash)"
     ]
     done = Ran(run(short, tmp_path))
     assert outcomes(done) == ["not tested", "met", *["not tested"] * 3]
@@ -194,7 +194,7 @@ def test_a_halted_chain_meets_no_bound_on_latency(tmp_path: Path) -> None:
     offered, committed = (done.metric(f"transactions_{s}") for s in ("offered", "committed"))
     assert committed < offered / 3
     assert f"of {offered} offered: " in lines(done)["transactions"]
-    assert lines(done)["transactions"].endswith("waiting in the network")
+    assert lines(done)["transactions"].endswith("still pending")
 
 
 def test_an_overload_of_messages_is_reported(tmp_path: Path) -> None:
@@ -203,7 +203,9 @@ def test_an_overload_of_messages_is_reported(tmp_path: Path) -> None:
     said = lines(done)
     assert done.metric("delivery_share_ppm") < 500_000
     assert re.search(r"delivered, latency .* p99 > .*\nof \d+ offered", said["messages"])
-    assert "messages wait; the limit is the ingress servers of validator" in said["overloaded"]
+    assert (
+        "messages pending; the bottleneck is the ingress servers of validator" in said["overloaded"]
+    )
 
 
 def test_two_offences_burn_what_the_ledger_says(tmp_path: Path) -> None:

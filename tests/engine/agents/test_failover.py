@@ -107,7 +107,7 @@ def test_a_limit_on_registrations_stretches_the_storm(tmp_path: Path) -> None:
     assert 20 <= done.metric("agents_failed_over") <= 29
     assert done.metric("registrations_limited") > 40
     assert isinstance(done.metrics()["agent_recovery_time_ns"], AtLeast)
-    refused = f"registration_limits` refused {done.metric('registrations_limited')} attempts"
+    refused = f"registration_limits` refused {done.metric('registrations_limited')} registrations"
     assert refused in lines_of(done, tmp_path)["stranded"]
     assert refused.replace("`", "") in " ".join(answer(done.run))
 

@@ -190,7 +190,7 @@ def printed(folder: Path, *options: str, **sections: Any) -> tuple[list[str], si
 
 def leads(lines: list[str], label: str) -> bool:
     """Return whether a line with this label comes before any figure, and any expectation."""
-    first = next(x for x in lines if x.startswith((label, "blocks  ", "met: ", "missed: ")))
+    first = next(x for x in lines if x.startswith((label, "Blocks  ", "met: ", "missed: ")))
     return first.startswith(label)
 
 
@@ -204,7 +204,7 @@ def test_views_lost_to_leaders_who_are_down_are_a_stall(tmp_path: Path) -> None:
     assert metrics["halted_since_ns"] is None
     assert metrics["stalled_since_ns"] == pytest.approx(2 * SECOND, rel=0.2)
     assert (metrics["signing_weight_ppm"], metrics["quorum_weight_ppm"]) == (714_285, 714_285)
-    assert leads(lines, "stalled")
+    assert leads(lines, "Liveness      stalled")
 
 
 @pytest.mark.slow
@@ -215,7 +215,7 @@ def test_a_halt_after_a_longer_gap_is_found_and_leads_output_and_report(tmp_path
     assert 4 * SECOND < metrics["halted_since_ns"] < 4.5 * SECOND
     assert metrics["stalled_since_ns"] is None
     assert run.verdict == "met"
-    assert leads(lines, "halted")
+    assert leads(lines, "Liveness      halted")
     page = render(run)
     assert page.index(">Halt:</b>") < page.index("<h2>Verdict</h2>")
 
@@ -257,7 +257,7 @@ def test_a_fork_leads_although_it_is_expected(tmp_path: Path) -> None:
     sections = {"duration": "8 s", "validators": {"count": 10}, "consensus": steady}
     lines, run = printed(tmp_path, adversaries=twins, expect=[{"safety": "violated"}], **sections)
     assert run.verdict == "met"
-    assert leads(lines, "forked")
+    assert leads(lines, "Safety        violated")
     assert ">Fork:</b>" in render(run)
     # Nobody is down or silent, but the validators that saw the conflict have stopped for good.
     assert run.summary["replicates"][0]["metrics"]["signing_weight_ppm"] < 1_000_000
@@ -268,7 +268,7 @@ def test_a_study_says_in_how_many_runs_limits_refused_requests(tmp_path: Path) -
     limited = AGENTS | {"admission": {"rate": "1000 /s", "burst": 5}, "retries": {"limit": 0}}
     sweep = {"grid": {"agents.admission.rate": ["10 /s", "1000 /s"]}}
     lines, _ = printed(tmp_path, "--workers", "0", duration="2 s", agents=limited, sweep=sweep)
-    assert leads(lines, "overloaded    in 1 of 2 runs, at 1 of 2 points, first at point 0")
+    assert leads(lines, "Overloaded    in 1 of 2 runs, at 1 of 2 points, first at point 0")
 
 
 @pytest.mark.slow
@@ -276,7 +276,7 @@ def test_a_study_says_in_how_many_runs_the_chain_halted(tmp_path: Path) -> None:
     sweep = {"grid": {"faults.0.nodes.ids": [[3], [2, 3]]}}
     sections = {"duration": "2 s", "faults": [crash([3], "1 s", None)], "sweep": sweep}
     lines, run = printed(tmp_path, "--workers", "0", **sections)
-    assert leads(lines, "halted        in 1 of 2 runs, at 1 of 2 points, first at point 1")
+    assert leads(lines, "Halted        in 1 of 2 runs, at 1 of 2 points, first at point 1")
     assert "<b>Halted</b> <span>in 1 of 2 runs" in render(run)
 
 

@@ -123,7 +123,7 @@ def test_every_figure_says_seed_and_replicates(grid: Run) -> None:
     text = svg(drawn[0])  # type: ignore[arg-type]
     assert "min block interval (ms)" in text
     assert "validators.count" not in text
-    assert "validators count" in text
+    assert "number of validators" in text
 
 
 @pytest.mark.integration

@@ -107,8 +107,8 @@ def test_what_is_large_or_long_is_reported(monkeypatch: pytest.MonkeyPatch) -> N
     monkeypatch.setattr("sim.scenario.notes.estimate.machine_memory_bytes", lambda: 4 << 30)
     for setting, words in (
         ("validators.count=5000", r"\d+ [hd] of CPU and \d+ GiB \(this machine has only 4 GiB\)"),
-        ("duration=10 h", r"\d+ min of CPU and \d+ MiB,"),
-        ("replicates=1000", r"\d+ min of CPU and 160 MiB,"),
+        ("duration=10 h", r"\d+ min of CPU and \d+ MiB[,;]"),
+        ("replicates=1000", r"\d+ min of CPU and 160 MiB[,;]"),
     ):
         asked = load_scenario(find("threats/double_voting"), [setting])
         assert re.search(words, estimate_text(asked))
@@ -285,9 +285,7 @@ def test_check_and_run_print_the_estimate(tmp_path: Path) -> None:
     scenario(tmp_path, duration="500 ms")
     for command in (["check"], ["run", "--out", str(tmp_path)]):
         result = CliRunner().invoke(app, [*command, str(tmp_path / "case.yaml")])
-        assert (
-            "1 s of CPU and 160 MiB, assumes the signature costs of pycryptodome" in result.stdout
-        )
+        assert "1 s of CPU and 160 MiB; signature costs: pycryptodome" in result.stdout
 
 
 def test_the_copies_of_a_repeating_rule_are_counted() -> None:
@@ -308,9 +306,9 @@ def test_the_copies_of_a_repeating_rule_are_counted() -> None:
 def test_the_estimate_covers_the_whole_command_on_this_machine(monkeypatch) -> None:
     monkeypatch.setattr("sim.scenario.notes.estimate.machine_factor", lambda: 2.0)
     tiny = load_scenario({"duration": "100 ms", "validators": {"count": 4}})
-    assert re.match(r"needs roughly 2 s of CPU and \d+ MiB, assumes", estimate_text(tiny))
+    assert re.match(r"needs roughly 2 s of CPU and \d+ MiB; signature", estimate_text(tiny))
     crashing = tiny.with_fault("crash", nodes={"ids": [0]}, at="50 ms")
-    assert "plus up to 16 s if it reruns to find causes" in estimate_text(crashing)
+    assert "plus up to 16 s for diagnosis" in estimate_text(crashing)
     for is_cached in (False, True):
         monkeypatch.setattr("sim.scenario.kernel_choice.is_compiled", lambda _, c=is_cached: c)
         main_job = estimate_text(load_scenario("phase7_under_fire"))

@@ -152,7 +152,7 @@ def test_figures_name_the_busiest_validator_and_count_each_byte_once(
     assert traffic is not None
     (axis,) = stations.axes
     assert axis.get_yticklabels()[0].get_text() == "uplink for transaction batches"
-    assert axis.texts[0].get_text().endswith("no. 0, us-gov-west-1")
+    assert axis.texts[0].get_text().endswith("node 0, us-gov-west-1")
     sent = done.frame("traffic").filter(outcome="offered")
     is_request = pl.col("lane") == "agents"
     for axis, lanes in zip(traffic.axes, (~is_request, is_request), strict=True):

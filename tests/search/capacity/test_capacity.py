@@ -540,7 +540,7 @@ def test_the_page_fits_the_terminal(
     monkeypatch.setenv("COLUMNS", str(columns))
     print_card(Console(width=columns, highlight=False), found.card())
     page = capsys.readouterr().out
-    assert all(len(line.rstrip()) <= columns for line in page.splitlines())
+    assert not [line for line in page.splitlines() if len(line.rstrip()) > columns]
     assert len(page.splitlines()) <= 50
     assert "…" not in page
     assert found.bracket.held is not None
@@ -604,7 +604,7 @@ def test_what_cannot_be_searched_is_a_usage_error(
     assert command(monkeypatch, "capacity", path, "--of", "money") == 2
     assert "one of load, agents, validators, bandwidth" in capsys.readouterr().err
     assert command(monkeypatch, "capacity", path, "--duration", "1 h") == 2
-    assert "scenario's own 5 s" in capsys.readouterr().err
+    assert "scenario's 5 s" in capsys.readouterr().err
 
 
 @pytest.mark.slow

@@ -91,7 +91,7 @@ def test_capacity_gives_both_loads(tmp_path: Path) -> None:
     # Below 0.57, the spike leaves no wait of a whole timeout. From 0.71, one retry fills a gateway.
     assert 0.57 / 1.1 < values["recovers"] < 0.71
     assert found.exit_code == 1
-    assert "recovers within 20 s of a 3x load spike lasting 5 s only up to" in str(found.answer())
+    assert "recovers within 20 s of a 3x load spike lasting 5 s. At " in str(found.answer())
     stormy = found.frames()["recovery"].filter(recovers=False)
     assert (stormy["served_after_per_s"] < 0.2 * stormy["served_before_per_s"]).all()
     labels = [text.get_text() for text in found.plot().axes[0].get_legend().get_texts()]

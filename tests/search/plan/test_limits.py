@@ -230,7 +230,9 @@ def test_the_ends_of_a_range_are_the_bills_of_runs_and_the_page_opens_with_them(
     assumed = sim.cost(plan.path / "runs/bill-200/latest").assumed_usd
     assert prices[2] - prices[1] == pytest.approx(assumed / 2)
     assert together[1] < rate[1] < plan.best.cost.usd < rate[2] < together[2]
-    opening = (plan.path / "report.html").read_text(encoding="utf-8").partition("<h2>The choice")[0]
+    opening = (
+        (plan.path / "report.html").read_text(encoding="utf-8").partition("<h2>Options compared")[0]
+    )
     for words in ("18,000 transactions of 5.12 kB per hour", "retention", "bottleneck"):
         assert words in opening
     assert f"range {plan.wording().price_range()}" in opening

@@ -78,7 +78,7 @@ def test_nothing_found_states_the_budget(tmp_path: Path) -> None:
     scenario = {**PBFT, "protocol": {"kind": "tendermint"}}
     found = by_rules(scenario, tmp_path, stake="0.01 %", rules=4)
     assert (found.slowdowns, found.exit_code) == ((), 0)
-    assert "No attack was found to halve the block rate. The search tried 4 " in found.answer()
+    assert "Found no way to halve the block rate. The search tried 4 " in found.answer()
     assert "1 validator with 0.01 % of the stake" in dict(found.scope)["rules"]
     assert "smallest validator's stake was reduced" in dict(found.scope)["rules"]
 

@@ -329,7 +329,7 @@ def test_the_command_says_what_was_tried_and_never_that_a_design_is_safe(tmp_pat
     said = " ".join(result.output.split())
     assert result.exit_code == 0, said
     most = sim.open(next(tmp_path.glob("*/worst-*/"))).frame("tried")["stake_percent"].max()
-    assert f"No attack was found to fork the chain with up to {most:.3g} % of the stake" in said
+    assert f"Found no way to fork the chain with up to {most:.3g} % of the stake" in said
     assert "of them at that stake" in said
     assert "network partition: not granted" in said
     assert "attacks on 6 validators" in said

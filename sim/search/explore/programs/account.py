@@ -62,10 +62,13 @@ def trace_finding(plain: Settings) -> tuple[ProgramFinding | None, list[Line]]:
     actions = [each for each in actions if each.time_ns <= found.time_ns]
     lines = [line for fault in plain.get("faults", ()) for line in _fault(fault, actions)]
     for attack in plain.get("adversaries", ()):
-        sides = " | ".join(_ids(side) for side in attack.get("sides", ())) or "random halves"
+        sides = " | ".join(_ids(side) for side in attack.get("sides", ())) or "two random halves"
         again = f", reshuffled every {attack['turn']}" if "turn" in attack else ""
         lines.append(
-            (0, f"{_ids(attack['nodes'])} ran as twins, with one copy for each of {sides}{again}")
+            (
+                0,
+                f"{_ids(attack['nodes'])} ran as twins, one instance in each of {sides}{again}",
+            )
         )
     lines += _messages(actions, found.height)
     commits = [each for each in actions if each.effect["do"] == "commit" and " " not in each.who]

@@ -156,7 +156,7 @@ def _add_finding(
     """Add a finding to a result: shrunk, and then repeated as `creto-sim run` would run it."""
     if ran.finding is None:
         raise NotRepeatable(ran.why_not_repeatable)
-    work.say(f"{ran.finding.monitor} after {plural(result.runs, 'run')}; shrinking its scenario")
+    work.say(f"{ran.finding.monitor} violated in run {result.runs:,}; shrinking the scenario")
     until_s = time.monotonic() + max(_LEAST_SHRINKING_S, work.budget_s)
 
     def is_over(count: int) -> bool:

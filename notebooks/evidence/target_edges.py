@@ -129,9 +129,9 @@ def draw_map(trials: pl.DataFrame) -> None:
         xscale="log",
         yscale="log",
         xlim=(10, 300),
-        title="Where 150 validators serve a million agents",
+        title="Sustainable workloads for a million agents",
     )
-    axes.set(xlabel="transactions per online agent and hour", ylabel="size of a transaction (KiB)")
+    axes.set(xlabel="transactions per online agent per hour", ylabel="transaction size (KiB)")
     axes.set_xticks([10, 20, 50, 100, 200], ["10", "20", "50", "100", "200"])
     axes.set_yticks([OWN_KIB, *_MAP_KIB], [str(each) for each in (OWN_KIB, *_MAP_KIB)])
     axes.minorticks_off()

@@ -159,7 +159,7 @@ class MetricName(OneOf):
             raise QuantityError(f"`{name}` {problem}; use `{_DERIVED[name]}` instead")
         listing = "only built-in metrics are supported (see `creto-sim explain metrics`)"
         near = hint(name, self.names, listing, cutoff=0.7)
-        raise QuantityError(f"`{name}` is not a metric that can be used here; {near}")
+        raise QuantityError(f"unknown metric `{name}`; {near}")
 
 
 @dataclass(frozen=True, slots=True)

@@ -160,7 +160,7 @@ class ClassLoad:
     @property
     def located(self) -> str:
         """The resource and the location of its busiest station, in words."""
-        owner = f" {'from' if self.lane in (tunnels.LANE, CUT) else 'of'} {self.where}"
+        owner = f" {'from' if self.lane in (tunnels.LANE, CUT) else 'on'} {self.where}"
         if self.lane == LEADER:
             owner = " during its own views"
         elif self.node < 0:

@@ -90,7 +90,7 @@ def test_the_outputs_of_a_run_use_the_names_as_text() -> None:
     assert "2 validators of hoster “Anvil” with 50 % of the voting weight were down" in card
     assert "all the validators in Oslo." in card
     assert "validators “cedar”, “elm” are in view" in card
-    assert "CPU for consensus of validator “" in card
+    assert "CPU for consensus on validator “" in card
     assert sim.timeline(run)["validator_names"].to_list() == ["<b>alder</b>, birch_node"]
     page = render(run)
     assert "<b>alder" not in page

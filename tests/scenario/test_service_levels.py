@@ -118,7 +118,7 @@ def test_other_names_are_no_metrics(name):
         ({"metric": "utilisation", "region": "aws:us-east-2", "at_most": "1 %"}, "no validators"),
         ({"metric": "delivery_latency_p95", "at_most": "1 s"}, "requires an `agents` section"),
         ({"metric": "gateway_utilisation", "at_most": "1 %"}, "requires an `agents` section"),
-        ({"metric": "block_latency_p101", "at_most": 1}, "is not a metric"),
+        ({"metric": "block_latency_p101", "at_most": 1}, "unknown metric"),
         ({"metric": "utilisation", "label": {"a": "b"}, "at_most": "1 %"}, "have no labels"),
         ({"metric": "quorum_weight", "label": {"a": "b"}, "at_most": "1 %"}, "only to utilisation"),
         ({"metric": "utilization", "at_most": 1}, "utilisation"),

@@ -2,11 +2,11 @@ schema: creto-sim/2
 name: phase7_under_fire
 title: Phase 7 with a million agents, under faults and attacks
 question: 'Can 150 validators in 14 regions serve a million agents under faults and attacks? A region
-  with 15 validators fails for eight seconds, Europe is cut off for five, and eleven validators attack.
-  Others crash, slow down or have drifting clocks. Connections back off, and retries have a budget. Expected:
-  safety holds, the chain never pauses for more than 12 seconds, 95 % of the requests are served within
-  5 seconds, the double voters are convicted, and every message and registration is accounted for. The
-  run does not show that the design outlives a lasting loss of a region.'
+  with 15 validators fails for eight seconds, Europe is partitioned for five, and eleven validators are
+  Byzantine. Others crash, slow down or have drifting clocks. Connections use backoff, and retries are
+  limited by a budget. Expected: safety holds, no stall exceeds 12 seconds, 95 % of requests are served
+  within 5 seconds, the double voters are slashed, and every message and registration is accounted for.
+  The run does not show that the design survives a permanent region outage.'
 seed: 2027
 replicates: 1
 duration: 60 s
@@ -375,8 +375,7 @@ adversaries:
         - 12
         - 48
         - 77
-    start: 16 s
-    end: 45 s
+    start: 2 s
     amount: 600 ms
   - kind: selective_send
     nodes:

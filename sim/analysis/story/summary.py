@@ -81,7 +81,7 @@ def _cause(incident: Incident | None) -> Iterator[Line]:
         how, reason = () if incident.causes else incident.how[:1], incident.reason
     else:
         how = incident.how[:1]
-        is_named = any(all(each.name in text for each in incident.suspects) for text in how)
+        is_named = any(each.name in text for each in incident.suspects for text in how)
         reason = join("" if is_named else suspects_text(incident.suspects), _UNTESTED, by="; ")
     yield "  cause", join(*(text[0].lower() + text[1:-1] for text in how), reason, by="; ")
 

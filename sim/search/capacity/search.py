@@ -480,7 +480,7 @@ class _CapacitySearch:
         if full and is_busy_directory(full) and judgement.is_suspect:
             return None  # It may have less to do once the gateways' caches have filled.
         if full and demand > 1 + QUEUE_GROWTH:
-            text = f"{GROWING}: the {full.resource} of {full.where} is saturated, as predicted"
+            text = f"{GROWING}: the {full.located} is saturated, as predicted"
             return with_verdict(replace(trial, missed=(), reason="backlog"), "missed", text)
         return trial if is_aside and trial.held and not full and not judgement.is_suspect else None
 

@@ -74,7 +74,7 @@ def test_an_overload_names_the_station_that_fills_up(tmp_path: Path) -> None:
     found = lines(done)
     assert found["overloaded"].startswith("a backlog has been growing since ")
     assert "; the bottleneck is the uplink for transaction batches" in found["overloaded"]
-    assert "link for transaction batches of validator" in found["busiest"]
+    assert "link for transaction batches on validator" in found["busiest"]
     metrics = done.metrics()
     assert isinstance(metrics["commit_latency_p99_ns"], AtLeast)
     assert done.metric("transactions_pending") > 500

@@ -204,7 +204,7 @@ def test_an_overload_of_messages_is_reported(tmp_path: Path) -> None:
     assert done.metric("delivery_share_ppm") < 500_000
     assert re.search(r"delivered, latency .* p99 > .*\nof \d+ offered", said["messages"])
     assert (
-        "messages pending; the bottleneck is the ingress servers of validator" in said["overloaded"]
+        "messages pending; the bottleneck is the ingress servers on validator" in said["overloaded"]
     )
 
 

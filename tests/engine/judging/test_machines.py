@@ -284,7 +284,7 @@ def test_a_resource_that_fills_up_late_or_briefly_is_named() -> None:
         clients("pbft", duration="8 s", faults=[throttle | {"at": "3 s", "until": "5 s"}])
     )
     assert brief.limit is None
-    assert "for consensus of validator 3 (aws:us-east-1) is saturated from 3 s to " in brief.summary
+    assert "for consensus on validator 3 (aws:us-east-1) is saturated from 3 s to " in brief.summary
 
 
 def test_a_mesh_loads_the_uplinks_with_what_it_delivers() -> None:

@@ -94,7 +94,7 @@ def test_an_overloaded_gateway_is_named_and_alerted(tmp_path: Path) -> None:
     busiest = RunLimits.of(done.run, asked, done.outcome.results[0]).busiest
     assert busiest is not None
     assert busiest.description == (
-        "uplink for transaction batches of validator 0 (aws:us-gov-west-1): 100.0 % utilisation"
+        "uplink for transaction batches on validator 0 (aws:us-gov-west-1): 100.0 % utilisation"
     )
     saturated = [row for row in done.rows("alerts") if row["rule"].endswith("_saturated")]
     assert [(row["rule"], row["series"]) for row in saturated] == [("batches_saturated", "uplink")]
@@ -175,7 +175,7 @@ def test_the_search_confirms_the_uplink_of_the_hot_gateway(tmp_path: Path) -> No
     assert failed >= 2_030 * 0.95
     (relieved,) = found.reliefs
     assert relieved.bracket.held == pytest.approx(2 * held, rel=0.2)
-    assert "bottleneck uplink for transaction batches of validator 0 (aws:us-gov-west-1)" in page(
+    assert "bottleneck uplink for transaction batches on validator 0 (aws:us-gov-west-1)" in page(
         found
     )
     assert "transaction batches from 20 Mbit/s to 40 Mbit/s improves the capacity" in page(found)
@@ -195,7 +195,7 @@ def test_one_growing_queue_fails_a_trial_although_little_traffic_stays_behind(
     trial = measure_capacity(asked, plan, tmp_path, workers=WorkerPool(count=0)).trials[0]
     assert trial.verdict == "missed"
     words, _, rate = trial.missed[0].partition(" grows by ")
-    assert words.endswith("downlink for transaction batches of validator 4 (aws:us-gov-east-1)")
+    assert words.endswith("downlink for transaction batches on validator 4 (aws:us-gov-east-1)")
     assert int(rate.split()[0]) == pytest.approx(190, rel=0.35)
 
 
@@ -218,7 +218,7 @@ def test_a_busy_resource_that_is_not_the_limit_is_ruled_out(tmp_path: Path) -> N
     tried = [(each.load.name, each.moved) for each in found.reliefs]
     assert tried == [("cpu, consensus", False), ("ingress, agents", True)]
     assert found.bottleneck == open_capacity(found.path).bottleneck == found.reliefs[1].load
-    assert "ruled out CPU for consensus of validator 3 (aws:us-gov-west-1)" in page(found)
+    assert "ruled out CPU for consensus on validator 3 (aws:us-gov-west-1)" in page(found)
 
     # Earlier releases relieved only the busiest resource, and stored it as the bottleneck.
     file = found.path / "summary.json"
@@ -302,7 +302,7 @@ def test_savings_do_not_hide_the_limit_of_a_budget_for_transactions(tmp_path: Pa
     assert 0.75 * limit < found.bracket.held < 1.05 * limit
     assert found.confirmed
     assert found.bottleneck.located.startswith(
-        "budget for transactions (calculated) of validator 0"
+        "budget for transactions (calculated) on validator 0"
     )
     assert found.relieved.relief.step.endswith("link_share from 25 % to 50 %")
 

@@ -6,7 +6,6 @@ import json
 import subprocess
 import sys
 import tempfile
-import time
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ProcessPoolExecutor
 from functools import partial
@@ -77,11 +76,9 @@ def _scorecard(design: str, seed: int) -> pl.DataFrame:
     left_out = [] if is_first else [f"--limit={key}={OFF}" for key in sorted(TIMED)]
     with tempfile.TemporaryDirectory() as out:
         arguments = [sys.executable, "-m", "sim", "targets", design, f"--seed={seed}", *left_out]
-        began_s = time.perf_counter()
         done = subprocess.run(
             [*arguments, "--out", out, "--json"], capture_output=True, check=False
         )
-        wall_s = round(time.perf_counter() - began_s)
         answer = json.loads(done.stdout)
         bill = sim.cost(f"{out}/{sim.load_scenario(design).name}/latest")
     checks = pl.DataFrame(answer["frames"]["targets"], infer_schema_length=None).select(_COLUMNS)
@@ -89,7 +86,6 @@ def _scorecard(design: str, seed: int) -> pl.DataFrame:
     return checks.filter(pl.col("is_main") | is_first).with_columns(
         design=pl.lit(design),
         seed=seed,
-        wall_s=wall_s,
         monthly_usd=round(bill.total_usd),
         assumed_usd=round(bill.assumed_usd),
         cost=pl.when(key="agents").then(pl.lit(bill.estimate)),

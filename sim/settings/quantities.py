@@ -107,7 +107,8 @@ class Dimension:
         An estimate that is not known to so many digits gets fewer, or is given as its range.
         """
         ends = merged(shown_values(value, digits), is_share=self is SHARE)
-        digits = min(digits, 3) if ends[1:] and self is not SHARE else digits
+        is_near_whole = self is SHARE and ends[-1] > 990_000
+        digits = min(digits, 3) if ends[1:] and not is_near_whole else digits
         return " to ".join(dict.fromkeys(self._rounded_text(each, digits) for each in ends))
 
     def _rounded_text(self, value: int, digits: int) -> str:

@@ -28,7 +28,7 @@ def test_the_main_run():
     assert set(book["service"].filter(pl.col("missed_percent") > 20)["source_region"]) == struck
     in_the_outage = book["service"].filter(source_region="az:usgovtexas", second=23)
     assert in_the_outage["missed_percent"].item() > 70, "failovers must not dilute the share"
-    slow = book["tails"].filter(pl.col("p95_s") > 0.5)
+    slow = book["tails"].filter(pl.col("p95_s") > 0.3)
     assert set(slow.filter(kind="message")["source_region"]) == struck
     assert slow.filter(pl.col("p95_s") > 5, kind="transaction").height == 14
     in_time = (

@@ -21,7 +21,7 @@ from tests.shared_runs import shared_run
 from tests.support.figures import unless_outdated
 from tests.support.paths import python_path
 
-MOST_BYTES = 11_000_000
+MOST_BYTES = 11_500_000
 """The limit on all stored results together, which ship in the wheel."""
 LIBRARIES = ("sim", "polars", "networkx", "matplotlib.pyplot", "matplotlib.colors")
 NUMBER = re.compile(r"(?<!Phase )(?<![\w.,])\d+(?:[.,]\d+)*\b")

@@ -1,10 +1,10 @@
 schema: creto-sim/2
 name: hidden_attackers
 title: Attackers hidden among ordinary faults
-question: 'Can operators tell attackers from validators that merely fail? Each seed draws eleven attackers
-  of five kinds among 150 validators. Others crash, or have slow processors, slow disks or drifting clocks.
-  The notebook `find_the_attackers` names the attackers from what operators could observe. Expected: safety
-  holds, and only the double voter is punished.'
+question: 'Can operators distinguish attackers from validators that are merely faulty? Each seed selects
+  eleven attackers of five kinds among 150 validators. Other validators crash, or have slow CPUs, slow
+  disks or drifting clocks. The `find_the_attackers` notebook identifies the attackers using only data
+  that operators could observe. Expected: safety holds, and only the double voter is slashed.'
 seed: 6
 replicates: 1
 duration: 2 min

@@ -1,9 +1,9 @@
 schema: creto-sim/2
 name: phase7
 title: Phase 7 as documented
-question: 'Do 150 validators in AWS GovCloud and Azure Government serve a million agents, with every component
-  that the Phase 7 document names? Nobody attacks. Expected: 99 % of the requests are served within 5
-  seconds, and nothing is lost. `creto-sim targets` judges it by all targets.'
+question: 'Can 150 validators in AWS GovCloud and Azure Government serve a million agents with every component
+  in the Phase 7 design document? There are no faults or attacks. Expected: 99 % of requests are served
+  within 5 seconds, and nothing is lost. `creto-sim targets` checks the design against all of its targets.'
 seed: 2026
 replicates: 1
 duration: 60 s

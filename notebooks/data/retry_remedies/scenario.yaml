@@ -1,9 +1,9 @@
 schema: creto-sim/1
 name: retry_remedies
-title: Five remedies for a retry storm of a million agents
-question: 'Which single setting ends the storm of `retry_storm`? The first point changes nothing, and
-  each other point has one remedy. The notebook `retry_storm` compares the runs. Expected: every message
-  is accounted for.'
+title: Five mitigations for a retry storm among a million agents
+question: 'Which single setting ends the retry storm in `retry_storm`? The first point is the baseline,
+  and each of the others adds one mitigation. The `retry_storm` notebook compares the runs. Expected:
+  every message is accounted for.'
 seed: 1
 replicates: 1
 duration: 70 s

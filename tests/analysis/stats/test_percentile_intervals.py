@@ -137,6 +137,8 @@ def test_an_estimate_is_shown_as_a_range_if_its_digits_are_in_doubt() -> None:
     assert time_text(Approximate(9_701 * MS, 9_690 * MS, 9_712 * MS), digits=6) == "9.7 s"
     assert share_text(Between(977_380, 977_510)) == "97.7 %"
     assert share_text(Between(991_000, 998_000)) == "99.1 % to 99.8 %"
+    assert SHARE.approximate(Approximate(962_000, 960_388, 965_225)) == "96 % to 96.5 %"
+    assert SHARE.approximate(Approximate(999_950, 999_910, 999_990)) == "99.991 % to 99.999 %"
     assert [deadline_text(ns) for ns in (1_999 * MS, 2_001_500_000)] == ["1.999 s", "2.0015 s"]
 
 

@@ -89,7 +89,7 @@ def test_a_capacity_keeps_to_the_limits_on_connections_and_disks(tmp_path, monke
 
     # A transaction of 5 KiB every 100 s for 30 days is 0.124 GiB.
     bracket, limit = most_agents({"validators.disk": {"retention": "30 d", "size": "300 GiB"}})
-    assert limit.endswith("but its disk has 300 GiB")
+    assert limit.endswith("but its disk has only 300 GiB")
     assert 400 < bracket.held < 300 / 0.124
     monkeypatch.setattr(sizing, "most_connections", lambda region, machine: 203)
     bracket, limit = most_agents({})

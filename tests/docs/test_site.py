@@ -104,7 +104,7 @@ def test_a_guide_leads_to_its_notebook_with_pictures_and_tables(site: Path) -> N
     page = (site / "notebooks/05_forks.html").read_text("utf-8")
     pictures = re.findall(r'<img [^>]*src="(.*?)"', page)
     assert [(site / "notebooks" / name).is_file() for name in pictures] == [True] * 3
-    assert "<th>blocks_undone</th>" in page
+    assert "<th>blocks_reverted</th>" in page
 
 
 def test_every_notebook_is_linked_from_the_manual_and_the_readme() -> None:

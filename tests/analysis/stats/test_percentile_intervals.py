@@ -30,7 +30,7 @@ from sim.record.metrics.measures import in_time, latency_measure
 from sim.record.metrics.outcomes import honest_tables
 from sim.scenario.sections.checks import DurationCheck
 from sim.scenario.sections.until import Until
-from sim.settings.quantities import Approximate, AtLeast, Between, range_of
+from sim.settings.quantities import SHARE, Approximate, AtLeast, Between, range_of
 from sim.study.schedule import next_target
 from sim.world.agents.state import counts as agent_counts
 

@@ -171,7 +171,7 @@ def test_a_spent_budget_claims_nothing_and_resuming_gives_the_whole_answer(name,
 @pytest.mark.slow
 def test_a_campaign_that_is_cut_short_says_how_many_scenarios_were_asked_for(place):
     card = sim.fuzz(runs=100_000, budget="1 ms", workers=0, progress=False).card()
-    assert re.fullmatch(r"fuzz, only [01] of 100,000 scenarios of seed 1", card.title)
+    assert re.fullmatch(r"fuzz, only [01] of 100,000 scenarios with seed 1", card.title)
 
 
 @pytest.mark.integration

@@ -37,6 +37,8 @@ DHT_NODES = {
     },
     "directory": {
         "timeout": "5 s",
+        # A single replica is unreachable whenever its agent is offline, which is not healthy.
+        "replicas": 3,
         "routing": {"kind": "hierarchical", "nodes": {"kind": "agents"}, "refresh": "1 min"},
     },
 }

@@ -64,7 +64,7 @@ FAULTS = {
     "loss": (fault("link_loss", probability="90 %", to=ALL), "links lost 90 % of their messages"),
     "delay": (fault("link_delay", amount="2 s", to=ALL), "links delayed messages by 2 s"),
     "slow CPUs": (fault("slow_node", nodes=THREE, factor=1000), "for the CPU"),
-    "throttle": (fault("throttle", nodes=THREE, bandwidth_left="0.01 %"), "for the uplink"),
+    "throttle": (fault("throttle", nodes=THREE, bandwidth_left="0.01 %"), "throttled uplink"),
     "key service": (fault("kms_outage", nodes=THREE), "could not sign"),
     "full disk": (fault("full_disk", nodes=THREE), "could not write to disk"),
     "slow disk": (fault("slow_disk", nodes=THREE, write="1 s"), "withheld votes"),
@@ -87,7 +87,7 @@ ATTACKS = {
     "no proposals": (attack("withhold", what=["proposals"]), "proposed nothing"),
     "late votes": (attack("lazy_vote", amount="1 s"), "voted up to 1 s late"),
     "late proposals": (attack("delay_proposals", amount="1 s"), "proposed up to 1 s late"),
-    "early timeouts": (attack("timeout_spam", ahead=1), "42.9 % of the voting weight ended views"),
+    "early timeouts": (attack("timeout_spam", ahead=1), "42.9 % of the voting weight cut views"),
 }
 
 

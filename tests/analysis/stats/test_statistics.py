@@ -118,7 +118,7 @@ def test_batch_means_allow_for_correlation() -> None:
     naive = sum(mean_interval(row).covers(10) for row in rows)
     assert 0.92 <= covered / 600 <= 0.975
     assert naive / 600 < 0.75
-    with pytest.raises(NoSteadyState, match="99 values"):
+    with pytest.raises(NoSteadyState, match="got 99"):
         overlapping_batch_means(np.zeros(99))
 
 

@@ -169,13 +169,13 @@ def test_a_range_includes_the_price_and_the_headroom_needs_larger_disks(tmp_path
     together, history, _ = plan.best.cost.ranges
     assert together[1] <= plan.best.cost.usd < history[1]
     cautions = " ".join(plan.wording().cautions())
-    assert "has 600 GiB" in cautions
+    assert "includes 600 GiB" in cautions
     assert "would require 900 GiB" in cautions
 
 
 @pytest.mark.slow
 def test_a_plan_quotes_no_limit_above_a_rehearsal_that_failed(tmp_path) -> None:
-    """The uplink fills first, but doubling the link also confirms the less busy downlink."""
+    """The plan uses relays, so it takes 240,000 agents to make a resource worth a rehearsal."""
     asia = ["northeast-1", "northeast-2", "southeast-1", "southeast-2", "south-1"]
     scenario = network([f"aws:ap-{name}" for name in asia], 40_000, "0.01 /s").set(
         {
@@ -186,7 +186,7 @@ def test_a_plan_quotes_no_limit_above_a_rehearsal_that_failed(tmp_path) -> None:
             "agents.workload.transactions.size": "30 kB",
         }
     )
-    plan = planned(scenario, tmp_path, agents=80_000)
+    plan = planned(scenario, tmp_path, agents=240_000)
     test = plan.best.binding_test
     quoted = re.search(r"(?:about|below) ([\d,]+) agents", plan.wording().binds())[1]
     assert test.has_held is False

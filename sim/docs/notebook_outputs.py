@@ -49,7 +49,8 @@ def with_few_colours(png: bytes) -> bytes:
     from PIL import Image
 
     small = BytesIO()
-    picture = Image.open(BytesIO(png)).convert("RGB")
+    drawn = Image.open(BytesIO(png)).convert("RGBA")
+    picture = Image.alpha_composite(Image.new("RGBA", drawn.size, "white"), drawn).convert("RGB")
     # An octree would merge the pale bands that mark faults with the white background.
     picture.quantize(128, Image.Quantize.MAXCOVERAGE, kmeans=1).save(small, "png", optimize=True)
     return small.getvalue()

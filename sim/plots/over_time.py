@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
+from sim.analysis.diagnosis.recorded import stop_of
 from sim.analysis.events import EventLane, disturbances, lanes, merge_spans
 from sim.analysis.replicate import RunData
 from sim.plots.style import COLOURS, PALETTE, literal, new_figure, style
@@ -60,7 +61,18 @@ def figure_over_time(data: RunData, panels: int, ax: Axes | None) -> tuple[Figur
         ):
             for axis in axes:
                 axis.axvspan(at / SECOND_NS, until / SECOND_NS, **look)
+    _mark_halt(data, axes)
     return figure, axes
+
+
+def _mark_halt(data: RunData, axes: Sequence[Axes]) -> None:
+    stored = data.run.stored_result(data.point, data.replicate)
+    kind, since_ns = stop_of({} if stored is None else stored.result.metrics)
+    if kind == "halt" and since_ns is not None:
+        at_s, colour = since_ns / SECOND_NS, PALETTE["failure"]
+        for axis in axes:
+            axis.axvline(at_s, color=colour, ls="--", lw=1)
+        axes[0].text(at_s, 0.5, " halted", color=colour, transform=axes[0].get_xaxis_transform())
 
 
 def _draw_strip(strip: Axes, rows: Sequence[Sequence[tuple[EventLane, float]]]) -> None:

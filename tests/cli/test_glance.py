@@ -166,7 +166,7 @@ def test_run_show_the_card_and_the_report_give_the_same_figures(main: list[str])
         assert "(a self-check of the simulator" in text
         assert "not the agents' lookups" in text
         assert "a certificate needs" in text
-        assert "No commit from" in text or "Pause: no commit for" in text
+        assert "No commit from" in text or "Stall: no commit for" in text
     counts = re.findall(r"(?:chain|blocks) committed:? (?:at least 5:? )?(\d+)", " ".join(others))
     assert len(counts) == 4, "three expectations and a tile"
     assert set(counts) == {f"{metrics['blocks_committed']:,}"}
@@ -193,7 +193,7 @@ def test_each_expectation_that_is_not_met_is_printed_and_show_has_all() -> None:
 @pytest.mark.slow
 def test_a_met_expectation_is_printed_if_it_says_what_was_not_tested() -> None:
     lines = ran({**FORK, "adversaries": [TWINS]})
-    assert "verdict: met" in lines
+    assert lines[-3].startswith("verdict: met, but an invariant was violated")
     assert "accountability was not tested" in flowing(lines)
 
 
@@ -246,7 +246,7 @@ def test_spam_does_not_read_as_service() -> None:
     theirs = metrics["transactions_offered"] - metrics["honest_transactions_offered"]
     assert f"Attackers sent {theirs:,} transactions" in text
     assert metrics["agent_availability_ppm"] < 850_000
-    shown = flowing(printed("show", run.path))
+    shown = flowing(printed("show", run.path, "--all"))
     assert "% (averaged over time; `served_in_time` averages over requests)" in shown
     assert "including the attackers' own requests" in shown
 

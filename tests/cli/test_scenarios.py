@@ -98,7 +98,7 @@ def test_list_shows_the_projects_own_and_then_what_ships(
     assert re.search(r"^threats/ +\d+  Each file asks what an attack can do", result.stdout, re.M)
     _own(tmp_path / "scenarios" / "harbour.yaml", "Harbour")
     shown = call("list").stdout
-    assert shown.index("harbour  Harbour") < shown.index("smoke  Four validators")
+    assert shown.index("harbour  Harbour") < shown.index("smoke  Smoke test")
     inside = call("list", "drills").stdout
     assert "drills/registry_alone  " in inside
     assert max(map(len, inside.splitlines())) <= 80

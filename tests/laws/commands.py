@@ -18,6 +18,7 @@ from tests.laws.lawbook import Claims, law
 from tests.laws.requests import GROUPS, requests
 
 _EXIT_CODES = (0, 1, 3)
+_FORK_IN_SUMMARY = re.compile(r"Safety violated: (?=honest validators|an honest validator)")
 _BLOCKS = re.compile(r"committed ([\d,]+) blocks? in|([\d,]+) blocks? committed in")
 
 
@@ -65,11 +66,13 @@ def _agree(case: Case, run: sim.Result, outputs: Mapping[str, str], in_full: set
     diagnosis = diagnose(run)
     busiest = diagnosis.limits.limit or diagnosis.limits.busiest
     for name, output in outputs.items():
-        text = _plain(output)
+        text = _FORK_IN_SUMMARY.sub("forked at ", _plain(output))
         stated = {int("".join(found).replace(",", "")) for found in _BLOCKS.findall(text)}
         yield stated <= {blocks}, f"{name} counts {stated} blocks, and the table {blocks}"
         for label, had in _troubles(case).items():
-            is_said = re.search(rf"(?i)\b{label}:? (at|since|from|after) ", text) is not None
+            is_said = (
+                re.search(rf"(?i)\b{label}:? (at|since|from|after|a backlog) ", text) is not None
+            )
             yield is_said == had, f"{name} {'omits' if had else 'claims'} that the run {label}"
         quotes = [_cause(incident, text) for incident in diagnosis.incidents[:1]]
         if name in in_full:

@@ -87,8 +87,8 @@ def test_every_pair_of_features_is_drawn_or_refused(tmp_path: Path) -> None:
     assert not found.missing
     assert ("graph", "newcomers") in found.drawn
     assert ("graph", "standby sites") in found.drawn
-    assert "not moved to a recovery site" in found.refused["agents", "standby sites"]
-    assert "not modelled for a `graph`" in found.refused["graph", "fair queueing"]
+    assert "cannot fail over to a recovery site" in found.refused["agents", "standby sites"]
+    assert "not supported with a peer `graph`" in found.refused["graph", "fair queueing"]
 
 
 def test_a_pair_that_no_scenario_has_is_missing_unless_it_is_refused(

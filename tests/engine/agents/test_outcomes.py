@@ -142,7 +142,7 @@ def test_refused_transactions_are_a_share_of_their_own(tmp_path: Path) -> None:
     lines = said(done, tmp_path, **sections)
     assert next(iter(lines)) == "overloaded"
     assert lines["overloaded"].startswith("from 2 s to ")
-    assert "% that were refused" in lines["transactions"].splitlines()[0]
+    assert "% were refused" in lines["transactions"].splitlines()[0]
     assert lines["transactions"].endswith("refused: rate_limited")
 
 

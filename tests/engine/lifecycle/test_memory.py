@@ -74,6 +74,11 @@ SWINGS = {
     "VoteCollector._first": 10 * VIEWS,
     # How many of the 32 stored blocks follow a timeout depends on the order of the leaders.
     "TC.timeouts": 64 * 10,
+    # A cache that is cleared when it is full.
+    "Ledger._committed": 64,
+    # Messages in transit, whose finished entries are pruned in batches of about 64.
+    **dict.fromkeys(("UnderWay._entries", "_Entry", "QueuedCopy"), 128),
+    **dict.fromkeys(("Reception", "Reception.connections"), 128),
     # Room for twice the largest commit so far, eleven columns per transaction.
     "TrafficCounts.samples": 2 * 40 * 11,
 }

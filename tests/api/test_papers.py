@@ -75,7 +75,7 @@ def test_classes_are_labelled_by_their_names() -> None:
 @pytest.mark.integration
 def test_a_table_has_the_means_with_their_units_and_intervals(study: sim.Result) -> None:
     head, _, first, *_ = study.to_markdown([METRIC]).splitlines()
-    assert head == "| validators count | protocol kind | runs | median block latency (ms) |"
+    assert head == "| number of validators | protocol kind | runs | median block latency (ms) |"
     *labels, cell = first.strip("| ").split(" | ")
     assert labels == ["4", "simplex", "2"]
     shown, reach = map(float, cell.split(" ± "))

@@ -138,7 +138,7 @@ def test_a_caption_counts_only_the_replicates_behind_each_mean(tmp_path):
 def test_a_figure_of_a_zip_names_every_setting(zipped):
     assert "with delay: 10 ms; 20 ms; 40 ms" in words(zipped.plot(LATENCY))
     assert "6; 40 ms" in words(zipped.plot(LATENCY, kind="replicates"))
-    assert zipped.point_names()[0] == "validators count: 4, delay: 10 ms"
+    assert zipped.point_names()[0] == "number of validators: 4, delay: 10 ms"
 
 
 def test_a_saved_pdf_has_no_type_3_fonts(zipped, tmp_path):

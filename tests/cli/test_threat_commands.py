@@ -104,7 +104,7 @@ def test_the_phase_diagram_is_simulated_and_drawn(tmp_path: Path) -> None:
     assert {"phase.svg", "phase.png"} <= {file.name for file in tmp_path.iterdir()}
     assert "9 of 9 cases match the prediction" in told.stdout
     assert "never occurred has a probability of at most 97.5 %" in " ".join(told.stdout.split())
-    assert max(len(ln) for ln in told.stdout.splitlines() if "wrote" not in ln) <= 80
+    assert max(len(ln) for ln in told.stdout.splitlines() if "phase-" not in ln) <= 80
     few = call("phase", "--validators", "3")
     assert few.exit_code == 2
     assert "from 4 to 200" in few.output

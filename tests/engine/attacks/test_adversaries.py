@@ -162,7 +162,7 @@ def test_silence_above_one_minus_q_halts(tmp_path: Path) -> None:
     assert slack.verdict == "met"
     assert slack.commits_between(2 * SECOND, 6 * SECOND) >= 3
     assert halted.verdict == "violated"
-    assert "liveness broken" in halted.evidence
+    assert "liveness violated" in halted.evidence
     assert halted.commits_between(1_200_000_000, 6 * SECOND) == 0
     for done in (slack, halted):
         assert done.rows("evidence") == []

@@ -217,7 +217,7 @@ def test_liveness_is_violated_by_a_halt_that_outlasts_the_bound(tmp_path: Path) 
     done = faulty(tmp_path, crash([4, 5, 6], "1 s", None))
     assert done.verdict == "violated"
     assert done.judgement.exit_code == 1
-    assert "liveness broken" in done.evidence
+    assert "liveness violated" in done.evidence
     assert [row["monitor"] for row in done.rows("violations")] == ["liveness"]
 
 

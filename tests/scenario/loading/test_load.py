@@ -193,7 +193,10 @@ def test_each_mistake_is_named(errors_of: Errors, minimal: str, line: str, found
             "--set:1:16: network.rules.0: `between` cannot",
         ),
         ("network.rules=[{kind: drop, between: [{ids: [0]}]}]", "--set:1:38: network.rules.0"),
-        ("expect=[{metric: bloks_committed, at_least: 1}]", "--set:1:18: expect.0.metric: `bloks"),
+        (
+            "expect=[{metric: bloks_committed, at_least: 1}]",
+            "--set:1:18: expect.0.metric: unknown metric `bloks",
+        ),
         ("expect=[{metric: epochs}]", "--set:1:9: expect.0: epochs requires `at_least`"),
         ("expect=[{metric: epochs, at_least: 3, at_most: 2}]", "--set:1:48: expect.0.at_most"),
         ("expect=[{metric: block_latency_p99, at_most: 3}]", "--set:1:46: expect.0.at_most: 3 has"),

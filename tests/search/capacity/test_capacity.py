@@ -541,7 +541,7 @@ def test_the_page_fits_the_terminal(
     print_card(Console(width=columns, highlight=False), found.card())
     page = capsys.readouterr().out
     assert not [line for line in page.splitlines() if len(line.rstrip()) > columns]
-    assert len(page.splitlines()) <= 50
+    assert len(page.splitlines()) <= 50, page
     assert "…" not in page
     assert found.bracket.held is not None
     for said in ("capacity", "headroom", "bottleneck", "confirmed"):

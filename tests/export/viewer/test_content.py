@@ -129,7 +129,7 @@ def test_conflicting_certificates_without_a_fork_are_explained(run_of) -> None:
         in text
     )
     assert "neither forked" not in text
-    assert "violated Expected: safety held. Observed: certificate uniqueness broken" in text
+    assert "violated Expected: safety held. Observed: certificate uniqueness violated" in text
 
 
 def test_a_fault_that_adds_to_a_halt_is_drawn_but_not_blamed(run_of) -> None:

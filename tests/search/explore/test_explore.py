@@ -193,7 +193,7 @@ def test_a_careless_start_gets_its_schedule_picture_and_scenario(tmp_path, monke
     assert Path("results/explore/myprotocol_conflict.svg").stat().st_size > 10_000
     assert "turns Byzantine" in Path("results/explore/myprotocol_conflict.svg").read_text()
     again = runner.invoke(app, ["run", "results/explore/myprotocol_conflict.yaml"])
-    assert (again.exit_code, "agreement broken" in again.output) == (1, True)
+    assert (again.exit_code, "agreement violated" in again.output) == (1, True)
 
 
 @pytest.mark.integration

@@ -66,7 +66,7 @@ def test_an_own_fault_breaks_an_own_invariant():
     harder = ["faults.0.settings={times: 2000}"]
     verdict = sim.run(sim.load_scenario(ROOT / "scenarios/own/disorder.yaml", harder)).verdict
     assert verdict.outcome == "violated"
-    assert "few_views_lost broken" in verdict.evidence[0]
+    assert "few_views_lost violated" in verdict.evidence[0]
 
 
 @pytest.mark.integration

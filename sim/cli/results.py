@@ -67,10 +67,9 @@ def print_summary(
     from sim.analysis.results import is_single, shown_replicate
     from sim.analysis.story import summary
     from sim.analysis.story.headlines import Headlines
-    from sim.analysis.story.troubles import study_troubles
     from sim.record.machine import cpu_time_ns
 
-    has_tables = scenario is not None and any(result.tables for result in run.results)
+    has_tables = any(result.tables for result in run.results)
     if scenario is None or not has_tables or (stored := shown_replicate(run)) is None:
         return print_verdict(screen, run)
     wall_ns, cpu_ns = time.monotonic_ns(), cpu_time_ns()
@@ -82,9 +81,7 @@ def print_summary(
     lines = Headlines(run, of_point, stored.result, announce, False if no_causes else None)
     status = summary.status_lines(lines)
     if not is_single(run):
-        counts, shown = summary.study_lines(lines, stored)
-        troubles = [(label.capitalize(), text) for label, text in study_troubles(run, scenario)]
-        status = [counts, *troubles, shown, *status]
+        status = summary.study_lines(run, scenario, stored) + status
     screen.out("")
     print_labelled(screen, status)
     screen.out("")

@@ -104,7 +104,7 @@ class Dimension:
     def approximate(self, value: int, digits: int = 6) -> str:
         """Return a text with `digits` significant digits, in the largest decimal unit that fits.
 
-        An estimate that is not known to so many digits gets fewer, or is given as its range.
+        A less precise estimate is printed with fewer digits, or as a range.
         """
         ends = merged(shown_values(value, digits), is_share=self is SHARE)
         is_near_whole = self is SHARE and ends[-1] > 990_000
@@ -347,7 +347,7 @@ def shown_values(value: int, digits: int) -> tuple[int, ...]:
 def merged(ends: tuple[int, ...], *, is_share: bool = False) -> tuple[int, ...]:
     """Replace a range whose ends are within 1 % by its midpoint, rounded to the known digits.
 
-    For a share in parts per million, what the ends lack of 100 % must also be within 1 %.
+    For a share in parts per million, the distances of the ends from 100 % must also be within 1 %.
     """
     least, most = ends[0], ends[-1]
     scale = min(abs(least), abs(10**6 - most)) if is_share else abs(least)

@@ -1,11 +1,11 @@
-"""The sentences that open every summary: the verdict, what happened, why, and what the limit is.
+"""The sentences that open `show`, cards and reports: the verdict, what happened, and why.
 
 Causes and limits are quoted from `sim.analysis.diagnosis`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Mapping
+from collections.abc import Container, Mapping
 from contextlib import suppress
 
 from sim.analysis.diagnosis.account import FailureKind
@@ -46,24 +46,13 @@ _VERDICTS = {
 }
 
 
-def answer(
-    run: Run, announce: Callable[[], object] | None = None, test: bool | None = None
-) -> list[str]:
-    """Return up to three short passages on a run or a study; none without a readable replicate.
-
-    `announce` and `test` are those of `Diagnosis`.
-    """
+def answer(run: Run) -> list[str]:
+    """Return up to three short passages on a run or a study; none without a readable replicate."""
     stored = shown_replicate(run)
     scenario = readable_scenario(run)
     if stored is None or scenario is None:
         return []
-    scenario = scenario.points()[stored.result.point].scenario
-    return answer_of(Headlines(run, scenario, stored.result, announce, test), stored)
-
-
-def answer_of(lines: Headlines, stored: StoredResult) -> list[str]:
-    """Return the answer of a run or a study, from the replicate that is shown."""
-    run = lines.run
+    lines = Headlines(run, scenario.points()[stored.result.point].scenario, stored.result)
     found = dict(lines.troubles)
     worst = worst_incident(lines)
     verdict = _why_collected(stored) if run.is_collected else _why(stored, lines.scenario, found)

@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from sim.analysis.diagnosis.recorded import stop_of
+from sim.analysis.formatting import join
 from sim.analysis.results import stored_results
 from sim.analysis.story.requests import Metrics, in_time_shares, share_text
 from sim.protocol.units import PPM
@@ -29,11 +30,12 @@ def poorly_served(metrics: Metrics) -> tuple[str, int] | None:
 
 def reservation(verdict: str, replicates: Sequence[Metrics]) -> str:
     """Return a clause that begins with "but" if a verdict is `met` in spite of a failure."""
-    failures = list(filter(None, map(chain_failure, replicates))) if verdict == "met" else []
-    if failures:
+    if verdict != "met":
+        return ""
+    if failures := list(filter(None, map(_chain_failure, replicates))):
         runs = f" in {len(failures):,} of {len(replicates):,} runs" if replicates[1:] else ""
         return f"but {', or '.join(sorted(set(failures)))}{runs}"
-    poor = list(filter(None, map(poorly_served, replicates))) if verdict == "met" else []
+    poor = list(filter(None, map(poorly_served, replicates)))
     if not poor:
         return ""
     if replicates[1:]:
@@ -45,11 +47,11 @@ def reservation(verdict: str, replicates: Sequence[Metrics]) -> str:
     return f"but {amount} of the {group} were served in time"
 
 
-def chain_failure(metrics: Metrics) -> str:
+def _chain_failure(metrics: Metrics) -> str:
     """Return a clause if an invariant was violated, or if the run ended in a halt or a stall."""
     kind, since_ns = stop_of(metrics)
     broken = "an invariant was violated" if metrics.get("violations") else ""
-    return " and ".join(filter(None, [broken, "" if since_ns is None else f"the chain {kind}ed"]))
+    return join(broken, "" if since_ns is None else f"the chain {kind}ed", by=" and ")
 
 
 def reservation_of(run: Run) -> str:

@@ -12,8 +12,10 @@ from sim.analysis.story import answer
 from sim.analysis.story.headlines import ON_ANY_BRANCH, Headlines, Line
 from sim.analysis.story.peaks import missed_peak
 from sim.analysis.story.requests import SERVED, attackers_text, of_honest_users, unfinished_text
+from sim.analysis.story.troubles import study_troubles
 from sim.monitor.verdict import SAFETY
-from sim.record.folder.runs import StoredResult
+from sim.record.folder.runs import Run, StoredResult
+from sim.scenario.model import Scenario
 from sim.world.agents.kinds import GROUPS
 
 _UNTESTED = "not confirmed by a rerun"
@@ -43,10 +45,11 @@ def status_lines(lines: Headlines) -> list[Line]:
     return [(label, text.replace("`", "")) for label, text in found if text]
 
 
-def study_lines(lines: Headlines, stored: StoredResult) -> list[Line]:
-    """Return the verdicts of a study's runs, and which of them the status lines describe."""
-    place = answer.place_of(lines.run, stored).partition(" ")[2]
-    return [("Runs", answer.verdict_counts(lines.run)), ("Shown below", place)]
+def study_lines(run: Run, scenario: Scenario, stored: StoredResult) -> list[Line]:
+    """Return the verdicts and troubles of a study's runs, and which run the status lines show."""
+    troubles = [(label.capitalize(), text) for label, text in study_troubles(run, scenario)]
+    place = answer.place_of(run, stored).partition(" ")[2]
+    return [("Runs", answer.verdict_counts(run)), *troubles, ("Shown below", place)]
 
 
 def _safety(lines: Headlines, broken: Incident | None) -> str:
@@ -77,10 +80,9 @@ def _cause(incident: Incident | None) -> Iterator[Line]:
     """Yield the tested cause of an incident, or else what the tables show and the suspects."""
     if incident is None:
         return
-    if incident.causes or not incident.suspects:
-        how, reason = () if incident.causes else incident.how[:1], incident.reason
-    else:
-        how = incident.how[:1]
+    how = () if incident.causes else incident.how[:1]
+    reason = incident.reason
+    if incident.suspects and not incident.causes:
         is_named = any(each.name in text for each in incident.suspects for text in how)
         reason = join("" if is_named else suspects_text(incident.suspects), _UNTESTED, by="; ")
     yield "  cause", join(*(text[0].lower() + text[1:-1] for text in how), reason, by="; ")

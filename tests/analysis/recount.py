@@ -79,6 +79,9 @@ def _percentiles(
     """A stall may end just after the run, so its lower bounds use only the current ages."""
     times = pl.concat([pl.Series([0]), chain["committed_ns"].sort()])
     gaps, waited = times.diff().drop_nulls().sort(), ended - int(times[-1])
+    if halted:
+        # A halt begins with the last commit on any branch.
+        waited = ended - max([0, *read("blocks")["committed_ns"]])
     latencies = _latencies(read, chain, agents, ended, halted)
     found: dict[str, int | None] = {}
     for name, (ends, open_ones, known) in latencies.items():

@@ -130,6 +130,14 @@ def test_what_cannot_be_measured_is_refused(check, message):
     assert [why for _, why in findings if message in why], findings
 
 
+@pytest.mark.parametrize("bound", ["2 s", "99 %", "1 GB", 3])
+def test_a_misspelt_metric_gets_no_second_error_about_its_bound(bound):
+    _, findings = validate(BASE | {"expect": [{"metric": "comit_share", "at_most": bound}]})
+    assert [why for _, why in findings] == [
+        "unknown metric `comit_share`; did you mean `commit_share`?"
+    ]
+
+
 @pytest.mark.parametrize("name", [metric.name for metric in DERIVED])
 def test_a_derived_metric_is_refused_with_one_to_use_instead(name):
     check = {"metric": name, "at_most": "1 s" if name.endswith("_ns") else 1}

@@ -11,6 +11,7 @@ from __future__ import annotations
 import csv
 import re
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass, fields
 from decimal import Decimal
 from pathlib import Path
@@ -19,7 +20,7 @@ from typing import Annotated, Any, Literal, TypeAlias
 from sim.protocol.adaptive_quorum import MOST_LEVELS
 from sim.settings.fields import ByKey, Count, OneOf, duration, settings, share, size
 from sim.settings.labels import Labels, labels_text
-from sim.settings.quantities import QuantityError
+from sim.settings.quantities import DURATION, SHARE, SIZE, QuantityError
 from sim.settings.selection import REGION_NAME
 from sim.settings.spellings import hint, one_of
 
@@ -158,7 +159,7 @@ class MetricName(OneOf):
             problem = "is a derived metric, available only in results"
             raise QuantityError(f"`{name}` {problem}; use `{_DERIVED[name]}` instead")
         listing = "only built-in metrics are supported (see `creto-sim explain metrics`)"
-        near = hint(name, self.names, listing, cutoff=0.7)
+        near = hint(name, _ALL, listing, cutoff=0.7)
         raise QuantityError(f"unknown metric `{name}`; {near}")
 
 
@@ -261,7 +262,7 @@ class DurationCheck:
 class SizeCheck:
     """An expectation that a number of bytes lies within bounds, inclusive."""
 
-    metric: Annotated[str, OneOf(SIZE_METRICS, "metric")]
+    metric: Annotated[str, MetricName(SIZE_METRICS, "metric")]
     """Name of the metric."""
     at_least_bytes: Annotated[int, size("0 B", "1000000 GB")] | None = None
     """Smallest value that meets the expectation. Default: no lower bound."""
@@ -339,12 +340,23 @@ def is_part_of_whole(name: str) -> bool:
     return dimension_of(metric) == "share" and metric not in UTILISATIONS
 
 
+def _dimension_of_bounds(check: Mapping[str, Any]) -> str:
+    """Return the dimension in which an expectation's bounds are written."""
+    bound = check.get("at_least", check.get("at_most"))
+    for name, dimension in (("duration", DURATION), ("share", SHARE), ("size", SIZE)):
+        with suppress(QuantityError):
+            dimension.parse(bound)
+            return name
+    return "count"
+
+
 def _check_kind(value: Mapping[str, Any]) -> type[Any] | None:
     """Return the class of an expectation, given as a map of YAML values."""
     if "metric" in value:
         name = one_of(str(value["metric"]), _ALL)
-        # A name that is refused still selects its dimension, so that its bounds add no errors.
-        dimension = dimension_of(re.sub("_(ns|ppm)$", "", _DERIVED.get(name, name)))
+        # A name that is refused still selects a dimension, so that its bounds add no errors.
+        stem = re.sub("_(ns|ppm)$", "", _DERIVED.get(name, name))
+        dimension = dimension_of(stem) or _dimension_of_bounds(value)
         kinds = {"duration": DurationCheck, "share": ShareCheck, "size": SizeCheck}
         return kinds.get(dimension, CountCheck)
     stated = {"safety": Safety, "liveness": LivenessCheck, "level": Level}

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from sim.analysis.formatting import thousands
-from sim.plots.style import COLOURS
+from sim.plots.style import SERIES
 
 if TYPE_CHECKING:
     from matplotlib.axis import Axis
@@ -24,7 +24,7 @@ _PROTOCOLS = {
 def protocol_look(kind: str) -> dict[str, Any]:
     """Return the label, colour and marker of a protocol, as arguments for `Axes.plot`."""
     label, marker, size = _PROTOCOLS[kind]
-    colour = COLOURS[list(_PROTOCOLS).index(kind)]
+    colour = SERIES[list(_PROTOCOLS).index(kind)]
     return {"label": label, "color": colour, "marker": marker, "ms": size, "mfc": "none"}
 
 

@@ -17,7 +17,7 @@ from sim.analysis.formatting import plus_minus
 from sim.analysis.stats.intervals import Interval, mean_interval, paired_interval
 from sim.experiments.axes import plain_numbers
 from sim.experiments.base import PlainAnswer, short_table
-from sim.plots.style import COLOURS, FAINT, INK, draw_curve, draw_points, new_figure, style
+from sim.plots.style import FAINT, INK, SERIES, draw_curve, draw_points, new_figure, style
 from sim.world.routing.parameters import (
     BEHAVIOURS,
     DROP,
@@ -78,7 +78,7 @@ def _settings(data: pl.DataFrame) -> str:
 def draw_cost(data: pl.DataFrame) -> Figure:
     """Draw the CPU time per lookup and the memory against the number of nodes."""
     figure, (left, right) = new_figure(f"best of five passes{_settings(data)}", 1, 2, (8.6, 3.5))
-    for way, colour in zip(WAYS, COLOURS, strict=False):
+    for way, colour in zip(WAYS, SERIES, strict=False):
         rows = data.filter(style=way).sort("nodes")
         n = rows["nodes"].to_numpy()
         us = rows["cpu_ns"].to_numpy() / rows["lookups"].to_numpy() / 1e3
@@ -88,8 +88,8 @@ def draw_cost(data: pl.DataFrame) -> Figure:
     left.set(ylabel="CPU time (µs per lookup)", title="Cost of a lookup")
     rows = data.filter(style=RECURSIVE).sort("nodes")
     for column, label, colour in (
-        ("peak_memory_bytes", "process, libraries included", COLOURS[2]),
-        ("bundle_bytes", "DHT arrays", COLOURS[3]),
+        ("peak_memory_bytes", "process, libraries included", SERIES[2]),
+        ("bundle_bytes", "DHT arrays", SERIES[3]),
     ):
         mib = rows[column].to_numpy() / 2**20
         right.plot(rows["nodes"].to_numpy(), mib, "o-", ms=3, color=colour, label=label)
@@ -128,7 +128,7 @@ def draw_depth(data: pl.DataFrame) -> Figure:
     figure, (left, right) = new_figure(caption, 1, 2, (8.0, 3.4))
     by_k = data.sort("k", "bits").partition_by("k")
     error = per_lookup("depth") * 1e8 / pl.col("expected_micro") - 100
-    for number, (rows, colour) in enumerate(zip(by_k, COLOURS, strict=False)):
+    for number, (rows, colour) in enumerate(zip(by_k, SERIES, strict=False)):
         exact = rows.unique("bits", maintain_order=True)
         left.plot(exact["bits"], exact["expected_micro"] / 1e6, "-", color=colour, lw=1)
         depths = [mean.estimate for _, mean in means(rows, "bits", per_lookup("depth"))]
@@ -174,7 +174,7 @@ def draw_hierarchy(data: pl.DataFrame) -> Figure:
     for axes, (_, label, value) in zip(panels, _RING_FIGURES, strict=True):
         for kind, name in ((KADEMLIA, "flat table"), (HIERARCHICAL, "one ring per region")):
             points = means(data.filter(kind=kind), "own_percent", value)
-            draw_curve(axes, points, COLOURS[kind], name)
+            draw_curve(axes, points, SERIES[kind], name)
         axes.set(xlabel="same-region lookups (%)", title=label.capitalize())
         axes.set_ylim(bottom=0)
     figure.legend(*panels[0].get_legend_handles_labels(), loc="outside upper center", ncols=2)
@@ -204,7 +204,7 @@ def draw_churn(data: pl.DataFrame) -> Figure:
     figure, panels = new_figure(_caption(data), 2, 2, (7.4, 5.2))
     ages = data["refresh_min"].unique().sort().to_list()
     for way, found, delay in zip(WAYS, panels[::2], panels[1::2], strict=True):
-        for colour, (paths, label) in zip(COLOURS, DRAWN_PATHS.items(), strict=False):
+        for colour, (paths, label) in zip(SERIES, DRAWN_PATHS.items(), strict=False):
             rows = data.filter(style=way, paths=paths)
             draw_curve(found, means(rows, "refresh_min", SUCCESS), colour, label)
             draw_curve(delay, means(rows, "refresh_min", DELAY_MS / 1e3), colour, label)
@@ -252,7 +252,7 @@ def draw_attack(data: pl.DataFrame) -> Figure:
     columns = [(way, behaviour) for way in WAYS for behaviour in (POISON, DROP)]
     for (way, behaviour), found, delay in zip(columns, panels[:4], panels[4:], strict=True):
         part = data.filter(style=way, malice=behaviour)
-        for colour, (paths, label) in zip(COLOURS, DRAWN_PATHS.items(), strict=False):
+        for colour, (paths, label) in zip(SERIES, DRAWN_PATHS.items(), strict=False):
             of = part.filter(paths=paths)
             draw_curve(found, means(of, "malicious_percent", SUCCESS), colour, label)
             seconds = means(of.filter(pl.col("found") > 0), "malicious_percent", DELAY_MS / 1e3)

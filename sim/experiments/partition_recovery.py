@@ -17,7 +17,7 @@ from sim.engine.probe import Probe
 from sim.engine.validators.protocol_parameters import consensus_parameters
 from sim.experiments.recovery import back_ns
 from sim.faults.kinds import Crash, Partition
-from sim.plots.style import COLOURS, new_figure, style
+from sim.plots.style import SERIES, new_figure, style
 from sim.protocol.effects import Effect, SetTimer
 from sim.protocol.events import Event, TimerFired
 from sim.protocol.ledger import Ledger
@@ -151,8 +151,8 @@ def _scenario(length_ns: int, down: tuple[int, ...], seed: int) -> Scenario:
 
 
 LOOKS = (
-    ("growing", "timeouts resent with backoff, up to 60 s", COLOURS[1]),
-    ("steady", "timeouts resent at a fixed interval (Creto)", COLOURS[0]),
+    ("growing", "timeouts resent with backoff, up to 60 s", SERIES[1]),
+    ("steady", "timeouts resent at a fixed interval (Creto)", SERIES[0]),
 )
 
 
@@ -174,7 +174,7 @@ def plot_healing(data: pl.DataFrame, seed: int = 1) -> Figure:
             x, y = (part[name].to_numpy() / NS for name in ("cut_ns", "waited_ns"))
             axes.plot(x, y, "o", ms=3.2, color=colour, label=label)
         axes.axhline(
-            rows["bound_ns"][0] / NS, color=COLOURS[0], ls="--", label="bound for a fixed interval"
+            rows["bound_ns"][0] / NS, color=SERIES[0], ls="--", label="bound for a fixed interval"
         )
         axes.set_xscale("log")
         axes.xaxis.set_major_formatter(thousands)

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 import polars as pl
 
 from sim.engine.probe import Probe
-from sim.plots.style import COLOURS, FAINT, literal, new_figure, style
+from sim.plots.style import FAINT, SERIES, literal, new_figure, style
 from sim.record.metrics.per_second import service_per_second
 from sim.scenario.loading.load import from_values, scenario_of
 from sim.scenario.model import Scenario
@@ -77,8 +77,8 @@ def plot_remedies(data: pl.DataFrame) -> Figure:
     figure, axes = new_figure("one run each", rows, columns, size, sharex=True, sharey=True)
     lines = (
         ("offered", "new requests", FAINT),
-        ("retried", "retries", COLOURS[1]),
-        ("served", "served within deadline", COLOURS[0]),
+        ("retried", "retries", SERIES[1]),
+        ("served", "served within deadline", SERIES[0]),
     )
     for axis, part in zip(axes, parts, strict=False):
         for column, label, colour in lines:

@@ -125,7 +125,8 @@ def events(data: RunData, ax: Axes | None = None) -> Figure | None:
         axis.broken_barh(bars, (place - 0.36, 0.72), color=EVENT_COLOURS[lane.nature], linewidth=0)
         if place and lane.group != shown[place - 1].group:
             axis.axhline(place - 0.5, color=COLOURS[6], linewidth=0.6)
-    axis.set_yticks(range(len(shown)), [literal(lane.label) for lane in shown], fontsize=6)
+    names = [f"{e.label} ({e.nature})" if e.group == "alerts" else e.label for e in shown]
+    axis.set_yticks(range(len(shown)), list(map(literal, names)), fontsize=6)
     axis.set(ylim=(len(shown) - 0.4, -0.6))
     data.time_axis(axis)
     axis.grid(visible=False, axis="y")

@@ -17,7 +17,7 @@ from sim.experiments.axes import plain_numbers, protocol_look
 from sim.experiments.validation.components import SEED, WORKERS
 from sim.experiments.validation.rows import PART_NAMES, SIGMAS, judged
 from sim.experiments.validation.systems import GROWTH_SEED
-from sim.plots.style import COLOURS, FAINT, draw_points, new_figure, style
+from sim.plots.style import FAINT, SERIES, draw_points, new_figure, style
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -59,7 +59,7 @@ def _case(axes: Axes, rows: pl.DataFrame, colour: str, label: str, law: Law | No
 
 def _cases(axes: Axes, data: pl.DataFrame, laws: Mapping[str, Law] | None = None) -> None:
     by_case = data.group_by("case", maintain_order=True)
-    for ((case,), rows), colour in zip(by_case, COLOURS, strict=False):
+    for ((case,), rows), colour in zip(by_case, SERIES, strict=False):
         _case(axes, rows, colour, str(case), (laws or {}).get(str(case)))
 
 
@@ -73,7 +73,7 @@ def draw_waits(stations: pl.DataFrame, gateways: pl.DataFrame) -> Figure:
     waits: dict[str, Law] = {f"M/M/{n}": partial(theory.wait_m_m_c, n) for n in WORKERS}
     waits["M/D/1"] = theory.wait_m_d_1
     _cases(left, stations, waits)
-    _case(right, gateways, COLOURS[len(WORKERS)], "M/D/1", theory.wait_m_d_1)
+    _case(right, gateways, SERIES[len(WORKERS)], "M/D/1", theory.wait_m_d_1)
     left.set(yscale="log", xlabel="utilisation", ylabel="mean wait (service times)")
     plain_numbers(left.yaxis)
     left.set_title("CPUs (M/M/c) and links (M/D/1)")
@@ -105,11 +105,11 @@ def draw_growth(data: pl.DataFrame) -> Figure:
     blocks = data.filter(pl.col("x") > 0)["n"].to_numpy()
     caption = f"lines: (1 - b/32)^2 and 1 - b/32; n = {blocks.min():,} blocks or more"
     figure, panels = new_figure(_caption(caption, GROWTH_SEED), 1, 2, _WIDE)
-    for axes, attack, colour in zip(panels, ("forking", "silence"), COLOURS, strict=False):
+    for axes, attack, colour in zip(panels, ("forking", "silence"), SERIES, strict=False):
         _case(axes, data.filter(part="growth", case=attack), colour, "simulated")
         theirs = data.filter(part="growth, published", case=attack)
         x, y = theirs["x"].to_numpy(), theirs["expected"].to_numpy()
-        axes.plot(x, y, "x", ms=6, mew=1.2, color=COLOURS[6], label="published")
+        axes.plot(x, y, "x", ms=6, mew=1.2, color=SERIES[6], label="published")
         axes.set(xlabel="Byzantine replicas of 32", ylim=(0.4, 1.03))
         axes.set_title(f"Chained HotStuff under {attack}")
         axes.legend()
@@ -150,12 +150,12 @@ def draw_shortfalls(data: pl.DataFrame) -> Figure:
     runs = int(splitting["n"][0])
     caption = f"lines: exact; points: estimated; n = {draws:,} samples per point, {runs} runs"
     figure, (left, right) = new_figure(_caption(caption), 1, 2, _WIDE)
-    _case(left, tilting, COLOURS[0], "tilting")
+    _case(left, tilting, SERIES[0], "tilting")
     left.set(yscale="log", xlabel="probability that a validator is late")
     left.set(ylabel="P(more than 50 of 150 are late)", title="Single step: exponential tilting")
     places = splitting["place"].to_numpy()
-    _draw_rows(right, splitting.with_columns(x="place"), COLOURS[1])
-    right.plot(places, splitting["expected"].to_numpy(), "_", ms=16, color=COLOURS[6])
+    _draw_rows(right, splitting.with_columns(x="place"), SERIES[1])
+    right.plot(places, splitting["expected"].to_numpy(), "_", ms=16, color=SERIES[6])
     right.set_xticks(places, splitting["case"].to_list())
     right.set(yscale="log", xlim=(-0.5, len(splitting) - 0.5), title="Over time: splitting")
     right.set(xlabel="validators late at the same time", ylabel="probability within 200 steps")
@@ -167,7 +167,7 @@ def draw_delays(data: pl.DataFrame) -> Figure:
     """Draw the simulated delays of all pairs of regions against the table of regions."""
     caption = f"n = {data['n'][0]:,} samples per pair, {data.height // 2} pairs; line: equality"
     figure, panels = new_figure(_caption(caption), 1, 2, _WIDE)
-    for axes, name, colour in zip(panels, ("p50", "p99"), COLOURS, strict=False):
+    for axes, name, colour in zip(panels, ("p50", "p99"), SERIES, strict=False):
         part = data.filter(case=name)
         expected = part["expected"].to_numpy()
         ends = [expected.min() * 0.8, expected.max() * 1.2]
@@ -175,7 +175,7 @@ def draw_delays(data: pl.DataFrame) -> Figure:
         _draw_rows(axes, part.filter(part="delays (ms)"), colour, "pair of regions")
         cut = part.filter(part="delays, cut")
         if cut.height:
-            _draw_rows(axes, cut, COLOURS[3], "deliberately truncated tail")
+            _draw_rows(axes, cut, SERIES[3], "deliberately truncated tail")
         axes.set(xscale="log", yscale="log", xlabel=f"{name} in the table (ms, one way)")
         axes.set_title(f"{name} of the latency model")
         plain_numbers(axes.xaxis)
@@ -207,7 +207,7 @@ def draw_registry(data: pl.DataFrame) -> Figure:
     }
     caption = "lines: Erlang's loss formula, order statistics, balls in bins; 95 % intervals"
     figure, axes = new_figure(_caption(caption), 1, 3, _WIDEST)
-    for axis, (part, labels), colour in zip(axes, panels.items(), COLOURS, strict=False):
+    for axis, (part, labels), colour in zip(axes, panels.items(), SERIES, strict=False):
         _case(axis, data.filter(part=part), colour, part)
         axis.set(**labels)
     axes[1].locator_params(axis="x", integer=True)
@@ -225,17 +225,17 @@ def draw_all(*frames: pl.DataFrame, ax: Axes | None = None) -> Figure:
     parts = known["part"].unique(maintain_order=True).to_list()
     caption = _caption(f"n = {known.height} values; shaded: within {SIGMAS} standard errors")
     figure, (axes,) = new_figure(caption, size=(7.4, 1.2 + 0.26 * len(parts)), ax=ax)
-    axes.axvspan(-SIGMAS, SIGMAS, color=COLOURS[2], alpha=0.1, linewidth=0)
+    axes.axvspan(-SIGMAS, SIGMAS, color=SERIES[2], alpha=0.1, linewidth=0)
     edge = SIGMAS + 1.5
     for place, part in enumerate(parts):
         off = known.filter(part=part)["off"].to_numpy()
         spread = np.linspace(-0.25, 0.25, off.size) if off.size > 1 else np.zeros(1)
-        axes.plot(off, place + spread, "o", ms=2.5, color=COLOURS[0], alpha=0.7)
+        axes.plot(off, place + spread, "o", ms=2.5, color=SERIES[0], alpha=0.7)
         for value in off[abs(off) > edge]:
             side = np.sign(value)
             axes.annotate(
                 f"{value:+,.0f} standard errors", (side * edge, place), (side * (edge - 1), place),
-                arrowprops={"arrowstyle": "-|>", "color": COLOURS[1]}, color=COLOURS[1],
+                arrowprops={"arrowstyle": "-|>", "color": SERIES[1]}, color=SERIES[1],
                 ha="left" if side < 0 else "right", va="center",
             )  # fmt: skip
     axes.axvline(0, color=FAINT, lw=0.8)

@@ -6,7 +6,7 @@ from math import log
 from typing import TYPE_CHECKING
 
 from sim.analysis.formatting import deadline_text, metric_label, number_text, plural, time_text
-from sim.plots.style import COLOURS, FAINT, INK, literal, new_figure, style
+from sim.plots.style import FAINT, INK, SERIES, literal, new_figure, style
 from sim.search.capacity.recovery import Disturbance
 from sim.search.capacity.resources import WHOLE, amount_text
 from sim.search.capacity.result import SearchResult
@@ -44,7 +44,7 @@ def draw(capacity: SearchResult, *, ax: Axes | None = None) -> Figure:
     figure, axes = new_figure(caption, rows, size=(7.6, 1.8 + 1.8 * rows), ax=ax, sharex=True)
     axis = axes[0]
     busiest = capacity.at_limit.loads if capacity.at_limit else ()
-    for colour, marker, shown in zip(COLOURS, _MARKERS, busiest, strict=False):
+    for colour, marker, shown in zip(SERIES, _MARKERS, busiest, strict=False):
         points = [
             (trial.amount / unit, load.sustained_ppm / 1e4)
             for trial in trials
@@ -96,7 +96,7 @@ def draw_recovery(capacity: SearchResult, *, ax: Axes | None = None) -> Figure:
         "before the disturbance": [*(trial.before for trial in trials), *beyond],
         "after the disturbance": [*(trial.end for trial in trials), *beyond],
     }
-    for colour, marker, (label, services) in zip(COLOURS, "><", ways.items(), strict=False):
+    for colour, marker, (label, services) in zip(SERIES, "><", ways.items(), strict=False):
         offered = [0, *(each.offered for each in services)]
         served = [0, *(each.served for each in services)]
         axis.plot(offered, served, marker=marker, ms=6, mfc="none", color=colour, label=label)
@@ -116,7 +116,7 @@ def draw_recovery(capacity: SearchResult, *, ax: Axes | None = None) -> Figure:
 def _draw_latencies(axis: Axes, capacity: SearchResult, trials: list[Trial], unit: int) -> None:
     """Draw the median and the 99th percentile of each latency, and mark the trials that failed."""
     failed = []
-    for colour, name in zip(COLOURS, capacity.latencies, strict=False):
+    for colour, name in zip(SERIES, capacity.latencies, strict=False):
         for rank, line in ((99, "-"), (50, "--")):
             found = [(t, t.latency_s(f"{name}_p{rank}")) for t in trials]
             points = [(t.amount / unit, seconds, t.held) for t, seconds in found if seconds]
@@ -127,7 +127,7 @@ def _draw_latencies(axis: Axes, capacity: SearchResult, trials: list[Trial], uni
     if failed:
         label = "failed trial (latency keeps\ngrowing under overload)"
         axis.plot(*zip(*failed, strict=True), "x", ms=6, color=INK, label=label)
-    axis.set(ylabel="latency (s)", ylim=(0, None))
+    axis.set(ylabel="latency (s)", ylim=(0, 1.05 * axis.get_ylim()[1]))
 
 
 def _tick_trials(axis: Axes, amounts: list[float], first: float) -> None:

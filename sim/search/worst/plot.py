@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, NamedTuple
 import polars as pl
 
 from sim.analysis.formatting import number_text
-from sim.plots.style import COLOURS, FAINT, INK, literal, new_figure, style
+from sim.plots.style import FAINT, INK, SERIES, literal, new_figure, style
 from sim.search.worst.slowdowns.finding import Slowdown
 
 if TYPE_CHECKING:
@@ -44,6 +44,8 @@ def draw(
     ax: Axes | None = None,
 ) -> Figure:
     """Draw all attacks that were tried as dots, and the best one on each network."""
+    from matplotlib.ticker import MaxNLocator
+
     columns = (cost.column, "damage_percent")
     count = len(tried)
     # Attacks that cost nothing of this kind have no place on a logarithmic axis.
@@ -56,7 +58,7 @@ def draw(
     if not tried.is_empty():
         axis.plot(*(tried[name] for name in columns), ".", color=FAINT, label="other attacks")
     parts = [] if curve.is_empty() else curve.partition_by(cost.network)
-    for part, colour, line in zip(parts, COLOURS, ("o-", "D"), strict=False):
+    for part, colour, line in zip(parts, SERIES, ("o-", "D"), strict=False):
         label = f"best attack, {part[cost.network][0]:,} {cost.network}"
         axis.plot(*(part[name] for name in columns), line, ms=5, color=colour, label=label)
     if price:
@@ -69,8 +71,10 @@ def draw(
         # All attacks cost the same, which would leave the axis without any width.
         low, high = axis.set_xlim(low / 2.5, high * 2.5)
     ticks = [tick for tick in _TICKS if low <= tick <= high]
+    if len(ticks) < 3:
+        ticks = [tick for tick in MaxNLocator(6).tick_values(low, high) if low <= tick <= high]
     axis.set_xticks(ticks, [f"{tick:g}" for tick in ticks])
-    axis.tick_params(which="minor", labelbottom=False)
+    axis.minorticks_off()
     if axis.lines:
         axis.legend(loc="upper left", bbox_to_anchor=(1.01, 1))
     return figure
@@ -86,9 +90,9 @@ def draw_rules(found: Sequence[Slowdown], caption: str, *, ax: Axes | None = Non
     axis.set_yticks(places, [literal(fill(f"{e.deeds} ({e.stake_text})", 52)) for e in found])
     axis.axvline(1, color=INK, lw=0.8)
     if found:
-        axis.barh(places, [each.slowdown for each in found], 0.6, color=COLOURS[0], label="attack")
+        axis.barh(places, [each.slowdown for each in found], 0.6, color=SERIES[0], label="attack")
         crashes = [each.crash_slowdown for each in found]
-        axis.plot(crashes, places, "D", ms=5, color=COLOURS[1], label="attackers crash instead")
+        axis.plot(crashes, places, "D", ms=5, color=SERIES[1], label="attackers crash instead")
         axis.invert_yaxis()
         axis.legend(loc="upper left", bbox_to_anchor=(1.01, 1))
     return figure

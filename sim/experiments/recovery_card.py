@@ -30,6 +30,7 @@ from sim.protocol.units import SECOND_NS
 from sim.scenario.model import Scenario
 from sim.scenario.names import place_text, place_texts
 from sim.scenario.standby import slow_streams
+from sim.settings.quantities import merged
 from sim.study.survival.outcomes import (
     FALLS_BEHIND,
     GOES_ON,
@@ -388,7 +389,8 @@ def _minutes(time_ns: int) -> str:
 
 def _span(least_ns: int, most_ns: int) -> str:
     """Format a duration, or the range in which it lies."""
-    return " to ".join(dict.fromkeys(map(_minutes, sorted((least_ns, most_ns)))))
+    ends = merged(tuple(sorted((least_ns, most_ns))))
+    return " to ".join(dict.fromkeys(map(_minutes, ends)))
 
 
 def _share(interval: Interval, at_best: Interval | None = None) -> str:

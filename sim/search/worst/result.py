@@ -24,7 +24,7 @@ from sim.search.worst.strategy import Strategy, TestedAttack
 from sim.search.worst.trial import AttackOutcome
 from sim.search.worst.unstaked import UnstakedAttack
 from sim.search.worst.words import conditions_text, how_it_works, identities_text
-from sim.settings.quantities import DURATION, Share
+from sim.settings.quantities import DURATION, Share, merged
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -501,8 +501,8 @@ def _attack_lines(attempt: Attempt, goal: str) -> list[tuple[str, str]]:
         )
     if any(each["kind"] == "twins" for each in attempt.adversaries):
         loss += " Twins sign conflicting messages, for which they can be slashed later."
-    times = sorted(each.ended_ns for each in attempt.outcomes)
-    span = " to ".join(dict.fromkeys(map(time_text, (times[0], times[-1]))))
+    times = [each.ended_ns for each in attempt.outcomes]
+    span = " to ".join(dict.fromkeys(map(time_text, merged((min(times), max(times))))))
     weight = f"{identities_text(attempt.identities)} with {share_text(attempt.mean('weight'))}"
     return [
         *notes,

@@ -2,9 +2,9 @@
 schema: creto-sim/1
 title: DHT lookups under churn
 question: >-
-  Do iterative DHT lookups with three parallel queries still find their host within the gateway's
-  10 s timeout under churn? Agents join and leave at the rates measured in the Kad network. Routing
-  tables are refreshed only once per hour, so many contacts are offline.
+  Under churn, do iterative DHT lookups with three parallel queries succeed within the gateway's
+  10 s timeout? Agents join and leave at the rates measured in the Kad network. Routing tables are
+  refreshed only once per hour, and therefore hold many stale contacts.
 seed: 5
 duration: 20 s
 

@@ -14,6 +14,7 @@ from types import ModuleType
 
 MOVED = {
     "sim.analysis.diagnosis.conduct": "sim.analysis.diagnosis.activity",
+    "sim.analysis.story.poor_service": "sim.analysis.story.reservations",
     "sim.api.reports": "sim.api.folders",
     "sim.docs.findings.page": "sim.docs.findings.__main__",
     "sim.experiments.target_timings": "sim.experiments.scorecard.timings",

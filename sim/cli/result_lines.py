@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from rich.console import Console
@@ -40,13 +40,13 @@ def print_sentences(screen: Console, run: Run, sentences: Sequence[str]) -> None
             print_hanging(screen, "", rest, "bold")
 
 
-def print_labelled(screen: Console, lines: Sequence[tuple[str, str]]) -> None:
-    """Print texts beside their labels, with troubles in colour."""
+def print_labelled(
+    screen: Console, lines: Sequence[tuple[str, str]], troubles: Mapping[str, str] | None = None
+) -> None:
+    """Print labelled texts. A line is coloured if its label is a trouble, or maps to one."""
     for label, text in lines:
-        key = label.lower()
-        if label in ("Safety", "Liveness"):
-            key = text.partition(" ")[0].rstrip(":")
-        print_hanging(screen, f"{label:<14}", text, TROUBLE_STYLES.get(key))
+        trouble = (troubles or {}).get(label, label.lower())
+        print_hanging(screen, f"{label:<14}", text, TROUBLE_STYLES.get(trouble))
 
 
 def print_rates(screen: Console, rates: TextTable) -> None:

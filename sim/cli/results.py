@@ -83,7 +83,7 @@ def print_summary(
     if not is_single(run):
         status = summary.study_lines(run, scenario, stored) + status
     screen.out("")
-    print_labelled(screen, status)
+    print_labelled(screen, status, summary.failures(lines.diagnosis))
     screen.out("")
     if is_single(run):
         print_rates(screen, summary.rates_table(lines))
@@ -144,7 +144,7 @@ def print_verdict(
 def _verdict_text(outcome: sim.Result) -> str:
     """Return the verdict with its label, and with what a reader must not overlook beside it."""
     from sim.analysis.story.overview import ENDINGS
-    from sim.analysis.story.poor_service import reservation
+    from sim.analysis.story.reservations import reservation
 
     verdict = outcome.verdict.outcome
     but = reservation(verdict, [each.metrics for each in outcome.results])

@@ -25,7 +25,7 @@ from sim.analysis.story.overview import (
     point_table,
     sobol_table,
 )
-from sim.analysis.story.poor_service import reservation_of
+from sim.analysis.story.reservations import reservation_of
 from sim.analysis.story.troubles import TROUBLES, study_troubles
 from sim.cli.answers import print_card, print_table
 from sim.cli.result_lines import print_gaps, print_labelled, print_lines, print_sentences

@@ -112,7 +112,7 @@ def print_runs(screen: Console, runs: Sequence[ListedRun]) -> None:
 
 def _outcome(run: ListedRun) -> str:
     """Return a run's verdict. The study of an experiment has none that answers its question."""
-    from sim.analysis.story.poor_service import reservation_of
+    from sim.analysis.story.reservations import reservation_of
     from sim.answers.stored import NAME
     from sim.record.folder.runs import open_run
 

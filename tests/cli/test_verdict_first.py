@@ -9,9 +9,11 @@ import pytest
 from typer.testing import CliRunner
 
 import sim
+from sim.analysis.diagnosis import Diagnosis
 from sim.analysis.diagnosis.repetitions import Repetitions
 from sim.analysis.story.answer import answer
-from sim.analysis.story.poor_service import reservation
+from sim.analysis.story.reservations import reservation
+from sim.analysis.story.summary import failures
 from sim.cli.main import app
 from sim.export.report.page import render
 from sim.record import machine
@@ -92,12 +94,18 @@ def test_a_study_says_how_many_of_its_met_runs_failed() -> None:
     runs = [running, running | {"stalled_since_ns": 1}, running | {"violations": 1}]
     but = "but an invariant was violated, or the chain stalled in 2 of 3 runs"
     assert [reservation("met", runs[:1]), reservation("met", runs)] == ["", but]
+    both = runs[1] | {"violations": 1}
+    assert reservation("met", [runs[0], runs[2], both]) == but
+    assert reservation("met", [both]) == "but an invariant was violated and the chain stalled"
 
 
 @pytest.mark.integration
 def test_a_violation_of_liveness_is_not_reported_as_one_of_safety() -> None:
     lines = ran(HALTING | {"expect": [{"liveness": {"commit_within": "300 ms"}}]})
     assert {"verdict: violated", "Safety        held"} <= set(lines)
+    run = sim.open_run(lines[-1])
+    diagnosis = Diagnosis(run, sim.open(run.path).scenario, run.results[0], test=False)
+    assert failures(diagnosis) == {"Liveness": "halted"}
 
 
 @pytest.mark.integration

@@ -17,7 +17,6 @@ from sim.analysis.results import point_label, readable_scenario, shown_replicate
 from sim.analysis.story.agent_outages import limit_on_failover
 from sim.analysis.story.headlines import Headlines
 from sim.analysis.story.peaks import missed_peak
-from sim.analysis.story.poor_service import poorly_served, reservation_of
 from sim.analysis.story.requests import (
     Metrics,
     expired_text,
@@ -26,6 +25,7 @@ from sim.analysis.story.requests import (
     share_text,
     unregistered_text,
 )
+from sim.analysis.story.reservations import poorly_served, reservation_of
 from sim.analysis.story.victims import targeted_agents, targeted_validators
 from sim.monitor.verdict import OUTCOMES
 from sim.record.folder.runs import Run, RunError, StoredResult
@@ -83,7 +83,8 @@ def answer(run: Run) -> list[str]:
     passages = [verdict, happened, limit]
     if len(run.settings) > 1 or run.manifest["replicates"] > 1:
         shown = _sentences(verdict, happened)
-        shown = f"{place_of(run, stored)}, {shown[0].lower()}{shown[1:]}"
+        where = "at" if run.manifest["replicates"] == 1 else "in"
+        shown = f"{where} {place_of(run, stored)}, {shown[0].lower()}{shown[1:]}"
         passages = [join(verdict_counts(run), reservation_of(run), by=", "), shown, limit]
     return [f"{capitalise(text)}.".replace("`", "") for text in passages if text]
 
@@ -337,8 +338,8 @@ def place_of(run: Run, stored: StoredResult) -> str:
     """Name the replicate that is shown, with the settings of its point."""
     result = stored.result
     if len(run.settings) == 1:
-        return f"in replicate {result.replicate}"
+        return f"replicate {result.replicate}"
     point = f"point {result.point} ({point_label(run, result.point)})"
     if run.manifest["replicates"] == 1:
-        return f"at {point}"
-    return f"in replicate {result.replicate} of {point}"
+        return point
+    return f"replicate {result.replicate} of {point}"

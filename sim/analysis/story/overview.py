@@ -34,7 +34,7 @@ from sim.analysis.stats.sensitivity import sobol_of
 from sim.analysis.story.answer import answer
 from sim.analysis.story.expectations import line_text, verdict_lines
 from sim.analysis.story.headlines import headlines
-from sim.analysis.story.poor_service import reservation_of
+from sim.analysis.story.reservations import reservation_of
 from sim.analysis.story.troubles import TROUBLES, study_troubles
 from sim.analysis.sweep_axes import MOST_METRICS
 from sim.monitor.verdict import tally

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from sim.analysis.card import TextTable
+from sim.analysis.diagnosis import Diagnosis
 from sim.analysis.diagnosis.conclusions import suspects_text
 from sim.analysis.diagnosis.wording import Incident, instant_text, list_text
 from sim.analysis.formatting import in_words, join, rate_text, time_text
@@ -48,8 +49,15 @@ def status_lines(lines: Headlines) -> list[Line]:
 def study_lines(run: Run, scenario: Scenario, stored: StoredResult) -> list[Line]:
     """Return the verdicts and troubles of a study's runs, and which run the status lines show."""
     troubles = [(label.capitalize(), text) for label, text in study_troubles(run, scenario)]
-    place = answer.place_of(run, stored).partition(" ")[2]
+    place = answer.place_of(run, stored)
     return [("Runs", answer.verdict_counts(run)), *troubles, ("Shown below", place)]
+
+
+def failures(diagnosis: Diagnosis) -> dict[str, str]:
+    """Return the trouble of each status line that reports a failure of the chain."""
+    found = {} if diagnosis.stop is None else {"Liveness": f"{diagnosis.stop.kind}ed"}
+    is_safe = set(SAFETY).isdisjoint(diagnosis.recorded.violations)
+    return found if is_safe else {**found, "Safety": "violated"}
 
 
 def _safety(lines: Headlines, broken: Incident | None) -> str:

@@ -14,7 +14,7 @@ from sim.analysis.diagnosis.limits import RunLimits
 from sim.analysis.formatting import in_words, percent
 from sim.analysis.load.judge import judge_study
 from sim.analysis.results import results_of
-from sim.analysis.story.poor_service import reservation_of
+from sim.analysis.story.reservations import reservation_of
 from sim.engine.judging.asked_metrics import value_of
 from sim.engine.judging.steady_state import IN_TIME, why_unsettled
 from sim.experiments.scorecard.verdicts import Figure

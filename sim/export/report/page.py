@@ -48,7 +48,6 @@ from sim.analysis.stats.intervals import Interval
 from sim.analysis.story.answer import answer
 from sim.analysis.story.expectations import parse_lines, verdict_lines, with_remarks
 from sim.analysis.story.headlines import EVIDENCE, Headlines, Line
-from sim.analysis.story.poor_service import reservation_of
 from sim.analysis.story.requests import (
     OUTCOME_WORDS,
     by_attackers,
@@ -56,6 +55,7 @@ from sim.analysis.story.requests import (
     of_honest_users,
     share_text,
 )
+from sim.analysis.story.reservations import reservation_of
 from sim.analysis.story.troubles import TROUBLES, study_troubles
 from sim.analysis.utilisation import resource_name
 from sim.escapes import command_line

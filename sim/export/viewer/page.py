@@ -23,7 +23,7 @@ from sim.analysis.formatting import in_words, join, plural, time_text
 from sim.analysis.replicate import RunData
 from sim.analysis.results import is_single, point_label, shown_replicate, stored_result
 from sim.analysis.story.incidents import narrate_incidents
-from sim.analysis.story.poor_service import reservation
+from sim.analysis.story.reservations import reservation
 from sim.analysis.story.troubles import troubles_of
 from sim.export.viewer import chain, load
 from sim.export.viewer.messages import messages_of

@@ -130,6 +130,13 @@ def test_agents_are_not_served_by_an_overload_or_with_a_missed_expectation(tmp_p
     assert "at most 1 ms" in slow.reason
 
 
+def test_a_halted_chain_misses_the_agent_target_although_its_expectations_hold(tmp_path):
+    crashes = [{"kind": "crash", "at": "10 s", "nodes": {"ids": [0, 1]}}]
+    row = gateways_at(1, tmp_path, faults=crashes, expect=[{"safety": "held"}])
+    assert row.verdict == "missed"
+    assert row.reason.startswith("the run meets its expectations, but the chain halted")
+
+
 def test_a_run_that_did_not_end_settles_nothing(smoke):
     died = Run(smoke.path, {**smoke.manifest, "state": "failed"})
     assert [row.verdict for row in main_rows(died).values()] == ["open"] * 4

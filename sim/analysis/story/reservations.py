@@ -9,7 +9,6 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from sim.analysis.diagnosis.recorded import stop_of
-from sim.analysis.formatting import join
 from sim.analysis.results import stored_results
 from sim.analysis.story.requests import Metrics, in_time_shares, share_text
 from sim.protocol.units import PPM
@@ -32,9 +31,11 @@ def reservation(verdict: str, replicates: Sequence[Metrics]) -> str:
     """Return a clause that begins with "but" if a verdict is `met` in spite of a failure."""
     if verdict != "met":
         return ""
-    if failures := list(filter(None, map(_chain_failure, replicates))):
+    if failures := list(filter(None, map(_chain_failures, replicates))):
         runs = f" in {len(failures):,} of {len(replicates):,} runs" if replicates[1:] else ""
-        return f"but {', or '.join(sorted(set(failures)))}{runs}"
+        clauses = sorted({clause for each in failures for clause in each})
+        is_uniform = all(len(each) == len(clauses) for each in failures)
+        return f"but {(' and ' if is_uniform else ', or ').join(clauses)}{runs}"
     poor = list(filter(None, map(poorly_served, replicates)))
     if not poor:
         return ""
@@ -47,11 +48,11 @@ def reservation(verdict: str, replicates: Sequence[Metrics]) -> str:
     return f"but {amount} of the {group} were served in time"
 
 
-def _chain_failure(metrics: Metrics) -> str:
-    """Return a clause if an invariant was violated, or if the run ended in a halt or a stall."""
+def _chain_failures(metrics: Metrics) -> list[str]:
+    """Return a clause for a violated invariant, and one if the run ended in a halt or a stall."""
     kind, since_ns = stop_of(metrics)
-    broken = "an invariant was violated" if metrics.get("violations") else ""
-    return join(broken, "" if since_ns is None else f"the chain {kind}ed", by=" and ")
+    broken = ["an invariant was violated"] if metrics.get("violations") else []
+    return broken if since_ns is None else [*broken, f"the chain {kind}ed"]
 
 
 def reservation_of(run: Run) -> str:

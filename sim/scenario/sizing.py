@@ -179,7 +179,7 @@ def volumes(scenario: Scenario) -> dict[str, Volumes]:
 def volume_shortage(bought: Volumes, most: float, machine: str) -> str:
     """Say that a machine cannot attach so many volumes, or return "" if it can."""
     return (
-        f"{machine} can attach at most {most:g} volumes, but the disk's size and speed require "
+        f"{machine} attaches at most {most:g} volumes, but the disk's size and speed require "
         f"{bought.number:,} volumes of {bought.gib:,} GiB ({bought.kind})"
     ) * (bought.number > most)
 

@@ -112,7 +112,7 @@ class Catalogue:
             return rejection("arithmetic", str(error), "validators.count")
         for name, own in volumes(scenario).items():
             most = provider_limit(name, "volumes")
-            if why := volume_shortage(own, most, f"a machine of {name}"):
+            if why := volume_shortage(own, most, f"a machine on {name}"):
                 why += "; shorten `validators.disk.retention`, or set `payload: false` on that disk"
                 return rejection("arithmetic", why, obstacles.RETENTION)
         if why := _lacking_memory(offers(scenario, self.prices)):

@@ -97,7 +97,7 @@ def test_a_long_history_takes_several_volumes_and_a_machine_that_attaches_them()
     assert not bill.warnings
     assert min(each.vcpus for each in offers(scenario, price_table())["az"]) == 8
     (warning,) = bill_of(scenario.set({"validators.disk.retention": "90 d"})).warnings
-    assert "attach at most 32 volumes, but the disk's size and speed require 43" in warning
+    assert "attaches at most 32 volumes, but the disk's size and speed require 43" in warning
 
 
 def test_aws_sells_each_tunnel_and_azure_one_gateway() -> None:

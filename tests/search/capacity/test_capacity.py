@@ -295,9 +295,9 @@ def test_a_predicted_overload_is_shown_by_a_short_run(slow: Scenario, tmp_path: 
     assert found.trial(2_000).missed[0].endswith("accumulates over 15 s")
     assert not found.trial(1_000).is_short(plan.duration_ns)
     facts = dict(open_capacity(found.path).facts())
-    said, _, predicted = facts["confirmed"].partition(" (estimated: ")
+    said, _, predicted = facts["confirmed"].partition("; its utilisations predict ")
     assert said.endswith("from 1 to 2 improves the capacity beyond 2x")
-    assert float(predicted.removesuffix("x)")) == pytest.approx(2.5, rel=0.15)
+    assert float(predicted.removesuffix("x")) == pytest.approx(2.5, rel=0.15)
 
 
 def test_relief_doubles_what_a_machine_type_provides() -> None:

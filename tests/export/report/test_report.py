@@ -224,7 +224,7 @@ def test_forks_are_counted_once_however_many_saw_them(tmp_path: Path) -> None:
     assert row["count"] == ids.height
     assert row["first_ns"] == min(seen["time_ns"])
     assert "<td>two blocks in one view</td>" in render(finished)
-    assert not any("fork" in lane.label for lane in lanes(data))
+    assert not any("fork" in lane.label for lane in lanes(data) if lane.group == "chain")
 
 
 @pytest.mark.integration

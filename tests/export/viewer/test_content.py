@@ -143,7 +143,7 @@ def test_a_fault_that_adds_to_a_halt_is_drawn_but_not_blamed(run_of) -> None:
 @pytest.mark.slow
 def test_a_throttle_is_blamed_and_not_the_attackers_that_sign(run_of) -> None:
     text, data = read(run_of("throttle").view())
-    assert "for the uplink due to the fault “throttle” (faults.0)" in text
+    assert "for the throttled uplink due to the fault “throttle” (faults.0)" in text
     assert not re.search("silent|“stake.grinding”|attackers", text)
     assert data["weight"]["voting"] == data["weight"]["signing"]
     uplink = next(curve for curve in data["resources"] if "uplink" in curve["name"])
@@ -170,8 +170,8 @@ def test_an_overload_leads_with_the_requests_of_honest_users(run_of) -> None:
     run = run_of("spam")
     text, data = read(run.view())
     waiting = run.results[0].metrics["honest_transactions_waiting"]
-    backlog = f"leaving {waiting:,} transactions from honest users pending"
-    assert re.search(rf"overloaded a backlog grows from \d s, {backlog}", text)
+    backlog = f"with {waiting:,} transactions from honest users pending"
+    assert re.search(rf"overloaded a backlog has been growing since \d s, {backlog}", text)
     curves = {curve["name"]: curve["values"] for curve in data["waiting"] + data["resources"]}
     assert curves["transactions"][-1] == waiting
     assert curves["uplink for transaction batches"][-1] > 90

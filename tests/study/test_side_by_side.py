@@ -71,6 +71,11 @@ def test_a_guess_is_taken_or_dropped(tmp_path):
         work.expect([third], "runs")
         work.study(third, "runs")
         (dropped,) = tmp_path.glob("ahead/endless/2*")
+        # Its worker may stop only after `third` has ended, which the next study then notices.
+        for seed in range(4, 100):
+            if sim.open_run(dropped).state != "running":
+                break
+            work.study(replace(SMALL, seed=seed), "runs")
         assert sim.open_run(dropped).state == "interrupted"
         work.finish(work.give_up("done"), figure="")
     assert not (tmp_path / "ahead").exists()

@@ -134,7 +134,7 @@ class SearchResult:
 
     @property
     def beyond_mark(self) -> str:
-        """The label that tables and figures give to the trial beyond the limit."""
+        """The label that answers and figures give to the trial beyond the limit."""
         return "fails" if self.has_failed else "is inconclusive"
 
     @property

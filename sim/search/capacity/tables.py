@@ -30,7 +30,7 @@ def utilisation_table(found: SearchResult) -> TextTable:
     shown = [t for t in plain if t.amount in (found.own, edge.held, edge.failed)]
     below = [t for t in plain if t not in shown and t.held]
     shown = sorted([*below[:1], *shown], key=lambda t: t.amount)
-    marks = {edge.held: " pass", edge.failed: f" {found.beyond_mark.removesuffix('s')}"}
+    marks = {edge.held: " pass", edge.failed: " fail" if found.has_failed else " is inconclusive"}
     heads = [
         amount_text(of, t.amount).removesuffix(f" {of}") + marks.get(t.amount, "") for t in shown
     ]

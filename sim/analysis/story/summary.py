@@ -26,11 +26,12 @@ def status_lines(lines: Headlines) -> list[Line]:
     """Return the labelled lines on safety, liveness, service and load, each with its cause."""
     diagnosis = lines.diagnosis
     metrics = lines.result.metrics
-    broken = next((e for e in diagnosis.incidents if e.kind in ("fork", "conflict")), None)
+    violation = _violation(diagnosis)
+    safety = f"violated: {violation}" if violation else "held"
     waited = diagnosis.stop or answer.worst_incident(lines, ("pause",))
     found = [
-        ("Safety", join(_safety(lines, broken), answer.penalties(metrics), by="; ")),
-        *_cause(broken),
+        ("Safety", join(safety, answer.penalties(metrics), by="; ")),
+        *_cause(_conflict(diagnosis)),
         ("Liveness", join(_liveness(lines, waited), answer.left_behind(metrics), by="; ")),
         *_cause(waited),
         ("Service", answer.service(lines)),
@@ -56,15 +57,18 @@ def study_lines(run: Run, scenario: Scenario, stored: StoredResult) -> list[Line
 def failures(diagnosis: Diagnosis) -> dict[str, str]:
     """Return the trouble of each status line that reports a failure of the chain."""
     found = {} if diagnosis.stop is None else {"Liveness": f"{diagnosis.stop.kind}ed"}
-    is_safe = set(SAFETY).isdisjoint(diagnosis.recorded.violations)
-    return found if is_safe else {**found, "Safety": "violated"}
+    return {**found, "Safety": "violated"} if _violation(diagnosis) else found
 
 
-def _safety(lines: Headlines, broken: Incident | None) -> str:
-    if broken is not None:
-        return f"violated: {broken.event}"
-    invariants = list_text(in_words(e) for e in lines.diagnosis.recorded.violations if e in SAFETY)
-    return f"violated: {invariants}" if invariants else "held"
+def _conflict(diagnosis: Diagnosis) -> Incident | None:
+    return next((e for e in diagnosis.incidents if e.kind in ("fork", "conflict")), None)
+
+
+def _violation(diagnosis: Diagnosis) -> str:
+    """Return how safety was violated, or "" if it held."""
+    if conflict := _conflict(diagnosis):
+        return conflict.event
+    return list_text(in_words(e) for e in diagnosis.recorded.violations if e in SAFETY)
 
 
 def _liveness(lines: Headlines, waited: Incident | None) -> str:

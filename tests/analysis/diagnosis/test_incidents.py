@@ -12,6 +12,7 @@ import yaml
 import sim
 from sim.analysis.diagnosis import Cause, Diagnosis, diagnose
 from sim.analysis.formatting import time_text
+from sim.analysis.story.summary import failures
 from sim.analysis.story.troubles import troubles_of
 from sim.record.folder.runs import open_run
 from tests.laws.case import drawn_case
@@ -206,8 +207,13 @@ def test_a_fork_is_put_down_to_those_who_counted_on_both_sides(tmp_path: Path) -
     decoy = {"kind": "double_vote", "nodes": {"ids": [7]}}
     validators = {**BASE["validators"], "count": 9}
     sections = {"validators": validators, "faults": [SLIGHT], "duration": "4 s"}
-    fork = diagnosed(tmp_path, adversaries=[decoy, twins], **sections).incidents[0]
+    diagnosis = diagnosed(tmp_path, adversaries=[decoy, twins], **sections)
+    fork = diagnosis.incidents[0]
     assert (fork.kind, fork.causes) == ("fork", (("adversaries", 1, "twins"),))
+    # Without the monitors' table, the commits still show the fork.
+    (diagnosis.run.folder(0, 0) / "violations.parquet").unlink()
+    damaged = diagnose(open_run(diagnosis.run.path), test=False)
+    assert failures(damaged)["Safety"] == "violated"
 
 
 def stuck(folder: Path) -> dict[str, str]:

@@ -63,6 +63,18 @@ _COLLECTOR = EarlierRunCollector()
 
 
 @contextmanager
+def no_collections() -> Iterator[None]:
+    """Suspend automatic garbage collection, whose cost depends on the size of the whole heap."""
+    was_enabled = gc.isenabled()
+    gc.disable()
+    try:
+        yield
+    finally:
+        if was_enabled:
+            gc.enable()
+
+
+@contextmanager
 def rare_collections(*, large: bool = False) -> Iterator[None]:
     """Make garbage collections rare and thread switches quick, for the duration of a run.
 

@@ -7,6 +7,7 @@ from dataclasses import replace
 from math import ceil
 
 from sim.analysis.formatting import plural
+from sim.engine.lifecycle.garbage import no_collections
 from sim.engine.validators.servers import Servers
 from sim.experiments.scorecard import timings
 from sim.experiments.scorecard.timings import SIGNERS, median_ns, p99_ns
@@ -159,7 +160,9 @@ TIMINGS: dict[Callable[[Scenario], Iterator[Figure]], tuple[str, ...]] = {
 
 
 def timed_figures(scenario: Scenario, keys: Collection[str]) -> Iterator[Figure]:
-    """Make the timings that some targets need."""
+    """Run the benchmarks that some targets need, without garbage collection, as `timeit` does."""
     for measure, served in TIMINGS.items():
         if any(key in keys for key in served):
-            yield from (replace(each, is_of_this_machine=True) for each in measure(scenario))
+            with no_collections():
+                figures = list(measure(scenario))
+            yield from (replace(each, is_of_this_machine=True) for each in figures)

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import gc
 from collections.abc import Callable, Hashable, Iterable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import cache, partial
 from operator import mul
@@ -21,6 +21,7 @@ from typing import Any, TypeAlias
 from sim.attacks.lies import AGAINST_ALL, AGAINST_ONE, AT_RANDOM
 from sim.compiled.cache import SWITCH
 from sim.compiled.finder import core
+from sim.engine.lifecycle.garbage import no_collections
 from sim.engine.validators.lockstep import Envelope
 from sim.protocol.rules import AuthorError
 from sim.search.draws import Rng
@@ -162,7 +163,7 @@ class Explorer:
         """Try all schedules of up to `faults` faults."""
         if not can_copy(self.network, symmetry=self._symmetry):
             raise ValueError(f"the states of a compiled protocol cannot be copied: set {SWITCH}=0")
-        with _no_collections(), suppress(_SearchEnded):
+        with no_collections(), suppress(_SearchEnded):
             while self.found.complete < faults:
                 self._all_of(self.found.complete + 1)
                 self.found.complete += 1
@@ -371,16 +372,6 @@ class Explorer:
 
 def _links(lost: frozenset[tuple[int, int]], size: int) -> Links:
     return tuple(tuple(int((by, to) not in lost) for to in range(size)) for by in range(size))
-
-
-@contextmanager
-def _no_collections() -> Iterator[None]:
-    """Disable automatic garbage collection, which would traverse all states again and again."""
-    gc.disable()
-    try:
-        yield
-    finally:
-        gc.enable()
 
 
 def random_schedule(rng: Rng, network: SmallNetwork, faults: int) -> Schedule:

@@ -1,5 +1,6 @@
 """The timings do their work, and each reading says how much of it was timed."""
 
+import gc
 from types import SimpleNamespace
 
 import pytest
@@ -38,6 +39,14 @@ def test_every_measurement_does_its_work() -> None:
     assert by_id.records == 5_000
     assert (by_id.answers, by_capability.answers) == ([1] * 20, [16] * 20)
     assert len(by_id.times_ns) == len(by_capability.times_ns) == 20
+
+
+def test_garbage_collection_is_suspended_only_during_a_benchmark(monkeypatch) -> None:
+    """A collection of the whole heap can take longer than the operation that is timed."""
+    monkeypatch.setattr(timings, "fork", lambda _: SimpleNamespace(elapsed_ns=int(gc.isenabled())))
+    scenario = sim.load_scenario({"name": "timed", "duration": "1 s", "validators": {"count": 4}})
+    figures = timed.timed_figures(scenario, ["fork_detection"])
+    assert {(each.value, gc.isenabled()) for each in figures} == {(0, True)}
 
 
 def test_middle_and_tail() -> None:

@@ -18,6 +18,7 @@ from sim.answers.answer import Answer
 from sim.answers.errors import Unworkable
 from sim.answers.work import Work
 from sim.plots.curve import plot_curves
+from sim.protocol.units import PPM
 from sim.record.folder.store import write_text
 from sim.scenario.loading.own import seen_from
 from sim.scenario.model import Scenario
@@ -38,6 +39,7 @@ from sim.search.curve.testbeds import TOLERANCE, Check, Crashed, Testbed, with_c
 from sim.search.curve.window import WINDOW, fitted_window, limit_window, with_window
 from sim.settings.document import yaml_text
 from sim.settings.fields import to_plain
+from sim.settings.quantities import merged
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -169,8 +171,9 @@ def _rows(check: Check) -> Iterator[tuple[str, ...]]:
         for value in (check.measured, check.simulated)
     )
     if check.range:
-        errors = dict.fromkeys(f"{round(100 * (e / check.measured - 1)):+}" for e in check.range)
-        span = " to ".join(dict.fromkeys(map(significant, check.range)))
+        ends = [e / PPM for e in merged(tuple(round(e * PPM) for e in check.range))]
+        errors = dict.fromkeys(f"{round(100 * (e / check.measured - 1)):+}" for e in ends)
+        span = " to ".join(dict.fromkeys(map(significant, ends)))
         yield what, measured, f"{span}/s", f"{' to '.join(errors)} %", "", ""
         what = "knee with these costs"
     error = "" if check.error is None else f"{round(100 * check.error):+} %"

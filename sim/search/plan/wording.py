@@ -35,6 +35,7 @@ from sim.search.plan.request import with_headroom
 from sim.search.plan.search import label, short_name
 from sim.search.plan.sizing import provider_of
 from sim.search.plan.variants import agents_of, deployed
+from sim.settings.quantities import merged
 
 RANKS = ("best", "second", "third")
 _LABELS = {
@@ -189,9 +190,9 @@ class Wording:
         return f"each agent sends {most}{' and '.join(sent) or 'no messages'} per hour{peak}"
 
     def price_range(self) -> str:
-        """Give the lowest and the highest bill, or "" if they are the same or not known."""
+        """Give the lowest and the highest bill, or "" if they hardly differ or are not known."""
         ranges = self.plan.best.cost.ranges if self.plan.best else ()
-        ends = dict.fromkeys(map(rough, ranges[0][1:] if ranges else ()))
+        ends = dict.fromkeys(map(rough, merged(tuple(map(round, ranges[0][1:]))) if ranges else ()))
         return " to ".join(ends) if len(ends) > 1 else ""
 
     def _needs_reputation(self, option: Option) -> bool:

@@ -7,7 +7,9 @@ import pytest
 
 import sim
 from sim.search.curve import runs
+from sim.search.curve.fitting import _rows
 from sim.search.curve.samples import Sample, at_load
+from sim.search.curve.testbeds import Check
 
 NET = {
     "name": "net",
@@ -128,3 +130,12 @@ def test_every_form_of_the_answer_has_the_range(tmp_path):
     (axes,) = fit.plot().axes
     assert [low, high] in [list(line.get_xdata()) for line in axes.lines]
     assert axes.get_xlim()[1] > high
+
+
+@pytest.mark.parametrize(
+    ("highest", "shown"),
+    [(10_260, ("10,200/s", "+2 %")), (12_000, ("10,200 to 12,000/s", "+2 to +20 %"))],
+)
+def test_a_knee_is_printed_as_a_range_only_if_its_ends_differ_meaningfully(highest, shown):
+    check = Check("lan", "knee", 0, 10_000, 10_200, seen=False, range=(10_200, highest))
+    assert next(_rows(check))[2:4] == shown

@@ -13,7 +13,7 @@ from sim.export.report.page import render_template
 from sim.search.plan import tolerance
 from sim.search.plan.binding import binding, confirmed_upgrade, limits_of
 from sim.search.plan.ranges import range_label
-from sim.search.plan.records import Option, money, rough, scenario_name
+from sim.search.plan.records import Option, money, rough, rough_ends, scenario_name
 from sim.search.plan.wording import Wording, fleet_text
 
 _LIMITS = 6
@@ -46,8 +46,7 @@ def plan_page(title: str, demands: Mapping[str, Wording], by_demand: TextTable) 
         top = max([best.cost.usd, *(high for _, _, high in rows)])
         values["expected"] = best.cost.usd / top, rough(best.cost.usd)
         values["ranges"] = [
-            (range_label(k), a / top, b / top, " to ".join(dict.fromkeys(map(rough, (a, b)))))
-            for k, a, b in rows
+            (range_label(k), a / top, b / top, " to ".join(rough_ends(a, b))) for k, a, b in rows
         ]
     return render_template("plan.html.j2", values)
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field, replace
 from typing import Literal, TypeAlias
 
 from sim.search.capacity.bottleneck import UpgradeTest
+from sim.settings.quantities import merged
 
 Survive: TypeAlias = Literal["none", "zone", "region", "provider"]
 Stage: TypeAlias = Literal["arithmetic", "pilot", "rehearsal", "full run"]
@@ -274,6 +275,11 @@ def next_cheaper(best: Option, options: Iterable[Option]) -> Option | None:
 def rough(usd: float) -> str:
     """Format an amount in whole dollars with at most three significant digits."""
     return f"${float(f'{usd:.3g}'):,.0f}"
+
+
+def rough_ends(low_usd: float, high_usd: float) -> list[str]:
+    """Format both ends of a range with `rough`, or one amount if they hardly differ."""
+    return list(dict.fromkeys(map(rough, merged((round(low_usd), round(high_usd))))))
 
 
 def money(cost: Cost) -> str:

@@ -30,12 +30,12 @@ from sim.search.plan.records import (
     TestedLoad,
     money,
     rough,
+    rough_ends,
 )
 from sim.search.plan.request import with_headroom
 from sim.search.plan.search import label, short_name
 from sim.search.plan.sizing import provider_of
 from sim.search.plan.variants import agents_of, deployed
-from sim.settings.quantities import merged
 
 RANKS = ("best", "second", "third")
 _LABELS = {
@@ -192,7 +192,7 @@ class Wording:
     def price_range(self) -> str:
         """Give the lowest and the highest bill, or "" if they hardly differ or are not known."""
         ranges = self.plan.best.cost.ranges if self.plan.best else ()
-        ends = dict.fromkeys(map(rough, merged(tuple(map(round, ranges[0][1:]))) if ranges else ()))
+        ends = rough_ends(*ranges[0][1:]) if ranges else []
         return " to ".join(ends) if len(ends) > 1 else ""
 
     def _needs_reputation(self, option: Option) -> bool:

@@ -18,6 +18,7 @@ from sim.search.plan.candidates import Catalogue
 from sim.search.plan.connections import ConnectionNeeds
 from sim.search.plan.costs import at_pace
 from sim.search.plan.loads import MachineWork
+from sim.search.plan.records import rough_ends
 from sim.search.plan.request import request_of
 from sim.search.plan.search import scenarios_for
 from sim.search.plan.sizing import Candidate, _bits_to_a_quorum, ample, as_stated
@@ -298,3 +299,8 @@ def test_a_plan_expects_the_view_that_a_run_of_its_machines_has() -> None:
 
     lane = slow.network.bandwidth_bits_per_s * slow.network.consensus_share_ppm / 1e6
     assert view_s(fast) + _bits_to_a_quorum(slow) / lane == pytest.approx(view_s(slow), rel=0.25)
+
+
+def test_a_price_is_printed_as_a_range_only_if_its_ends_differ_meaningfully() -> None:
+    assert rough_ends(9_700, 9_760) == ["$9,700"]
+    assert rough_ends(9_700, 9_900) == ["$9,700", "$9,900"]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from math import inf
+from math import ceil, floor, inf
 from statistics import fmean
 
 from sim.analysis.formatting import DIGITS, amount, interval, number_text
@@ -13,7 +13,7 @@ from sim.analysis.stats.intervals import Bounded, Interval, bounded_interval
 from sim.protocol.units import PPM
 from sim.record.folder.runs import ReplicateResult
 from sim.record.metrics.catalogue import RunMetric
-from sim.settings.quantities import AtLeast, estimated, shown_values
+from sim.settings.quantities import AtLeast, estimated, merged, shown_values
 
 _NO_CHANGE = Bounded(0, 0, 0)
 _RELATIVE_DIGITS = 2
@@ -107,8 +107,8 @@ class Difference:
     def shows_range(self) -> bool:
         """Whether a mean, B - A or the relative difference is shown by both of its ends."""
         means = zip(self.marks, (self.left, self.right), strict=True)
-        digits = _digits(self.metric.unit)
-        has_wide_mean = any(_is_wide(mean, digits) for mark, mean in means if not mark)
+        unit = self.metric.unit
+        has_wide_mean = any(len(_shown_ends(mean, unit)) > 1 for mark, mean in means if not mark)
         has_both_ends = self.limits.width < inf if self.possible else self.difference.is_lopsided
         return has_wide_mean or has_both_ends or len(self.shown_shares) > 1
 
@@ -145,12 +145,19 @@ def _digits(unit: str) -> int:
     return DIGITS + 1 if unit == "ppm" else DIGITS
 
 
+def _shown_ends(mean: Bounded, unit: str) -> tuple[float, ...]:
+    """Return a mean, or the ends of its range if they differ meaningfully."""
+    if not _is_wide(mean, _digits(unit)):
+        return (mean.value,)
+    ends = merged((floor(mean.least), ceil(mean.most)), is_share=unit == "ppm")
+    return ends if len(ends) == 1 else (mean.least, mean.most)
+
+
 def _mean_text(mean: Bounded, unit: str) -> str:
     if mean.least == mean.most:
         return amount(mean.value, unit)
-    if _is_wide(mean, _digits(unit)):
-        return _range_text(mean.least, mean.most, unit)
-    return amount(mean.value, unit, _digits(unit))
+    ends = _shown_ends(mean, unit)
+    return _range_text(ends[0], ends[1], unit) if ends[1:] else amount(ends[0], unit, _digits(unit))
 
 
 def _range_text(least: float, most: float, unit: str) -> str:

@@ -39,6 +39,7 @@ def paired(left, right):
         (between(4, 8), 2 * S, ["4 s to 8 s", "2 s", "-6 s to -2 s", "-75 % to -50 %"]),
         (between(0, 2), 4 * S, ["0 ns to 2 s", "4 s", "2 s to 4 s", ""]),
         (5 * S, between(5.999, 6.001), ["5 s", "6 s", "999 ms to 1.001 s", "+20 %"]),
+        (9 * S, between(9.7, 9.76), ["9 s", "9.7 s", "700 ms to 760 ms", "+7.8 % to +8.4 %"]),
         (5 * S, AtLeast(9 * S), ["5 s", "> 9 s", "> 4 s", ""]),
     ],
 )

@@ -10,7 +10,7 @@ import time
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import ExitStack, suppress
 from contextvars import ContextVar
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from math import inf
 from pathlib import Path
 from typing import Any, Self, TypeAlias, TypeVar
@@ -54,8 +54,6 @@ from sim.study.workers import (
 
 RESUMED: ContextVar[Path | None] = ContextVar("RESUMED", default=None)
 """The folder of the search that is being resumed, which may have been moved or renamed."""
-_SAVING_S = 10.0
-"""The time after its budget that a study gets to save its checkpoints."""
 _LONG_S = 10.0
 """A search that is expected to take less CPU time says nothing about that. By default it starts no
 workers for studies ahead either, since each takes about two seconds to start."""
@@ -392,23 +390,23 @@ class Work(ExitStack):
         out: Path,
         started: Callable[[Path], Any] | None = None,
     ) -> Run:
-        def progress(now: StudyProgress) -> None:
-            if time.time() > self.deadline_s + _SAVING_S:
-                raise OutOfTime
-            if self.callbacks.progress is not None:
-                self.callbacks.progress(now)
-
         # By default a single replicate runs in this process, which saves starting another.
         is_single = scenario.replicates == 1 and len(scenario.points()) == 1
         pool = pool_of(0 if is_single and self._workers in (None, WorkerPool()) else self._workers)
-        if self.budget_s < inf:
-            left_s = max(0.01, self.deadline_s - time.time())
-            pool = replace(pool, time_limit_s=min(left_s, pool.time_limit_s or inf))
+        progress, deadline_s = self.callbacks.progress, self.deadline_s
         if found is None:
-            outcome = run_study(scenario, out, workers=pool, progress=progress, started=started)
+            outcome = run_study(
+                scenario,
+                out,
+                workers=pool,
+                progress=progress,
+                started=started,
+                deadline_s=deadline_s,
+            )
             found = open_run(outcome.path)
         elif found.state != "complete":
-            found = open_run(resume_study(found.path, workers=pool, progress=progress).path)
+            resume_study(found.path, workers=pool, progress=progress, deadline_s=deadline_s)
+            found = open_run(found.path)
         if found.state == "interrupted":
             raise SearchInterrupted(str(self.path))
         return self._charge_study(found)

@@ -14,6 +14,7 @@ import sys
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
+from math import inf
 from pathlib import Path
 
 from sim.engine.lifecycle.checkpoints import folder_of, remove_checkpoint, stamp_of
@@ -61,6 +62,8 @@ log = logging.getLogger("creto-sim")
 
 _GRACE_S = 5.0
 """The least time that a replicate gets beyond its time limit to save its checkpoint."""
+_SAVING_S = 10.0
+"""The time after its deadline that a study gets to save its checkpoints."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -92,6 +95,7 @@ def run_study(
     started: Callable[[Path], None] | None = None,
     detail: Detail | None = None,
     command: Sequence[str] = (),
+    deadline_s: float = inf,
 ) -> RunOutcome:
     """Run every point and replicate of a scenario, or of its file, on `workers`.
 
@@ -103,6 +107,8 @@ def run_study(
     leave it `interrupted`, and SIGTERM then raises SystemExit. In these states the verdict is
     inconclusive at best. `resume_study` finishes such a study, and one whose process died.
 
+    At `deadline_s`, a value of `time.time`, the running replicates pause and no others start.
+
     Raises ExecutorLost if there is no scheduler or no usable worker, and OSError for the disk.
     """
     scenario = scenario_of(scenario)
@@ -112,7 +118,7 @@ def run_study(
     refuse_broken_fork()
     with _slots(pool, scenario) as slots, graceful_stop() as stop:
         writer = new_directory(scenario, Path(out), command)
-        outcome = _run(scenario, writer, slots, pool, stop, progress, started)
+        outcome = _run(scenario, writer, slots, pool, stop, progress, started, deadline_s)
     honour_sigterm(stop, outcome)
     return outcome
 
@@ -123,6 +129,7 @@ def resume_study(
     workers: WorkerPool | int = WorkerPool(),
     progress: Callable[[StudyProgress], None] | None = None,
     started: Callable[[Path], None] | None = None,
+    deadline_s: float = inf,
 ) -> RunOutcome:
     """Finish a run or study that is paused, died, failed or was interrupted.
 
@@ -143,7 +150,7 @@ def resume_study(
     with _slots(pool, scenario) as slots:
         writer = RunWriter.resume(run)
         with graceful_stop() as stop:
-            outcome = _run(scenario, writer, slots, pool, stop, progress, started, run)
+            outcome = _run(scenario, writer, slots, pool, stop, progress, started, deadline_s, run)
     honour_sigterm(stop, outcome)
     return outcome
 
@@ -168,12 +175,18 @@ def pool_of(workers: WorkerPool | int | None) -> WorkerPool:
 class OpenStudy:
     """The directory of a study while its replicates run. `sweep` gives out their tasks."""
 
-    def __init__(self, scenario: Scenario, writer: RunWriter, time_limit_s: float | None) -> None:
+    def __init__(
+        self,
+        scenario: Scenario,
+        writer: RunWriter,
+        time_limit_s: float | None,
+        deadline_s: float = inf,
+    ) -> None:
         self.writer = writer
         self.session = Session(writer.path.resolve())
         scenarios = [point.scenario for point in scenario.points()]
         self._budget = MemoryBudget(scenarios, available_memory_bytes())
-        self.sweep = Sweep(scenario, writer, self.session, self._budget, time_limit_s)
+        self.sweep = Sweep(scenario, writer, self.session, self._budget, time_limit_s, deadline_s)
         self._wall_start_ns = time.monotonic_ns()
         self._cpu_start_ns = cpu_time_ns()
 
@@ -222,10 +235,11 @@ def _run(
     stop: StopRequest,
     progress: Callable[[StudyProgress], None] | None,
     started: Callable[[Path], None] | None,
+    deadline_s: float,
     before: Run | None = None,
 ) -> RunOutcome:
     """Supervise the replicates that are left, then close the directory."""
-    study = OpenStudy(scenario, writer, workers.time_limit_s)
+    study = OpenStudy(scenario, writer, workers.time_limit_s, deadline_s)
     sweep = study.sweep
 
     def look(supervisor: Supervisor[StudyTask, StoredResult]) -> None:
@@ -236,7 +250,9 @@ def _run(
     supervisor = supervisor_of(sweep, slots, workers)
     supervisor.grace_s = grace_s(sweep, workers.time_limit_s)
     supervisor.width = study.width if workers.scheduler is None else None
-    supervisor.stop = lambda: stop.requested
+    supervisor.stop = lambda: stop.requested or time.time() >= deadline_s
+    saves = supervisor.saves
+    supervisor.saves = lambda unit: saves(unit) and time.time() < deadline_s + _SAVING_S
     supervisor.look = look
     try:
         try:

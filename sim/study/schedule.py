@@ -7,10 +7,11 @@ a replicate depend only on the seed and its number, so all points share them.
 from __future__ import annotations
 
 import shutil
+import time
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from heapq import heappop, heappush
-from math import ceil
+from math import ceil, inf
 from statistics import fmean
 
 from sim.analysis.stats.intervals import mean_interval, measured
@@ -75,7 +76,10 @@ class StudyProgress:
 
 
 class Sweep:
-    """The replicates of a study as a source of tasks; see `sim.study.workers.Source`."""
+    """The replicates of a study as a source of tasks; see `sim.study.workers.Source`.
+
+    A replicate pauses after `time_limit_s` or at the study's `deadline_s`, whichever comes first.
+    """
 
     def __init__(
         self,
@@ -84,6 +88,7 @@ class Sweep:
         session: Session,
         budget: MemoryBudget,
         time_limit_s: float | None = None,
+        deadline_s: float = inf,
     ) -> None:
         self.scenario = scenario
         self.points = scenario.points()
@@ -97,6 +102,7 @@ class Sweep:
         self._session = session
         self._budget = budget
         self._time_limit_s = time_limit_s
+        self._deadline_s = deadline_s
         kinds = {kind for point in self.points for kind in installed_kinds(point.scenario)}
         self._installed = {kind: installed_digest(kind) for kind in kinds}
         self._counts = [(0, 0)] * len(self.points)
@@ -142,9 +148,10 @@ class Sweep:
                 place = ReplicateIndex(point, len(self.points), number, self._counts[point][1])
                 folder = self._writer.replicate_path(point, number).resolve()
                 scenario = self.points[point].scenario
-                return StudyTask(
-                    scenario, place, self._session, folder, self._time_limit_s, self._installed
-                )
+                limit_s = self._time_limit_s
+                if self._deadline_s < inf:
+                    limit_s = min(max(0.0, self._deadline_s - time.time()), limit_s or inf)
+                return StudyTask(scenario, place, self._session, folder, limit_s, self._installed)
         return None
 
     def on_result(self, task: StudyTask, result: StoredResult) -> None:
@@ -209,7 +216,7 @@ class Sweep:
             more = f", and {count - 1} more" if count > 1 else ""
             reason = f"point {point}, replicate {number}: {why}{more}"
         if len(self.results) + self._failed + self._paused < self._units:
-            state = "interrupted"
+            state = "interrupted" if time.time() < self._deadline_s else "paused"
         return state, reason
 
     def progress(self, supervisor: Supervisor[StudyTask, StoredResult]) -> StudyProgress:

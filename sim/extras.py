@@ -17,13 +17,12 @@ REQUIREMENTS = {
     "hatchling": "hatchling>=1.27",
     "jupyterlab": "jupyterlab>=4.3",
     "matplotlib": "matplotlib>=3.9",
-    "mypyc": "mypy>=2.5,<3",
+    "mypyc": "mypy>=2.5,<2.6",
     "optuna": "optuna>=5.1,<6",
     "plotly": "plotly>=6.0",
     "pqcrypto": "pqcrypto>=1.0",
     "rocksdict": "rocksdict>=0.3.29",
     "setuptools": "setuptools>=75.3",
-    "wheel": "wheel>=0.45",
     "zensical": "zensical>=0.1.6,<0.2",
 }
 """The requirement that provides each such module, as pyproject.toml states it."""

@@ -41,17 +41,18 @@ def compile_(
         typer.Option(
             metavar="DIR",
             file_okay=False,
-            help="Build a platform wheel with compiled validators and kernels into this folder "
+            help="Build a wheel that also holds the agents' compiled kernels into this folder "
             "instead. Needs a clone of the repository, and takes several minutes.",
         ),
     ] = None,
 ) -> int:
     """Compile the validators to native code, which makes them several times as fast.
 
-    Results are unchanged. Compiling takes minutes and needs a C compiler and the `compile` extra.
-    After a source file changes, the validators are interpreted until you recompile.
+    A plain installation does this already. Use the command in an editable one, or if the C compiler
+    was missing at the time. It takes about a minute and needs the `compile` extra. Results are
+    unchanged. After a source file changes, the validators are interpreted until you recompile.
     """
-    from sim.compiled import build, cache
+    from sim.compiled import build, cache, toolchain
     from sim.compiled.wheel import build_wheel
 
     screen = console()
@@ -60,9 +61,9 @@ def compile_(
             screen.out(build_wheel(wheel, screen.out))
             return MET
         where = build.build(screen.out)
-    except build.MissingTool as error:
+    except toolchain.MissingTool as error:
         raise UsageError(str(error)) from None
-    except build.BuildError as error:
+    except toolchain.BuildError as error:
         print_error(f"creto-sim: {error}")
         return FAILED
     screen.out(f"saved in {where}")

@@ -8,69 +8,80 @@ from __future__ import annotations
 
 import os
 import re
-import shlex
 import shutil
 import subprocess
 import sys
-import sysconfig
 import tempfile
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from importlib import metadata
+from itertools import count
 from pathlib import Path
 
 from sim.cgroups import cores
-from sim.compiled import cache
+from sim.compiled import cache, toolchain
+from sim.compiled.toolchain import BuildError
 from sim.extras import require
 
+TOOLS = ("mypyc", "setuptools")
+"""The libraries that a build imports."""
 _GROUP = cache.LIBRARY.removesuffix("__mypyc")
-_ENTRIES_FILE = "entries.c"
 _ARRAYS = "vecs"
 """The folder of mypyc's C files for `vec`."""
-_FLAGS = ("-fwrapv", "-fno-strict-aliasing", "-fvisibility=hidden", "-DNDEBUG", "-g0")
-_ELF_FLAGS = ("-fno-plt", "-fno-semantic-interposition") if sys.platform == "linux" else ()
-"""Nearly every line calls into Python; these flags make the calls direct instead of via the PLT."""
-_LINES_SHOWN = 20
-
-
-class BuildError(Exception):
-    """The validators cannot be compiled. The message gives the reason."""
-
-
-class MissingTool(BuildError):
-    """A tool has to be installed first. The message names it."""
+_PER_MESSAGE = (
+    "sim.engine.events.compiled_queue",
+    "sim.engine.links.downlinks",
+    "sim.engine.transport.ballots",
+    "sim.engine.transport.copies",
+    "sim.engine.transport.draws",
+    "sim.engine.transport.in_flight",
+    "sim.engine.transport.inbound",
+    "sim.engine.transport.order",
+    "sim.engine.transport.pacing",
+    "sim.engine.transport.traffic",
+    "sim.engine.transport.wire",
+    "sim.world.chance",
+    "sim.world.network.stations",
+    "sim.world.network.tables",
+)
+"""Every copy of a message passes these modules. They form one translation unit at -O2, so that the
+compiler inlines calls between them. The other modules mostly call into Python, and are as fast at
+-O1, which compiles in half the time."""
+_UNITS = 10
+"""The other modules share this many units, because parsing the headers takes 0.2 s per unit."""
 
 
 def made_by() -> str:
     """Return the name and version of mypyc. Raises MissingLibrary if it is not installed."""
-    require("compiling", "mypyc", "setuptools")
+    require("compiling", *TOOLS)
     return f"mypyc {metadata.version('mypy')}"
 
 
-def build(tell: Callable[[str], None] = print, *, optimise: int = 2) -> Path:
+def build(tell: Callable[[str], None] = print, root: Path | None = None) -> Path:
     """Compile `cache.MODULES` and return the folder that holds the library.
 
-    `tell` receives one line of progress per step. Does nothing if the same build already exists,
-    and removes the builds of other sources. Raises BuildError.
+    That folder is made below `root`, and replaces the builds of other sources there. Without
+    `root`, it goes to the cache, unless this installation has such a build already. `tell` receives
+    one line of progress per step. Raises BuildError.
     """
     maker = made_by()
-    known = cache.found()
+    known = None if root else cache.found()
     if known is not None and cache.record_of(known)["made_by"] == maker:
         tell(f"nothing to do: these sources were already compiled by {maker}")
         return known
-    root = _writable()
+    toolchain.check()
+    root = root or _writable()
     start = time.perf_counter()
-    with tempfile.TemporaryDirectory(prefix="creto-sim-compile-") as scratch:
+    with tempfile.TemporaryDirectory(prefix="creto-sim-compile-") as name:
+        scratch = Path(name)
         tell(f"translating {len(cache.MODULES)} modules to C with {maker} ...")
         # The folder is named after the copy, so an edit during the build leaves no stale code.
-        where = root / cache.folder_name(_copy(Path(scratch)))
-        sources = _generate(Path(scratch))
-        lines = sum(path.read_bytes().count(b"\n") for path in sources)
-        tell(f"compiling {lines:,} lines of C ...")
-        library = _compile(Path(scratch), sources, optimise)
-        _install(library, where, {"made_by": maker, "python": sys.version.split()[0]})
+        where = root / cache.folder_name(_copy(scratch))
+        _generate(scratch)
+        tell("compiling the C code ...")
+        _install(_compile(scratch), where, {"made_by": maker, "python": sys.version.split()[0]})
     tell(f"compiled in {time.perf_counter() - start:.0f} s")
     return where
 
@@ -97,25 +108,34 @@ def _copy(scratch: Path) -> Path:
     return package
 
 
-def _generate(scratch: Path) -> list[Path]:
-    """Run mypyc on the copy of the sources; return the C files."""
-    (scratch / _SETTINGS).write_text(_MYPY, encoding="utf-8")
+_MYPY = ("--no-site-packages", "--ignore-missing-imports", "--follow-imports=silent")
+"""Modules that are not compiled are read for their types, and their type errors are ignored.
+Libraries are skipped: an installer has none yet, and a new release of one cannot break the build.
+"""
+_GENERATE = """
+import gc, os, sys
+gc.disable()
+from mypyc.build import mypycify
+mypycify(sys.argv[2:], target_dir="c", group_name=sys.argv[1], multi_file=True)
+os._exit(0)
+"""
+"""mypyc ends the process when it finds an error, so it runs in a process of its own. Collecting
+garbage, while it runs and at its exit, would nearly double its time."""
+
+
+def _generate(scratch: Path) -> None:
+    """Run mypyc on the copy of the sources, which writes C files to the folder `c`."""
     names = [str(Path(*module.split(".")).with_suffix(".py")) for module in cache.MODULES]
     ended = subprocess.run(
-        [sys.executable, "-P", "-c", _GENERATE, _GROUP, _SETTINGS, *names],
+        [sys.executable, "-P", "-c", _GENERATE, _GROUP, "--config-file=", *_MYPY, *names],
         cwd=scratch,
-        env={**os.environ, cache.SWITCH: "0", "PYTHONPATH": "", "MYPYPATH": ""},
+        env={**os.environ, "MYPYPATH": ""},
         capture_output=True,
         text=True,
         check=False,
     )
     if ended.returncode != 0:
         raise BuildError(f"mypyc failed:\n{ended.stdout}{ended.stderr}")
-    for module in (scratch / "c").glob("__native_sim*.c"):
-        module.write_text(with_shortcuts(module.read_text(encoding="utf-8")), encoding="utf-8")
-    (scratch / _ENTRIES_FILE).write_text(_entry_points(), encoding="utf-8")
-    sources = [*(scratch / "c").glob("*.c"), *(scratch / "c" / _ARRAYS).glob("*.c")]
-    return [*sorted(sources), scratch / _ENTRIES_FILE]
 
 
 _HEADERS = re.compile(r"\A(?:#include .*\n)+")
@@ -127,7 +147,7 @@ _GLOBAL = re.compile(
 
 
 def with_shortcuts(module: str) -> str:
-    """Return the C of a module with `shortcuts.h`, through which its functions read global names.
+    """Return the C of a module whose functions read global names through `shortcuts.h`.
 
     Code that another version of mypyc writes differently is left alone, which only costs speed.
     """
@@ -136,27 +156,7 @@ def with_shortcuts(module: str) -> str:
     if headers is None or top_level is None:
         return module
     functions = _GLOBAL.sub(r"\1module_global", module[headers.end() : top_level.start()])
-    shortcuts = (cache.PACKAGE / cache.SHORTCUTS).read_text(encoding="utf-8")
-    return headers[0] + shortcuts + functions + module[top_level.start() :]
-
-
-_SETTINGS = "settings.ini"
-_MYPY = """[mypy]
-follow_imports = silent
-ignore_missing_imports = True
-[mypy-numpy.*,simpy.*,polars.*,pydantic.*,networkx.*,pqcrypto.*,Crypto.*,numba.*]
-follow_imports = skip
-follow_imports_for_stubs = True
-"""
-"""Modules that are not compiled are read for their types, and their type errors are ignored.
-Libraries are skipped, stubs included, so that a new release of one cannot break the build."""
-_GENERATE = """
-import sys
-from mypyc.build import mypycify
-arguments = ["--config-file", sys.argv[2], *sys.argv[3:]]
-mypycify(arguments, target_dir="c", group_name=sys.argv[1], multi_file=True)
-"""
-"""mypyc ends the process when it finds an error, so it runs in a process of its own."""
+    return f'{headers[0]}#include "shortcuts.h"\n{functions}RUNS_ONCE {module[top_level.start() :]}'
 
 
 def _entry_points() -> str:
@@ -203,49 +203,43 @@ PyMODINIT_FUNC PyInit_{entry}(void)
 """
 
 
-def _compile(scratch: Path, sources: list[Path], optimise: int) -> Path:
-    """Compile the C files, as many at a time as there are processors, and link them."""
-    from mypyc.build import include_dir
+def _units(generated: Path) -> Iterator[tuple[int, str]]:
+    """Yield the optimisation level and the C code of each translation unit, the slowest first."""
+    code = {}
+    for module in cache.MODULES:
+        file = generated / f"__native_{module.replace('.', '___')}.c"
+        code[module] = with_shortcuts(file.read_text(encoding="utf-8"))
+        file.unlink()
+    yield 2, "".join(map(code.pop, _PER_MESSAGE))
+    others = sorted(code.values(), key=len)
+    for first in range(_UNITS):
+        yield 1, "".join(others[first::_UNITS])
+    runtime = sorted([*generated.glob("*.c"), *(generated / _ARRAYS).glob("*.c")])
+    yield 2, "".join(f'#include "{path.relative_to(generated)}"\n' for path in runtime)
+    yield 0, _entry_points()
 
-    compiler = shlex.split(os.environ.get("CC") or _config_var("CC"))
-    flags = [f"-O{optimise}", "-w", *_FLAGS, *_ELF_FLAGS, *shlex.split(_config_var("CCSHARED"))]
-    flags += shlex.split(os.environ.get("CFLAGS", ""))
-    arrays = os.path.join(include_dir(), _ARRAYS)
-    for folder in (include_dir(), arrays, str(scratch / "c"), sysconfig.get_path("include")):
-        flags += ("-I", folder)
 
-    def compile_one(source: Path) -> str:
-        target = str(scratch / f"{source.stem}.o")
-        _call([*compiler, *flags, "-c", str(source), "-o", target])
-        return target
+def _compile(scratch: Path) -> Path:
+    """Compile the generated C, as many units at a time as there are processors, and link it."""
+    runtime = Path(str(metadata.distribution("mypy").locate_file("mypyc/lib-rt")))
+    headers = [
+        runtime,
+        runtime / _ARRAYS,
+        scratch / "c",
+        (scratch / "sim" / cache.SHORTCUTS).parent,
+    ]
 
-    # The longest files go first, so that no processor idles at the end.
-    ordered = sorted(sources, key=lambda path: (-path.stat().st_size, path.name))
+    def compile_unit(number: int, unit: tuple[int, str]) -> Path:
+        level, code = unit
+        source = scratch / f"unit{number}.c"
+        source.write_text(code, encoding="utf-8")
+        return toolchain.compile_object(source, level, headers)
+
     with ThreadPoolExecutor(cores()) as pool:
-        objects = list(pool.map(compile_one, ordered))
+        objects = list(pool.map(compile_unit, count(), _units(scratch / "c")))
     library = cache.library_file(scratch)
-    linker = [*compiler, *shlex.split(_config_var("LDSHARED"))[1:]]
-    _call([*linker, *sorted(objects), "-o", str(library)])
+    toolchain.link(objects, library)
     return library
-
-
-def _config_var(name: str) -> str:
-    """Return a build setting of this Python, or an empty string."""
-    found = sysconfig.get_config_var(name)
-    return found if isinstance(found, str) else ""
-
-
-def _call(command: list[str]) -> None:
-    try:
-        ended = subprocess.run(command, capture_output=True, text=True, check=False)
-    except FileNotFoundError:
-        raise MissingTool(
-            f"C compiler {command[0]!r} not found; install one with the Python headers, or set the "
-            "CC environment variable"
-        ) from None
-    if ended.returncode != 0:
-        text = "\n".join(ended.stderr.splitlines()[:_LINES_SHOWN])
-        raise BuildError(f"the C compiler {shlex.join(command[:1])} failed:\n{text}")
 
 
 def _install(library: Path, where: Path, facts: dict[str, str]) -> None:

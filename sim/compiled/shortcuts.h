@@ -6,6 +6,11 @@
 
    The shortcuts depend on the layout of tuples, so they are off for Pythons not yet tested. */
 
+#pragma once
+
+/* A module's top level is a sixth of its code, and optimising it would only slow the build. */
+#define RUNS_ONCE __attribute__((optimize("O0")))
+
 #if defined(Py_GIL_DISABLED) || PY_VERSION_HEX >= 0x030F0000
 #define module_global(globals, name) CPyDict_GetItem(globals, name)
 #else

@@ -34,6 +34,7 @@ _PER_MESSAGE = (
     "sim.engine.events.compiled_queue",
     "sim.engine.links.downlinks",
     "sim.engine.transport.ballots",
+    "sim.engine.transport.bulk_counting",
     "sim.engine.transport.copies",
     "sim.engine.transport.draws",
     "sim.engine.transport.in_flight",
@@ -42,13 +43,14 @@ _PER_MESSAGE = (
     "sim.engine.transport.pacing",
     "sim.engine.transport.traffic",
     "sim.engine.transport.wire",
+    "sim.protocol.hosting.tallies",
     "sim.world.chance",
     "sim.world.network.stations",
     "sim.world.network.tables",
 )
-"""Every copy of a message passes these modules. They form one translation unit at -O2, so that the
-compiler inlines calls between them. The other modules mostly call into Python, and are as fast at
--O1, which compiles in half the time."""
+"""Every copy of a message passes these modules. They and mypyc's run-time library form one
+translation unit at -O2, so that the compiler inlines calls between them. The other modules mostly
+call into Python, and are as fast at -O1, which compiles in half the time."""
 _UNITS = 10
 """The other modules share this many units, because parsing the headers takes 0.2 s per unit."""
 
@@ -210,12 +212,12 @@ def _units(generated: Path) -> Iterator[tuple[int, str]]:
         file = generated / f"__native_{module.replace('.', '___')}.c"
         code[module] = with_shortcuts(file.read_text(encoding="utf-8"))
         file.unlink()
-    yield 2, "".join(map(code.pop, _PER_MESSAGE))
+    runtime = sorted([*generated.glob("*.c"), *(generated / _ARRAYS).glob("*.c")])
+    includes = [f'#include "{path.relative_to(generated)}"\n' for path in runtime]
+    yield 2, "".join([*includes, *map(code.pop, _PER_MESSAGE)])
     others = sorted(code.values(), key=len)
     for first in range(_UNITS):
         yield 1, "".join(others[first::_UNITS])
-    runtime = sorted([*generated.glob("*.c"), *(generated / _ARRAYS).glob("*.c")])
-    yield 2, "".join(f'#include "{path.relative_to(generated)}"\n' for path in runtime)
     yield 0, _entry_points()
 
 

@@ -78,6 +78,8 @@ class ClientPayload:
         self._rows = rows
         self._limits = limits
         self._profile = clients.profile()
+        self._submitted = self._submitted_ns = 0
+        """The latest total of transactions and its time, cached because every gateway asks."""
         self._chained = chained
         """Whether a block may hold any gateway's batches. In a DAG it holds its proposer's."""
         self._per_block = limits.transactions_per_block(clients.size_bytes)
@@ -171,7 +173,10 @@ class ClientPayload:
             self._outages.detect_outages(paths.overlay.graph.edges)
 
     def _total_submitted(self, now_ns: int) -> int:
-        return self._profile.integral(now_ns) // NS_NHZ
+        if now_ns != self._submitted_ns:
+            self._submitted_ns = now_ns
+            self._submitted = self._profile.integral(now_ns) // NS_NHZ
+        return self._submitted
 
     def _batch_at(self, number: int) -> tuple[int, int]:
         """Return the start and size of the batch that holds a gateway's transaction `number`.

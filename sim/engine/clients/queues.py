@@ -238,6 +238,8 @@ class InlinePayload(QueuedPayload):
         refs: list[PayloadRef] = []
         for gateway, until_ns in self._reachable_gateways(validator, now_ns):
             intake = self._intake(gateway, now_ns)
+            if final_tx and intake.accepted == self._closed[gateway] <= final_tx[gateway]:
+                continue  # The history has all that this gateway has accepted.
             batches = self._open[gateway]
             end = min(intake.accepted, self._next_tx[gateway] + self._ahead)
             if until_ns < now_ns:

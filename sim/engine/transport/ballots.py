@@ -107,7 +107,7 @@ class BallotBuffer:
         self._room = self._weight = self._last_ns = 0
         self._weights: tuple[int, ...] = ()
         self._has_event = False
-        self._marks = vec[i64]()
+        self._marks = vec[i64](capacity=_MARKS * len(group.ballots)) if IS_PACKED else vec[i64]()
         self._first: i64 = 0
         """The index in `_marks` of the first ballot that has not been counted."""
         self.life = life

@@ -104,6 +104,11 @@ class Ties:
             return due
         self._ties_drawn_ns = now
         others = self._take_arrivals()
+        if all(copy.hop == due.hop for copy in others):
+            # Most ties are a message and the one that has caught up with it on its connection.
+            for copy in others:
+                queue.insert(now, copy.turn, copy)
+            return due
         turns = sorted([copy.turn for copy in others])
         copies = [due, *sorted(others, key=_turn_of)]
         ends = [(copy.hop, copy.receiver.id) for copy in copies]

@@ -27,7 +27,8 @@ class _LostTail:
 
     def __init__(self, copy: QueuedCopy, sender: int, delay_ns: int, ruled_ns: int) -> None:
         self.copy = copy
-        self.ends = (sender, copy.receiver.id)
+        self.sender = sender
+        self.to = copy.receiver.id
         self.delay_ns = delay_ns
         self.ruled_ns = ruled_ns
 
@@ -61,8 +62,8 @@ class Wire:
         """Takes the copies that are leaving now."""
         self.min_timeout_ns = 0
         """The margin of the retransmission timer, or 0 if connections have no timer."""
-        self._tails: dict[tuple[int, int], _LostTail] = {}
-        """By connection, the copy that waits for a later packet or for the timer."""
+        self._tails: dict[int, dict[int, _LostTail]] = {}
+        """By sender and then by receiver, the copy that waits for a later packet or for the timer."""
 
     def _sample_delay(self, departure: Departure, place: int) -> tuple[int, int]:
         """Return the random bits and the delay of one of the copies of a departure."""
@@ -102,8 +103,7 @@ class Wire:
             reception.abandon("link_rule")
             return
         sender = source.id + departure.sent.connection
-        if self._tails:
-            self._reveal_loss(sender, target.id)
+        self._reveal_loss(sender, target.id)
         arrives_ns = self._order.first_bit_ns(sender, target.id, now + delay)
         arrives_ns += added_ns(verdict)
         reception.follow(departure, source.uplink)
@@ -161,13 +161,14 @@ class Wire:
         first_pair = departure.source.region * self._accounts.traffic.regions
         is_plain = self._paths.is_plain
         together = self._in_flight
+        has_tails = sender in self._tails
         for place in range(start, stop):
             sent = departure.sent
             to = departure.targets[place]
             target = self._nodes[to]
             bits, delay = self._sample_delay(departure, place)
             sent.flow.offer(first_pair + target.region, sent.size_bytes)
-            if self._tails:
+            if has_tails:
                 self._reveal_loss(sender, to)
             verdict = None
             may_lose = sent.risk != 0 and bits & LOSS_MASK < sent.risk
@@ -223,7 +224,7 @@ class Wire:
         copy = self.new_copy(departure, sent, target)
         copy.reception = departure.reception
         tail = _LostTail(copy, source.id + sent.connection, delay_ns, added_ns(verdict))
-        self._tails[tail.ends] = tail
+        self._tails.setdefault(tail.sender, {})[tail.to] = tail
         trip_ns = self._paths.round_trip_ns(source.id, target.id, now)
         wait_ns = first_timeout_ns(trip_ns, self.min_timeout_ns) - trip_ns
         wait_ns += trip_ns if sent.size_bytes > SEGMENT_BYTES else 0
@@ -233,13 +234,16 @@ class Wire:
         return True
 
     def _on_timer(self, tail: _LostTail) -> None:
-        if self._tails.get(tail.ends) is tail:
-            self._reveal_loss(tail.ends[0], tail.ends[1])
+        if self._tails.get(tail.sender, {}).get(tail.to) is tail:
+            self._reveal_loss(tail.sender, tail.to)
 
     def _reveal_loss(self, sender: int, to: int) -> None:
         """Repeat the lost last packet of a connection, if it has one, ahead of what leaves now."""
-        tail = self._tails.pop((sender, to), None)
-        if tail is not None:
+        tails = self._tails.get(sender)
+        if tails is not None and to in tails:
+            tail = tails.pop(to)
+            if not tails:
+                del self._tails[sender]
             due_ns = self._queue.now_ns + tail.delay_ns
             arrives_ns = self._order.last_bit_ns(sender, to, due_ns, tail.ruled_ns)
             self._queue.schedule(arrives_ns, tail.copy)

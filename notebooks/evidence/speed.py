@@ -20,10 +20,13 @@ from notebooks.evidence.measurement import IMAGES, Measurement
 from sim.docs.notebook_data import RUNS, keep_run
 from sim.docs.notebook_outputs import with_few_colours
 from sim.protocol.units import SECOND_NS
+from sim.scenario.sections.protocols import Protocol
+from sim.settings.fields import kinds_of
+from sim.settings.user_code.own import is_own
 from tests.support.browsers import QUIET
 
 MAIN_JOB = RUNS["main_run"].scenario
-_CLIENTS = {"clients": {"rate": "1000 /s"}, "consensus": {"timer_base": "5 s"}}
+_PROTOCOLS = [kind for kind in kinds_of(Protocol) if not is_own(kind) and kind != "program"]
 _LAUNCHER = """
 import resource, subprocess, sys
 subprocess.run(sys.argv[1:], stdout=subprocess.DEVNULL, check=True)
@@ -34,18 +37,22 @@ print(used.ru_utime + used.ru_stime, used.ru_maxrss)
 
 
 def _consensus_alone(protocol: str, validators: int, seconds: int) -> sim.Scenario:
-    settings = {"protocol": {"kind": protocol}, "validators": {"count": validators}}
-    return sim.load_scenario(settings | _CLIENTS | {"duration": f"{seconds} s"})
+    timer = "500 ms" if protocol == "streamlet" else "5 s"  # Streamlet's timer sets its pace.
+    return sim.load_scenario(
+        {
+            "duration": f"{seconds} s",
+            "protocol": {"kind": protocol},
+            "validators": {"count": validators},
+            "consensus": {"timer_base": timer},
+            "clients": {"rate": "1000 /s"},
+        }
+    )
 
 
 def _timed_scenarios() -> dict[str, sim.Scenario]:
-    return {
-        f"`{MAIN_JOB}`": sim.load_scenario(MAIN_JOB),
-        "`million_agents`": sim.load_scenario("million_agents"),
-        "`million_agents_dht`": sim.load_scenario("million_agents_dht"),
-        "The main protocol, 150 validators": _consensus_alone("creto", 150, 30),
-        "PBFT, 100 validators": _consensus_alone("pbft", 100, 5),
-        "Mysticeti, 30 validators": _consensus_alone("mysticeti", 30, 10),
+    shipped = (MAIN_JOB, "million_agents", "million_agents_dht")
+    return {name: sim.load_scenario(name) for name in shipped} | {
+        kind: _consensus_alone(kind, 100, 3) for kind in _PROTOCOLS
     }
 
 
@@ -69,7 +76,7 @@ def _time_command(folder: Path, *arguments: str, compiled: bool) -> dict[str, An
 def _timed_run(
     folder: Path, work: str, scenario: sim.Scenario, *, compiled: bool
 ) -> dict[str, Any]:
-    print(f"{work}, {'compiled' if compiled else 'as installed'}", flush=True)
+    print(f"{work}, {'compiled' if compiled else 'interpreted'}", flush=True)
     file = scenario.set(name="timed").save(folder / "timed.yaml")
     times = _time_command(
         folder, "run", str(file), "--quiet", "--out", str(folder), compiled=compiled
@@ -89,12 +96,12 @@ def _speed_rows() -> pl.DataFrame:
     scenarios = _timed_scenarios()
     with TemporaryDirectory() as name:
         folder = Path(name)
-        rows = [_timed_run(folder, "first run", sim.load_scenario(MAIN_JOB), compiled=False)]
+        rows = [{"work": "compile"} | _time_command(folder, "compile", compiled=True)]
+        rows.append(_timed_run(folder, "first run", scenarios[MAIN_JOB], compiled=True))
         # The main job leaves some of this scenario's kernels uncompiled.
-        _timed_run(folder, "warm-up", sim.load_scenario("million_agents_dht"), compiled=False)
-        rows += [_timed_run(folder, *each, compiled=False) for each in scenarios.items()]
-        rows.append({"work": "compile"} | _time_command(folder, "compile", compiled=True))
-        rows += [_timed_run(folder, *each, compiled=True) for each in scenarios.items()]
+        _timed_run(folder, "warm-up", scenarios["million_agents_dht"], compiled=True)
+        for compiled in (True, False):
+            rows += [_timed_run(folder, *each, compiled=compiled) for each in scenarios.items()]
     return pl.DataFrame(rows)
 
 
@@ -136,6 +143,6 @@ MEASUREMENTS = (
         "speed",
         _speed_rows,
         _speed_fingerprint,
-        "about 8 minutes on a quiet Linux machine with a C compiler",
+        "about 10 minutes on a quiet Linux machine with a C compiler",
     ),
 )

@@ -1,4 +1,4 @@
-"""Compile the validators' hot path with mypyc and a C compiler into one cached shared library.
+"""Compile the validators' hot path with mypyc and a C compiler into one shared library.
 
 The sources are copied to a temporary folder and compiled there, so that neither C files nor
 absolute paths get into the installation or the library.

@@ -19,7 +19,7 @@ from sim.compiled import build, cache, toolchain
 from sim.extras import REQUIREMENTS, MissingLibrary
 
 
-class CompileValidators(BuildHookInterface[Any, Any]):
+class CompileValidators(BuildHookInterface):  # type: ignore[type-arg]
     """Compiles the validators. If that fails, the wheel holds only their sources."""
 
     def dependencies(self) -> list[str]:

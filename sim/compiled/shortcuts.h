@@ -1,4 +1,4 @@
-/* Inline caches for the calls that mypyc's code makes into Python most often. The build inserts
+/* Inline caches for the calls that mypyc's code makes into Python most often. The build includes
    this file after mypyc's headers in the C file of each module.
 
    Each call site remembers the first value or type that it sees. This is valid because compiled

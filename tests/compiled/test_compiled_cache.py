@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import os
+import shlex
 import shutil
 import subprocess
 import sys
@@ -15,7 +16,7 @@ from typer.testing import CliRunner
 
 from sim.cli.explore import SYMMETRIC
 from sim.cli.main import app
-from sim.compiled import build, cache
+from sim.compiled import build, cache, toolchain
 from sim.compiled.finder import CompiledModuleFinder, prefer_interpreted
 from sim.scenario.sections.protocols import Protocol
 from sim.search.explore.rounds.network import SmallNetwork
@@ -65,6 +66,8 @@ def test_the_whole_protocol_is_compiled() -> None:
         if path.stem not in ("__init__", "rules", "dag_rules", "words", "invariant", "packets")
         # These run once per epoch, and their rules subclass the interfaces that users do.
         if path.stem not in ("policies", "weighted_voting", "adaptive_quorum")
+        # These run only for an offence.
+        if path.stem not in ("accountability", "evidence")
     }
     assert protocol <= set(cache.MODULES)
 
@@ -134,15 +137,6 @@ def test_an_edit_of_the_build_itself_makes_machine_code_stale(package: Path, nam
     keep(package)
     with (cache.PACKAGE / "compiled" / name).open("a", encoding="utf-8") as file:
         file.write("\n")
-    assert cache.found() is None
-
-
-@pytest.mark.integration
-def test_another_run_time_library_makes_machine_code_stale(
-    package: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    assert keep(package) == cache.found()
-    monkeypatch.setattr(cache, "librt_version", lambda: "")
     assert cache.found() is None
 
 
@@ -270,16 +264,17 @@ def test_a_missing_tool_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
     assert "pip install 'mypy>=" in ended.stderr
 
 
-def test_a_missing_compiler_is_named() -> None:
-    with pytest.raises(build.MissingTool, match="C compiler 'no-such-compiler' not found"):
-        build._call(["no-such-compiler", "-c", "x.c"])
+def test_a_missing_compiler_and_missing_headers_are_named(monkeypatch, tmp_path) -> None:
+    monkeypatch.setenv("CC", "no-such-compiler -m64")
+    monkeypatch.setattr(toolchain.sysconfig, "get_path", lambda name: str(tmp_path))
+    with pytest.raises(toolchain.MissingTool, match=r"'no-such-compiler' was not .* headers"):
+        toolchain.check()
 
 
 def test_a_compiler_that_fails_ends_in_1(monkeypatch: pytest.MonkeyPatch) -> None:
-    def fail(tell: object) -> Path:
-        return build._call([sys.executable, "-c", "import sys; sys.exit('no room')"]) or Path()
-
-    monkeypatch.setattr(build, "build", fail)
+    failing = [sys.executable, "-c", "import sys; sys.exit('no room')"]
+    monkeypatch.setenv("CC", shlex.join(failing))
+    monkeypatch.setattr(build, "build", lambda tell: toolchain.link([], Path()))
     ended = CliRunner().invoke(app, ["compile"])
     assert ended.exit_code == 1
     assert "no room" in ended.stderr
@@ -307,6 +302,6 @@ def test_functions_take_shortcuts_to_global_names_and_the_top_level_does_not() -
     other = "c = CPyDict_GetItem(d, b);\n"
     top = "char CPyDef_m_____top_level__(void) {\n" + read
     written = build.with_shortcuts('#include "a.h"\n' + read + other + top)
-    assert written.endswith(read.replace("CPyDict_GetItem", "module_global") + other + top)
-    assert written.startswith('#include "a.h"\n/* ')
+    functions = read.replace("CPyDict_GetItem", "module_global") + other
+    assert written == f'#include "a.h"\n#include "shortcuts.h"\n{functions}RUNS_ONCE {top}'
     assert build.with_shortcuts(read) == read

@@ -1,43 +1,71 @@
-"""The platform wheel holds the machine code, and is tagged for this Python and platform only."""
+"""A wheel holds compiled validators if they can be built, and their sources in any case."""
 
 from __future__ import annotations
 
 import subprocess
 import sys
 import zipfile
-from importlib.metadata import version
+from pathlib import Path
 
 import pytest
 from packaging.tags import sys_tags
 from packaging.utils import parse_wheel_filename
 from typer.testing import CliRunner
 
-import sim
 from sim.cli.main import app
-from sim.compiled import cache, wheel
+from sim.compiled import build, cache, toolchain, wheel
+
+pytestmark = pytest.mark.integration
 
 
-@pytest.mark.slow
-def test_machine_code_is_added_to_the_wheel_and_listed_in_its_record(tmp_path):
-    command = [sys.executable, "-m", "hatchling", "build", "-t", "wheel", "-d", tmp_path / "pure"]
-    subprocess.run(command, cwd=cache.PACKAGE.parent, check=True, capture_output=True)
-    kernel = tmp_path / "code" / "kernels-0123" / "a.code"
-    kernel.parent.mkdir(parents=True)
-    kernel.touch(mode=0o600)
-    made = wheel.repack(next((tmp_path / "pure").iterdir()), tmp_path / "code", tmp_path)
-    (tag,) = parse_wheel_filename(made.name)[3]
+@pytest.fixture
+def build_wheel(tmp_path, monkeypatch):
+    """Run the project's build in this process, with a stand-in for the slow compilation."""
+    from hatchling.builders.wheel import WheelBuilder
+
+    def compiled(tell, root):
+        toolchain.check()
+        library = tmp_path / "library"
+        library.touch(mode=0o600)
+        build._install(library, root / "compiled-0123", {})
+
+    def made(version="standard"):
+        builder = WheelBuilder(str(cache.PACKAGE.parent))
+        (file,) = builder.build(directory=str(tmp_path), versions=[version])
+        (tag,) = parse_wheel_filename(Path(file).name)[3]
+        with zipfile.ZipFile(file) as archive:
+            code = [each for each in archive.infolist() if "machine_code" in each.filename]
+        return tag, code, builder.config.dependencies
+
+    monkeypatch.setattr(build, "build", compiled)
+    monkeypatch.setattr(sys, "path", sys.path.copy())
+    monkeypatch.delenv(cache.SWITCH)
+    return made
+
+
+def test_a_wheel_has_machine_code_and_the_tag_of_this_python(build_wheel):
+    tag, code, tools = build_wheel()
     assert tag in sys_tags()
     assert "none" not in (tag.abi, tag.platform)
-    with zipfile.ZipFile(made) as archive:
-        name = "sim/machine_code/kernels-0123/a.code"
-        assert archive.getinfo(name).external_attr >> 16 & 0o004, "others cannot read it"
-        (record,) = (each for each in archive.namelist() if each.endswith("/RECORD"))
-        assert name in archive.read(record).decode()
-        needs = archive.read(record.replace("RECORD", "METADATA")).decode().splitlines()
-        assert f"Requires-Dist: librt=={version('librt')}" in needs
-        assert "sim/scenarios/phase7_under_fire.yaml" in archive.namelist()
-        assert "sim/py.typed" in archive.namelist()
-        assert f"Version: {sim.__version__}" in needs
+    assert {Path(each.filename).name for each in code} == {
+        "build.json",
+        cache.library_file(Path()).name,
+    }
+    assert all(each.external_attr >> 16 & 0o004 for each in code), "others cannot read it"
+    assert any(each.startswith("mypy") for each in tools)
+
+
+@pytest.mark.parametrize("setting", [("CC", "no-such-compiler"), (cache.SWITCH, "0")])
+def test_without_a_compiler_or_when_switched_off_a_wheel_has_only_sources(
+    build_wheel, setting, monkeypatch
+):
+    monkeypatch.setenv(*setting)
+    tag, code, tools = build_wheel()
+    assert (str(tag), code, tools) == ("py3-none-any", [], [])
+
+
+def test_an_editable_installation_is_not_compiled(build_wheel):
+    assert build_wheel("editable")[1] == []
 
 
 def test_an_installation_without_its_sources_says_where_to_build(tmp_path, monkeypatch):

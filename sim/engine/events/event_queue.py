@@ -1,7 +1,7 @@
 """The engine's events and their queue, as this process runs them.
 
-As installed, they are SimPy's events in SimPy's heap (`simpy_queue`). After `creto-sim compile`,
-they are machine code with the same interface and the same order (`compiled_queue`), because a
+With interpreted validators, they are SimPy's events in SimPy's heap (`simpy_queue`). With compiled
+ones, they are machine code with the same interface and the same order (`compiled_queue`), because a
 compiled class cannot inherit from `simpy.Event`. Type checkers see the compiled classes.
 """
 

@@ -4,7 +4,7 @@ Every message, timer, fault and time step of the agents is a `simpy.Event` in th
 beside the processes of compliance and users' own processes. The engine schedules its events at
 absolute times, through `Loop.at` and `Loop.queue`.
 
-After `creto-sim compile`, `Loop` is a `CompiledLoop` instead, which gives the same results.
+With compiled validators, `Loop` is a `CompiledLoop` instead, which gives the same results.
 """
 
 from __future__ import annotations

@@ -63,7 +63,7 @@ class Wire:
         self.min_timeout_ns = 0
         """The margin of the retransmission timer, or 0 if connections have no timer."""
         self._tails: dict[int, dict[int, _LostTail]] = {}
-        """By sender and then by receiver, the copy that waits for a later packet or for the timer."""
+        """By sender and receiver, the copy that waits for a later packet or for the timer."""
 
     def _sample_delay(self, departure: Departure, place: int) -> tuple[int, int]:
         """Return the random bits and the delay of one of the copies of a departure."""

@@ -15,6 +15,7 @@ from math import log
 
 import numpy as np
 
+from sim.compiled import toolchain
 from sim.compiled.cache import SWITCH
 from sim.compiled.finder import core
 from sim.scenario.geography import mean_round_trip_ns, peers_of
@@ -115,6 +116,7 @@ _REQUEST_ROWS_BYTES = 10
 _STORED_BYTES = 48
 _NS = 1e9
 _FAR_ABOVE = 1.5
+_LONG_S = 10
 _WORTH_SAVING_S = 30
 _WORTH_SAVING_SHARE = 0.25
 _TIMES = {"s": 1, "min": 60, "h": 3_600, "d": 86_400}
@@ -241,13 +243,19 @@ def _memory_bytes(scenario: Scenario, pace: ChainPace) -> float:
 def compile_advice(*scenarios: Scenario, times: int = 1) -> str | None:
     """Return a line that recommends compiling, if that would save much of the work ahead.
 
-    That work is all points and replicates of the scenarios, so many `times`.
+    That work is all points and replicates of the scenarios, repeated `times` times. An installer
+    hides a build's warnings, so any long work also names the tools that this machine lacks.
     """
     if core() != "interpreted" or os.environ.get(SWITCH) == "0" or sys.platform == "win32":
         return None
     each = [(estimate(p.scenario), s.replicates * times) for s in scenarios for p in s.points()]
     now_s = sum(one.interpreted_s * runs for one, runs in each)
     then_s = sum(one.compiled_s * runs for one, runs in each)
+    if now_s > _LONG_S and (lacking := toolchain.missing()):
+        return (
+            f"the validators run interpreted, which is slower, because this machine lacks "
+            f"{lacking}: install that, and then run `creto-sim compile`"
+        )
     if now_s - then_s <= max(_WORTH_SAVING_S, _WORTH_SAVING_SHARE * now_s):
         return None
     gain = round(now_s / then_s, 1 if now_s < 2 * then_s else 0)

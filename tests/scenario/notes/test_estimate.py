@@ -133,7 +133,8 @@ PBFT = ["protocol=null", "protocol.kind=pbft", "validators.count=150", "duration
 
 @pytest.fixture
 def uncompiled(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Act as the default installation does, whose user has not turned the advice off."""
+    """Act as an editable installation does, on a machine that could compile."""
+    monkeypatch.setattr("sim.compiled.toolchain.missing", lambda: None)
     monkeypatch.setattr("sim.scenario.notes.estimate.core", lambda: "interpreted")
     monkeypatch.delenv("CRETO_SIM_COMPILED")
 
@@ -219,6 +220,12 @@ def test_compiling_is_advised_where_it_saves_much(name, settings, gains, uncompi
         assert advice is None
     else:
         assert gains[0] <= float(re.search(r"about (\S+) times as fast", advice)[1]) <= gains[1]
+
+
+def test_a_long_run_names_the_missing_tool(uncompiled, monkeypatch) -> None:
+    monkeypatch.setattr("sim.compiled.toolchain.missing", lambda: "a C compiler")
+    assert "lacks a C compiler" in compile_advice(load_scenario("phase7_under_fire"))
+    assert compile_advice(load_scenario("smoke")) is None
 
 
 def test_compiling_is_not_advised_if_done_refused_or_elsewhere(uncompiled, monkeypatch) -> None:

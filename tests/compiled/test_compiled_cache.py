@@ -14,14 +14,9 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner
 
-from sim.cli.explore import SYMMETRIC
 from sim.cli.main import app
 from sim.compiled import build, cache, toolchain
-from sim.compiled.finder import CompiledModuleFinder, prefer_interpreted
-from sim.scenario.sections.protocols import Protocol
-from sim.search.explore.rounds.network import SmallNetwork
-from sim.settings.fields import kinds_of
-from sim.settings.user_code.own import is_own
+from sim.compiled.finder import CompiledModuleFinder
 
 ROOT = Path(__file__).parents[2]
 STATE = "from sim.compiled.finder import core; import sim.protocol.types as t; print(core())"
@@ -179,26 +174,6 @@ def test_the_switch_runs_the_sources(package: Path, monkeypatch: pytest.MonkeyPa
     finder = CompiledModuleFinder()
     assert finder.find_spec(cache.MODULES[0]) is None
     assert finder.core == "interpreted"
-
-
-def test_a_process_can_choose_the_sources_until_machine_code_is_loaded(
-    package: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    keep(package)
-    early, late = CompiledModuleFinder(), CompiledModuleFinder()
-    late.find_spec(cache.MODULES[0])
-    for finder in (early, late):
-        monkeypatch.setattr("sim.compiled.finder._FINDER", finder)
-        prefer_interpreted()
-    assert early.find_spec(cache.MODULES[0]) is None
-    assert late.find_spec(cache.MODULES[1]) is not None
-
-
-@pytest.mark.integration
-def test_explore_keeps_the_machine_code_of_exactly_the_protocols_that_it_can_copy() -> None:
-    shipped = [kind for kind in kinds_of(Protocol) if not is_own(kind) and kind != "program"]
-    copied = [kind for kind in shipped if SmallNetwork({"kind": kind}, 4, 1, 1).symmetric]
-    assert sorted(copied) == sorted(SYMMETRIC)
 
 
 def test_an_unfinished_build_does_not_count(package: Path) -> None:

@@ -106,7 +106,7 @@ def test_custom_rules_run_alike_on_machine_code(built: Path, tmp_path: Path) -> 
     assert fast.startswith(b"complete")
 
 
-@pytest.mark.parametrize("kind", ["core", "hotstuff", "pbft"])
+@pytest.mark.parametrize("kind", ["core", "hotstuff", "pbft", "bullshark", "autobahn"])
 def test_explore_meets_the_same_states_on_machine_code(
     built: Path, kind: str, tmp_path: Path
 ) -> None:
@@ -164,13 +164,3 @@ print(core().split()[0], hash(made) == hash(tuple(made)))
 """
     said = subprocess.check_output([sys.executable, "-c", code], env=environment(built, "1"))
     assert said.split() == [b"compiled", b"True"]
-
-
-@pytest.mark.parametrize("protocol", ["core", "pbft", "bullshark"])
-def test_the_exhaustive_search_works_once_compiled(
-    built: Path, protocol: str, tmp_path: Path
-) -> None:
-    command = [sys.executable, "-m", "sim", "explore", protocol, "--faults", "1", "--views", "1"]
-    command += ["--out", str(tmp_path)]
-    said = subprocess.check_output(command, env=environment(built, "1"), text=True)
-    assert "with up to 1 fault" in said

@@ -14,7 +14,6 @@ from sim.analysis.formatting import join, plural
 from sim.answers.errors import Problem, Unworkable
 from sim.answers.progress_file import ProgressFile, budget_of
 from sim.answers.work import RESUMED, SearchProgress, Work, Workers, digest_of
-from sim.compiled.cache import SWITCH
 from sim.engine.lifecycle.stopping import graceful_stop
 from sim.scenario.model import Scenario
 from sim.search.explore.counterexample.counterexample import Counterexample
@@ -37,7 +36,6 @@ from sim.search.explore.rounds.shapes import (
     unused_keys,
 )
 from sim.search.explore.rounds.stakes import lopsided_stakes
-from sim.search.explore.search import can_copy
 from sim.search.explore.workers import (
     EXHAUSTIVE,
     EXHAUSTIVE_VIEWS,
@@ -242,10 +240,7 @@ def _request(
             if own and len({*own.weights} - {0}) > 1:
                 shares |= {own: MAIN / 2, own._replace(has_heavy_faulty=True): MAIN / 2}
     unused = () if scenario is None else unused_keys(scenario, own, sizes)
-    request = ExploreRequest(protocol, sizes, **asked, shares=(*shares.items(),), unused=unused)
-    if request.is_finite and not can_copy(network):
-        raise Unworkable(f"the exhaustive search cannot copy compiled validators: set {SWITCH}=0")
-    return request
+    return ExploreRequest(protocol, sizes, **asked, shares=(*shares.items(),), unused=unused)
 
 
 class _PortfolioSearch:

@@ -17,7 +17,6 @@ from sim.analysis.card import Card
 from sim.analysis.formatting import join, plural
 from sim.answers.answer import FAILED, INCONCLUSIVE, MET, Answer
 from sim.answers.progress_file import INTERRUPTED
-from sim.compiled.cache import SWITCH
 from sim.paths import user_path
 from sim.plots.simple import bars
 from sim.protocol.rules import FaultModel
@@ -27,7 +26,7 @@ from sim.search.explore.rounds.network import SmallNetwork
 from sim.search.explore.rounds.schedule import fault_count
 from sim.search.explore.rounds.script_rules import id_list
 from sim.search.explore.rounds.stakes import Weights, ratio_text
-from sim.search.explore.search import can_copy, fault_kinds
+from sim.search.explore.search import fault_kinds
 from sim.search.explore.workers import (
     EXHAUSTIVE,
     EXHAUSTIVE_VIEWS,
@@ -319,8 +318,6 @@ class Explored(Answer):
         total = sum(counts.values())
         complete = self.complete
         if not total or (strategy == EXHAUSTIVE and complete < 0):
-            if strategy == EXHAUSTIVE and not can_copy(self._network):
-                return f"skipped: compiled validators cannot be copied; set {SWITCH}=0"
             if strategy in (NEAR_MISS, HELD) and not applies(strategy, self._network):
                 needs = "a chain-based" if strategy == HELD else "a"
                 return f"skipped: requires {needs} `Rules` protocol without a synchrony bound"

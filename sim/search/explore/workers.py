@@ -43,7 +43,7 @@ from sim.search.explore.rounds.schedule import (
 from sim.search.explore.rounds.shapes import MAIN, NetworkShape, simpler_shapes
 from sim.search.explore.rounds.stakes import Changes, Weights
 from sim.search.explore.rounds.watched import LIVELOCK, UNAVAILABLE
-from sim.search.explore.search import Exploration, Explorer, can_copy, random_schedule
+from sim.search.explore.search import Exploration, Explorer, random_schedule
 from sim.search.explore.tactics.ongoing_attack import Behaviour
 from sim.world.chance import Chance
 
@@ -366,8 +366,6 @@ class Worker:
         most = self._request.faults
         network = self._request.network(size, EXHAUSTIVE_VIEWS)
         covered = self.covered
-        if not can_copy(network):
-            return
 
         def is_over(found: Exploration) -> bool:
             covered.enumerated = found.states

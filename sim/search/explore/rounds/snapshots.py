@@ -8,13 +8,13 @@ any pickle.
 
 from __future__ import annotations
 
-import copyreg
 import io
 import pickle
 from collections.abc import Hashable
 from types import FunctionType
 from typing import Any
 
+from sim.compiled.finder import blank, is_native
 from sim.protocol.gate import Gate
 from sim.protocol.hosting.electorate import Electorate
 from sim.protocol.hosting.replica import Replica
@@ -29,7 +29,7 @@ _SHARED = (type, FunctionType, Ledger, Electorate, ConsensusParameters, EpochPar
 _VALUES = (tuple, Block, TC, Evidence)
 _OF_ONE_EVENT: dict[type, dict[str, Any]] = {
     Validator: {"now_ns": 0, "_views": {}},
-    Replica: {"_now_ns": 0, "_applied_ns": -1, "_passes": 0, "_sender": 0, "_out": None},
+    Replica: {"_now_ns": 0, "_applied_ns": -1, "_passes": 0, "_sender": 0, "_out": []},
     Rules: {"now_ns": 0},
 }
 """The attributes that are caches or that no later event reads, with their values in a snapshot."""
@@ -78,10 +78,11 @@ class Snapshots:
         ours = isinstance(value, _VALUES) and type(value).__module__.startswith("sim.")
         if ours or isinstance(value, (*_SHARED, Word)):
             return NotImplemented if value is _value else (_value, (self.number(value),))
-        blank = _OF_ONE_EVENT.get(Rules if isinstance(value, Rules) else type(value))
-        if blank is None:
-            return NotImplemented
-        return vars(copyreg)["__newobj__"], (type(value),), value.__getstate__() | blank
+        kind = type(value)
+        reset = _OF_ONE_EVENT.get(Rules if isinstance(value, Rules) else kind, {})
+        if reset or is_native(kind):
+            return blank, (kind,), value.__getstate__() | reset
+        return NotImplemented
 
     def forget(self) -> None:
         """Drop the caches that only help within one round of the search."""

@@ -28,6 +28,7 @@ from sim.settings.distributions import Instant
 from sim.settings.errors import Finding
 from sim.settings.fields import STRICT
 from sim.settings.selection import ROLLOUT_NAME, End
+from sim.settings.user_code.exact_types import with_exact_types
 from sim.settings.user_code.own import ClassName, ClassSettings
 from sim.world.network.dissemination import star_order
 
@@ -152,11 +153,11 @@ class Coalition:
         return (self.copy(me), None) if self._clone is None else self._clone(self._member(me))
 
     def sign(self, me: int, message: Message) -> Message:
-        return self._sign(self._member(me), message)
+        return self._sign(self._member(me), with_exact_types(message))
 
     def sign_operation(self, operation: Operation) -> Operation:
         self._member(operation.validator)
-        return self._sign_operation(operation)
+        return self._sign_operation(with_exact_types(operation))
 
     def select(self, end: End | None) -> tuple[int, ...]:
         """Return the validators that a setting selects, ascending. None selects no validator."""
@@ -164,7 +165,7 @@ class Coalition:
 
     def shuffled(self, receivers: Iterable[int], number: int) -> list[int]:
         """Return the receivers in a random order that depends on `number`."""
-        return star_order(tuple(receivers), self.key, number)
+        return star_order(tuple(map(int, receivers)), self.key, int(number))
 
     @property
     def members(self) -> tuple[int, ...]:
@@ -191,7 +192,7 @@ class Coalition:
     def _member(self, me: int) -> int:
         if me not in self.cores:
             raise PermissionError(f"the attack controls only {self._named}, not validator {me}")
-        return me
+        return int(me)
 
 
 @dataclass(kw_only=True)

@@ -7,21 +7,26 @@ space in the file and stays untouched. `duplicate` copies a part of a simulation
 from __future__ import annotations
 
 import ast
+import copyreg
 import hashlib
 import io
 import itertools
 import pickle
-from dataclasses import fields
+from copy import deepcopy
+from dataclasses import fields, is_dataclass
 from importlib import import_module
 from operator import attrgetter
 from pathlib import Path
+from types import BuiltinMethodType
 from typing import Any
 
 import cloudpickle
 import numpy as np
 
+from sim.compiled.cache import MODULES
 from sim.compiled.finder import blank, is_native
 from sim.protocol.fork_detector import NODE_FIELDS, TreeNode
+from sim.protocol.rules import Rules
 from sim.protocol.types import PayloadRef, Vote
 from sim.record.folder.store import whole_file
 from sim.world.pages import fresh_bytes
@@ -44,6 +49,34 @@ def _outside() -> Any:
 def _set_attributes(value: object, held: dict[str, Any]) -> None:
     for name, each in held.items():
         object.__setattr__(value, name, each)
+
+
+def _by_attributes(value: Any) -> tuple[Any, ...]:
+    """Return how to pickle a compiled object, whose `__new__` would call its `__init__`."""
+    return blank, (type(value),), value.__getstate__()
+
+
+def _deep_copy(value: Any, memo: dict[int, Any]) -> Any:
+    """Copy an object that holds compiled methods, which `deepcopy` leaves bound to the original."""
+    twin = memo[id(value)] = blank(type(value))
+    for name, each in value.__getstate__().items():
+        if isinstance(each, BuiltinMethodType) and is_native(type(each.__self__)):
+            object.__setattr__(twin, name, getattr(deepcopy(each.__self__, memo), each.__name__))
+        else:
+            object.__setattr__(twin, name, deepcopy(each, memo))
+    return twin
+
+
+def _allow_copies() -> None:
+    """Let users' code apply `copy` and `pickle` to a compiled validator and to its parts."""
+    modules = [import_module(name) for name in MODULES if name.startswith("sim.protocol.")]
+    for kind in [each for module in modules for each in vars(module).values()]:
+        if isinstance(kind, type) and is_native(kind) and not is_dataclass(kind):
+            copyreg.pickle(kind, _by_attributes)
+            kind.__deepcopy__ = Rules.__deepcopy__ = _deep_copy  # type: ignore[attr-defined]
+
+
+_allow_copies()
 
 
 def _rebuild_array_view(kind: type[Any], writeable: bool, *layout: Any) -> Any:
@@ -77,7 +110,7 @@ class _Writer(cloudpickle.Pickler):  # type: ignore[misc]
             self._nodes.append(value)
             return blank, (TreeNode,)
         if is_native(kind):
-            return blank, (kind,), value.__getstate__()
+            return _by_attributes(value)
         by_fields = getattr(kind.__getstate__, "__module__", "") == "dataclasses"
         if by_fields and hasattr(value, "__dict__"):
             # A user's subclass of a dataclass with slots: its pickle would lose the new fields.
@@ -168,7 +201,7 @@ def _load_all(reader: pickle.Unpickler) -> Any:
 def duplicate(value: Any, shared: tuple[type, ...]) -> Any:
     """Return a deep copy that refers to the same instances of the `shared` classes.
 
-    Unlike `copy.deepcopy`, this copies compiled classes, and block trees of any depth.
+    Unlike `copy.deepcopy`, this copies block trees of any depth.
     """
     kept: list[object] = []
 

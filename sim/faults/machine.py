@@ -40,9 +40,9 @@ class FaultyDisk:
         """Whether every write fails."""
         return self._filled > 0 or PPM in self._failing
 
-    def slow(self, write_ns: int, *, on: bool) -> None:
+    def slow(self, write_ns: float, *, on: bool) -> None:
         """Make every write take `write_ns`, or undo that. The slowest active fault applies."""
-        switch(self._slow, write_ns, on)
+        switch(self._slow, round(write_ns), on)
 
     def fail(self, share_ppm: int, *, on: bool) -> None:
         """Make a share of the writes fail, or undo that. The largest active share applies."""

@@ -6,12 +6,14 @@ Link rules note for themselves whether they have met a message.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
+from functools import partial
 from typing import Any, cast
 
 from sim.engine.transport.node import Node
 from sim.faults.base import Injection, System
 from sim.protocol.units import PPM
+from sim.settings.user_code.exact_types import whole
 
 
 class FaultImpact:
@@ -87,21 +89,32 @@ class _WatchedSystem:
 
     def crash(self, node: int, *, on: bool, amnesia: bool = False) -> None:
         self._impact.note_call(self._injection, on=self._on, is_lasting=amnesia and not on)
-        self._system.crash(node, on=on, amnesia=amnesia)
+        self._pass_on("crash", node, on=on, amnesia=bool(amnesia))
 
     def slow(self, node: int, factor_ppm: int, *, on: bool) -> None:
         if factor_ppm != PPM:
             self._impact.note_call(self._injection, on=self._on)
-        self._system.slow(node, factor_ppm, on=on)
+        self._pass_on("slow", node, factor_ppm, on=on)
 
     def throttle(self, node: int, left_ppm: int, *, on: bool) -> None:
         if left_ppm != PPM:
             self._impact.note_call(self._injection, on=self._on)
-        self._system.throttle(node, left_ppm, on=on)
+        self._pass_on("throttle", node, left_ppm, on=on)
 
     def __getattr__(self, name: str) -> Any:
         """Return any other operation of the system. Its use counts as a change."""
         if name.startswith("_"):
             raise AttributeError(name)
         self._impact.note_call(self._injection, on=self._on)
-        return getattr(self._system, name)
+        return partial(self._pass_on, name)
+
+    def _pass_on(self, name: str, *given: Any, **named: Any) -> Any:
+        """Call an operation with exact types. Each argument is a number, a flag or some nodes."""
+        exact = {key: _exact(each) for key, each in named.items()}
+        return getattr(self._system, name)(*map(_exact, given), **exact)
+
+
+def _exact(argument: Any) -> int | tuple[int, ...]:
+    if isinstance(argument, Iterable):
+        return tuple(map(whole, argument))
+    return argument if isinstance(argument, int) else whole(argument)

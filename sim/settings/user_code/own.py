@@ -28,6 +28,7 @@ from pathlib import Path, PurePath
 from types import ModuleType
 from typing import Annotated, Any, TypeAlias
 
+from sim.protocol.invariant import Invariant
 from sim.protocol.policies import Policy
 from sim.protocol.rules import OWN_MARK, AuthorError
 from sim.settings.errors import Finding, Key
@@ -45,6 +46,7 @@ from sim.settings.fields import (
 from sim.settings.input_files import file_content
 from sim.settings.quantities import QuantityError
 from sim.settings.spellings import hint
+from sim.settings.user_code.exact_types import with_exact_types
 from sim.settings.user_code.own_state import fingerprints, state_of
 from sim.text import python_text
 
@@ -328,7 +330,10 @@ def instance(part: Any, base: type) -> Any:
 
 
 def _call(method: Any, *given: Any, **named: Any) -> Any:
-    """Call a user-defined method. If it raises an exception, the error names the arguments."""
+    """Call a user-defined method, and return its result in the types that the engine needs.
+
+    If it raises an exception, the error names the arguments.
+    """
     try:
         result = method(*given, **named)
         result = list(result) if inspect.isgenerator(result) else result
@@ -338,7 +343,15 @@ def _call(method: Any, *given: Any, **named: Any) -> Any:
         raise AuthorError.of(error, f"in {method.__name__}({', '.join(pairs)})") from None
     if method.__name__ in _OF_EFFECTS and type(result) not in (list, tuple):
         raise error_in(method, "must yield effects, or return a list of them")
-    return result
+    if isinstance(method.__self__, Invariant):
+        return str(result) if result else None
+    if isinstance(method.__self__, Policy) or type(result) not in (list, tuple):
+        return result
+    trusted = [part for each in given for part in (each if type(each) is list else [each])]
+    try:
+        return type(result)(with_exact_types(tuple(result), trusted))
+    except (TypeError, ValueError, OverflowError) as error:
+        raise error_in(method, f"returned an invalid value: {error}") from None
 
 
 def error_in(method: Any, text: str) -> AuthorError:

@@ -150,6 +150,7 @@ def broken(run: Any) -> str:
 
 @pytest.mark.integration
 @pytest.mark.parametrize(("what", "station"), [("requests", "uplink"), ("forgeries", "cpu")])
+@pytest.mark.interpreted
 def test_the_monitor_notices_a_peer_above_its_share(
     what: str, station: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -158,6 +159,7 @@ def test_the_monitor_notices_a_peer_above_its_share(
 
 
 @pytest.mark.integration
+@pytest.mark.interpreted
 def test_the_monitor_notices_that_a_large_message_is_verified(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -176,6 +178,7 @@ class ManyVotes(ValidatorAttack):
 
 
 @pytest.mark.integration
+@pytest.mark.interpreted
 def test_the_monitor_notices_a_store_without_a_limit(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -96,6 +96,7 @@ def test_attackers_that_know_the_next_seed_gain_no_turn_by_moving_their_stakes()
     assert moved <= unmoved
 
 
+@pytest.mark.interpreted
 def test_they_would_gain_if_leaders_were_drawn_by_the_newest_weights(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

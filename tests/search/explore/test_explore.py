@@ -91,6 +91,7 @@ def test_no_single_fault_breaks_a_shipped_protocol(kind):
 @pytest.mark.integration
 @pytest.mark.parametrize("schedules", [40, pytest.param(200, marks=pytest.mark.slow)])
 @pytest.mark.parametrize("kind", KINDS[1:])
+@pytest.mark.interpreted
 def test_validators_that_count_as_equal_can_take_each_others_place(kind, schedules):
     """After each round a validator is replaced by the first of any schedule that had its key."""
     small = network(kind)
@@ -161,6 +162,7 @@ def test_a_standstill_that_the_engine_does_not_show_is_a_false_alarm(monkeypatch
 
 
 @pytest.mark.integration
+@pytest.mark.interpreted
 def test_a_vote_after_a_timeout_takes_one_fault(monkeypatch):
     PLANTS["vote after timeout"](monkeypatch)
     small = network("creto")
@@ -197,6 +199,7 @@ def test_a_careless_start_gets_its_schedule_picture_and_scenario(tmp_path, monke
 
 
 @pytest.mark.integration
+@pytest.mark.interpreted
 def test_a_lost_timer_shows_only_where_blocks_are_paced(monkeypatch):
     paced = SmallNetwork({"kind": "creto"}, 4, 6, paced=True)
     assert not Explorer(paced).exhaust(0).broke
@@ -212,6 +215,7 @@ def test_a_lost_timer_shows_only_where_blocks_are_paced(monkeypatch):
     ("plant", "monitor"),
     [("missing equivocation check", "conviction"), ("unbonded go free", "penalty")],
 )
+@pytest.mark.interpreted
 def test_monitors_find_what_ends_in_no_conflict(plant, monitor, monkeypatch, tmp_path):
     small = SmallNetwork({"kind": "creto"}, 4, 2, monitors=True)
     with monkeypatch.context() as patch:
@@ -238,6 +242,7 @@ def test_monitors_see_the_schedule_that_is_reported():
 @pytest.mark.parametrize(
     ("plant", "lie"), [("unproved answers", "invent"), ("shared room", "flood")]
 )
+@pytest.mark.interpreted
 def test_lies_of_many_blocks_break_only_a_planted_core(plant, lie, monkeypatch):
     small = network("creto")
     first, liar = map(small.nodes()[0].core.leader, (1, 2))
@@ -251,6 +256,7 @@ def test_lies_of_many_blocks_break_only_a_planted_core(plant, lie, monkeypatch):
 
 @pytest.mark.fixed_leaders
 @pytest.mark.integration
+@pytest.mark.interpreted
 def test_faults_strike_at_the_end_of_an_epoch(monkeypatch):
     small = SmallNetwork({"kind": "creto"}, 4, 4, monitors=True, epoch_blocks=3)
     assert not small.play((Step(11, "down", (3,)),))[0], "the quorum stays within reach"

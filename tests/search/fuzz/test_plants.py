@@ -73,6 +73,7 @@ def found_and_shrunk(name: str, out: Path, first: int, runs: int = 40) -> Path:
 @pytest.mark.replay
 @pytest.mark.integration
 @pytest.mark.parametrize("name", QUICK)
+@pytest.mark.interpreted
 def test_the_search_finds_a_planted_bug(name: str, tmp_path: Path) -> None:
     found_and_shrunk(name, tmp_path, PLANTS[name].first)
 
@@ -80,6 +81,7 @@ def test_the_search_finds_a_planted_bug(name: str, tmp_path: Path) -> None:
 @pytest.mark.replay
 @pytest.mark.slow
 @pytest.mark.parametrize("name", [name for name in PLANTS if name not in QUICK + MISSED])
+@pytest.mark.interpreted
 def test_the_search_finds_every_planted_bug(name: str, tmp_path: Path) -> None:
     found_and_shrunk(name, tmp_path, PLANTS[name].first)
 

@@ -120,6 +120,7 @@ def test_a_probe_says_what_a_run_says() -> None:
 
 
 @pytest.mark.integration
+@pytest.mark.interpreted
 def test_above_the_limits_only_conflicts_are_excused(monkeypatch: pytest.MonkeyPatch) -> None:
     twins = {"kind": "twins", "nodes": {"ids": [0, 1]}, "end": "2 s"}
     split = {**SMALL, "duration": "9 s", "adversaries": [twins]}

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from functools import cache
 from numbers import Real
+from operator import index
 from typing import Any, get_type_hints
 
 _DEEPEST = 32
@@ -19,7 +20,7 @@ def whole(value: Any, name: str = "each argument") -> int:
     """Return the integer that is nearest to a number. Raises TypeError for any other value."""
     if not isinstance(value, Real):
         raise TypeError(f"{name} must be a number, not {type(value).__name__}")
-    return round(value)
+    return index(round(value))
 
 
 def with_exact_types(value: Any, trusted: Iterable[object] = ()) -> Any:

@@ -54,7 +54,8 @@ class BlockStore:
         self._genesis = genesis
         self.kept = kept
         self.chained = chained
-        self._open: dict[BlockId, None] = {}
+        self._open: dict[BlockId, Block] = {}
+        """The held blocks that are not final."""
         self.final: deque[Block] = deque()
         """The final blocks that are kept, in the order of their commits."""
         self.lowest_height = 0
@@ -146,7 +147,7 @@ class BlockStore:
                 after[gateway] = last + 1
             next_tx = tuple(after)
         self.held[block.id] = HeldBlock(block, next_tx, now_ns)
-        self._open[block.id] = None
+        self._open[block.id] = block
         return True
 
     def gaps(self, block_id: BlockId) -> list[BlockId]:
@@ -206,7 +207,7 @@ class BlockStore:
         found: dict[BlockId, Block] = {}
         while waiting:
             step = waiting.pop()
-            block = self.held[step].block if step in self._open else self.loose.get(step)
+            block = self._open.get(step) or self.loose.get(step)
             if block is not None and step not in found:
                 found[step] = block
                 waiting += block.parents

@@ -31,7 +31,7 @@ _LINKS_KEPT: Final = 32
 class Ancestry:
     """A DAG block's parent links and whether they are valid, computed once for all validators."""
 
-    __slots__ = ("derived", "first", "named", "previous", "well_formed")
+    __slots__ = ("derived", "first", "named", "previous", "rest", "voted", "well_formed")
 
     def __init__(self, block: Block, parents: list[Block], depth: int, voters: Electorate) -> None:
         view = block.view
@@ -39,8 +39,16 @@ class Ancestry:
         """The parents in the previous round. Older parents are weak links."""
         self.first: dict[ValidatorId, BlockId] = {}
         """For each proposer, its first block in `previous`. This block votes for that one."""
-        for each in self.previous:
-            self.first.setdefault(each.proposer, each.id)
+        self.voted: list[Block] = []
+        """The blocks of `first`."""
+        self.rest: list[BlockId] = []
+        """The other parents, which are usually few."""
+        for block_id, each in zip(block.parents, parents, strict=True):
+            if each.view == view - 1 and each.proposer not in self.first:
+                self.first[each.proposer] = each.id
+                self.voted.append(each)
+            else:
+                self.rest.append(block_id)
         self.named: dict[int, int] = {}
         """For each round, a bitmap of the proposers of the parents in it."""
         for each in parents:
@@ -53,28 +61,32 @@ class Ancestry:
         self.derived: dict[Any, Any] = {}
         """A cache for the rules. Its values must depend only on the block and its ancestors."""
 
+    def has_parent(self, block: Block) -> bool:
+        return self.first.get(block.proposer) == block.id or block.id in self.rest
+
 
 class _Count:
-    """The choices of the first `blocks` blocks of a round, as bitmaps and weights of proposers."""
+    """The choices of the earliest blocks of a round, and the weight of the proposers of each."""
 
-    __slots__ = ("blocks", "voters", "weights")
+    __slots__ = ("choices", "weights")
 
     def __init__(self) -> None:
-        self.blocks = 0
-        self.voters: dict[BlockId | None, int] = {}
+        self.choices: list[BlockId | None] = []
         self.weights: dict[BlockId | None, int] = {}
 
 
 class Round:
     """The delivered blocks of one round."""
 
-    __slots__ = ("blocks", "certificates", "counts", "first", "unnamed", "weight", "words")
+    __slots__ = ("blocks", "certificates", "counts", "first", "row", "unnamed", "weight", "words")
 
-    def __init__(self) -> None:
+    def __init__(self, validators: int) -> None:
         self.blocks: list[Block] = []
         """All blocks in order of delivery, with each version of an equivocating proposer's."""
         self.first: dict[ValidatorId, Block] = {}
         """The first block of each proposer."""
+        self.row: list[Block | None] = [None] * validators
+        """The same as a list, since each block of the next round looks up nearly all of them."""
         self.weight = 0
         """The weight of the proposers."""
         self.unnamed = 0
@@ -85,7 +97,7 @@ class Round:
         self.counts: dict[tuple[str, int], _Count] = {}
 
 
-_EMPTY: Final = Round()
+_EMPTY: Final = Round(0)
 
 
 class RoundStore(BlockStore):
@@ -166,12 +178,17 @@ class RoundStore(BlockStore):
         count = own.counts.get(key)
         if count is None:
             count = own.counts[key] = _Count()
-        while count.blocks < len(own.blocks):
-            block = own.blocks[count.blocks]
-            count.blocks += 1
+        choices = count.choices
+        while len(choices) < len(own.blocks):
+            block = own.blocks[len(choices)]
+            who = block.proposer
             chosen = choice(block, about)
-            voters = count.voters[chosen] = count.voters.get(chosen, 0) | 1 << block.proposer
-            count.weights[chosen] = self._electorate.weight_of(voters)
+            # A proposer with several blocks counts once for each different choice.
+            if own.row[who] is block or not any(
+                own.blocks[at].proposer == who and each == chosen for at, each in enumerate(choices)
+            ):
+                count.weights[chosen] = count.weights.get(chosen, 0) + self._electorate.weights[who]
+            choices.append(chosen)
         return count.weights
 
     def ancestors(self, block: Block, view: int) -> list[Block]:
@@ -253,7 +270,7 @@ class RoundStore(BlockStore):
             return False
         known[certificate.value] = certificate
         if certificate.value in self._open:
-            self.deliver(self.held[certificate.value].block, now_ns)
+            self.deliver(self._open[certificate.value], now_ns)
         return True
 
     def deliver(self, block: Block, now_ns: int) -> None:
@@ -264,18 +281,31 @@ class RoundStore(BlockStore):
     def _ensure_round(self, view: int) -> Round:
         known = self._rounds.get(view)
         if known is None:
-            known = self._rounds[view] = Round()
+            known = self._rounds[view] = Round(self._electorate.size)
         return known
 
     def _has_parents(self, block: Block) -> bool:
         """Return whether all parents of a new block are usable. If not, let it wait for them."""
-        lacking = list(filterfalse(self._usable.__contains__, block.parents))
+        lacking = list(filterfalse(self._usable.__contains__, self._parents_in_doubt(block)))
         if lacking:
             self.loose[block.id] = block
             self._lacking[block.id] = len(lacking)
             for each in lacking:
                 self.waiting.setdefault(each, []).append(block)
         return not lacking
+
+    def _parents_in_doubt(self, block: Block) -> Iterable[BlockId]:
+        """Return a new block's parents, less some that are known to be delivered.
+
+        Looking up every id takes an eighth of a run with 100 validators. Once any validator has
+        resolved the parents, a comparison of pointers settles most of them.
+        """
+        links: Ancestry | None = self._electorate.links.get(block.id)
+        previous = self._rounds.get(block.view - 1)
+        if links is None or previous is None:
+            return block.parents
+        row = previous.row
+        return links.rest + [each.id for each in links.voted if row[each.proposer] is not each]
 
     def _hold(self, block: Block, now_ns: int) -> bool:
         """Hold a well-formed block with usable parents. Return whether it has a certificate."""
@@ -286,7 +316,7 @@ class RoundStore(BlockStore):
             return False
         self.loose.pop(block.id, None)
         self.held[block.id] = HeldBlock(block, self._next_tx(block), now_ns)
-        self._open[block.id] = None
+        self._open[block.id] = block
         self.arrived.append(block)
         return block.id in self.round(block.view).certificates
 
@@ -319,7 +349,7 @@ class RoundStore(BlockStore):
         if not 0 < self.changed < block.view:
             self.changed = block.view
         if block.proposer not in own.first:
-            own.first[block.proposer] = block
+            own.first[block.proposer] = own.row[block.proposer] = block
             own.unnamed |= 1 << block.proposer
             own.weight += self._electorate.weights[block.proposer]
             if own.weight >= self._electorate.quorum and block.view > self.top:
@@ -330,20 +360,14 @@ class RoundStore(BlockStore):
     def finalize(self, top: HeldBlock) -> list[Block] | None:
         """Finalize a leader's block and its ancestors above the floor, and return them in order."""
         held = self.held
-        unsettled = self._open
-        path = [top.block]
-        del unsettled[top.block.id]
-        for block in path:
-            for each in unsettled.keys() & block.parents:
-                del unsettled[each]
-                path.append(held[each].block)
-        path.sort(key=commit_order)
+        path = sorted(self._open_history(top.block), key=commit_order)
         after = list(self.tip.final_tx)
         for block in path:
             if block.payload:
                 after[block.proposer] = max(after[block.proposer], block.payload[-1].last + 1)
         top.final_tx = tuple(after)
         for block in path:
+            del self._open[block.id]
             done = held[block.id]
             done.final = True
             done.next_tx = top.final_tx
@@ -353,10 +377,28 @@ class RoundStore(BlockStore):
             self._raise_floor(top.block.view - self.depth, top.seen_ns)
         return path
 
+    def _open_history(self, top: Block) -> list[Block]:
+        """Return an open block and the open blocks that it reaches through open ones.
+
+        Each candidate looks for a child, which takes a few steps. Following all parent links
+        instead would take a step for each pair of validators.
+        """
+        rounds: dict[int, list[Block]] = {}
+        for block in self._open.values():
+            if block.view < top.view:
+                rounds.setdefault(block.view, []).append(block)
+        found = [top]
+        children = [self.links(top)]
+        for view in sorted(rounds, reverse=True):
+            level = [each for each in rounds[view] if any(c.has_parent(each) for c in children)]
+            found += level
+            children += [self.links(each) for each in level]
+        return found
+
     def _raise_floor(self, floor: int, now_ns: int) -> None:
         """Garbage-collect the blocks up to round `floor`, and unblock their waiting children."""
         self._floor = floor
-        for each in [each for each in self._open if self.held[each].block.view <= floor]:
+        for each in [block.id for block in self._open.values() if block.view <= floor]:
             del self._open[each], self.held[each]
         given_up: list[Block] = [p.value for p in self._proposals.values() if p.view <= floor]
         for block in given_up:

@@ -7,7 +7,7 @@ is never compiled, because authors subclass `Rules`. The runtime in `hosting/` i
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from pathlib import PurePath
 from traceback import extract_tb, walk_tb
 from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple
@@ -114,11 +114,13 @@ class Rules:
         self.block = replica.block
         self.parent = replica.blocks.parent
         self.waiting = replica.waiting
-        # Protocols of earlier releases may use these two names.
+        # Protocols of earlier releases may use these names.
         if not hasattr(self, "own_batches"):
             self.own_batches = replica.own_batches
         if not hasattr(self, "has_transactions"):
             self.has_transactions = replica.has_transactions
+        if not hasattr(self, "wake_on_every_word"):
+            self.wake_on_every_word = replica.wake_on_every_word
         # Actions
         self.say = replica.say
         self.propose = replica.propose
@@ -171,6 +173,15 @@ class Rules:
     def quorum_of(self, phase: Phase) -> int:
         """Return the weight that a certificate of this phase needs."""
         return self.quorum
+
+    def thresholds_of(self, phase: Phase) -> Iterable[int] | None:
+        """Return the weights, besides its quorum, that the rules wait for in a phase, or None.
+
+        This promises that the rules act on the phase's words only when a weight in one view and
+        height reaches a threshold: that of all words, or of some values that are bytes. Other words
+        may be counted without a call of `upon`. A subclass must repeat this to save those calls.
+        """
+        return None
 
 
 class FaultModel(NamedTuple):

@@ -63,6 +63,7 @@ class Ballot(Word):
     """A vote. Its value is bytes, usually the id of a block.
 
     The rules are applied once a quorum has voted, or after every ballot if they use `f` or `n`.
+    `Rules.thresholds_of` can state other weights.
     """
 
     exclusive: ClassVar[bool] = True

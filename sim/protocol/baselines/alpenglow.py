@@ -11,6 +11,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from sim.protocol.rules import NIL, Ballot, BlockWord, Certificate, Rules, Word
+from sim.protocol.words import Phase
 
 if TYPE_CHECKING:
     from sim.protocol.hosting.replica import Replica
@@ -90,6 +91,11 @@ class Alpenglow(Rules):
 
     def has(self, weight: int, percent: int) -> bool:
         return 100 * weight >= percent * self.total
+
+    def thresholds_of(self, phase: Phase) -> list[int] | None:
+        if phase is Vote:
+            return [(percent * self.total + 99) // 100 for percent in (20, 40, 60, 80)]
+        return [] if phase in (Finalize, Ready) else None
 
     def upon(self) -> None:
         first = self.view
@@ -208,6 +214,8 @@ class Alpenglow(Rules):
         """Return all known votes of a slot, or nothing if none of them is a fallback vote."""
         votes = [word for phase in _FALLBACKS for word in self.said(phase, slot).by.values()]
         if votes:
+            # Any first vote, received or forwarded, may now complete a mixed certificate.
+            self.wake_on_every_word()
             votes += self.said(Vote, slot).by.values()
             # A forwarded certificate counts even if its signers have told this validator otherwise.
             for first in (self.first_of(slot) + self.window, self.view, self.view + self.window):

@@ -12,6 +12,7 @@ decision then implies that the parent cannot lose its own slot.
 from sim.protocol.baselines.autobahn_lanes import Car, Lanes, Stored
 from sim.protocol.rules import Ballot, Block, BlockWord, Certificate, Word
 from sim.protocol.types import PayloadRef
+from sim.protocol.words import Phase
 
 
 class Cut(BlockWord):
@@ -88,6 +89,9 @@ class Autobahn(Lanes):
 
     def turn(self, view: int, height: int = 0) -> int:
         return height + view
+
+    def thresholds_of(self, phase: Phase) -> list[int] | None:
+        return [] if phase is Stored else None
 
     def upon_lanes(self) -> None:
         self.run_lanes()

@@ -11,7 +11,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from sim.protocol.rules import Ballot, Certificate, Rules, Word
-from sim.protocol.types import PayloadRef
+from sim.protocol.types import PayloadRef, new_tuple
 from sim.protocol.words import FARTHEST, Phase
 
 if TYPE_CHECKING:
@@ -41,13 +41,17 @@ class Lanes(Rules):
         super().__init__(replica)
         self.holds = replica.holds
         self._blocks = replica.blocks
+        self._changed = replica.changed_lanes
+        """The lanes whose car may have become answerable."""
 
     def start(self) -> None:
-        self.tips = [0] * self.n
+        self._lanes = self.n
+        self.tips = [0] * self._lanes
         """The place that each lane has reached with its latest car, certified or not."""
         self.available: dict[int, Certificate] = {}
         """The latest proof of availability of each lane."""
         self._unanswered: dict[int, Word] = {}
+        self._seen_final = self.final
         self._cars = self._life = 0
         self._awaited: tuple[int, int] | None = None
         """The view and height of the votes that this validator's latest car waits for."""
@@ -57,22 +61,24 @@ class Lanes(Rules):
 
     def certified(self, lane: int) -> int:
         """Return the place up to which a lane is known to be available."""
+        final = self._blocks.tip.next_tx[lane]
         proof = self.available.get(lane)
-        return max(self._blocks.tip.next_tx[lane], proof.view // self.n if proof else 0)
+        return max(final, proof.view // self._lanes) if proof else final
 
     def open_proofs(self) -> list[Certificate]:
         """Return the proofs of availability that reach beyond the final block."""
         final = self._blocks.tip.next_tx
         proofs = sorted(self.available.items())
-        return [proof for lane, proof in proofs if proof.view // self.n > final[lane]]
+        return [proof for lane, proof in proofs if proof.view // self._lanes > final[lane]]
 
     def note_proofs(self, word: Word) -> None:
         """Keep the proofs of availability that are attached to a message."""
         for proof in word.proof:
             if isinstance(proof, Certificate) and proof.phase is Stored:
-                place, lane = divmod(proof.view, self.n)
+                place, lane = divmod(proof.view, self._lanes)
                 if place > self.certified(lane):
                     self.available[lane] = proof
+                    self._changed.add(lane)
 
     def run_lanes(self) -> None:
         """Vote for the cars whose batches are here, and extend this validator's lane."""
@@ -81,20 +87,38 @@ class Lanes(Rules):
             if car.value and car.view >= self._unanswered.get(car.by, car).view:
                 self._unanswered[car.by] = car
                 self.tips[car.by] = max(self.tips[car.by], car.value[-1][1] + 1)
-        for lane, car in list(self._unanswered.items()):
-            refs = tuple(PayloadRef(lane, *each) for each in car.value)
+                self._changed.add(car.by)
+        if self._seen_final is not self.final:
+            self._seen_final = self.final
+            self._changed.update(self._unanswered)
+        if self._changed:
+            self._answer_cars()
+        self._extend()
+
+    def _answer_cars(self) -> None:
+        """Look at the unanswered cars of the lanes that have changed, in order of arrival."""
+        changed = self._changed
+        changed.intersection_update(self._unanswered)
+        # The filter is lazy, because `holds` may add lanes.
+        for lane in filter(changed.__contains__, list(self._unanswered)):
+            changed.remove(lane)
+            car = self._unanswered[lane]
+            refs = tuple([new_tuple(PayloadRef, (lane, *each)) for each in car.value])
             if self._continues(refs, self.certified(lane)) and self.holds(refs):
                 del self._unanswered[lane]
-                self.say(Stored, (refs[-1].last + 1) * self.n + lane, height=car.height, to=lane)
-        self._extend()
+                self.say(Stored, self._view_after(refs), height=car.height, to=lane)
+
+    def _view_after(self, refs: tuple[PayloadRef, ...]) -> int:
+        """Return the view of the votes for a car with these batches."""
+        return (refs[-1].last + 1) * self._lanes + refs[-1].gateway
 
     def _continues(self, refs: tuple[PayloadRef, ...], place: int) -> bool:
         """Return whether batches follow the certified part of their lane without a gap."""
-        for ref in refs:
-            if not 0 <= ref.first <= min(place, ref.last):
+        for _, first, last, _ in refs:
+            if not 0 <= first <= place or last < first:
                 return False
-            place = ref.last + 1
-        return place * self.n < FARTHEST
+            place = last + 1
+        return place * self._lanes < FARTHEST
 
     def _next_car(self, waiting: tuple[PayloadRef, ...]) -> tuple[PayloadRef, ...]:
         """Return the first waiting batches, up to the one that fills a car.
@@ -116,7 +140,8 @@ class Lanes(Rules):
             proof = self.said(Stored, *self._awaited).certificate
             if proof is not None:
                 self.available[self.me] = proof
-            is_open = self._awaited[0] // self.n > self.certified(self.me)
+                self._changed.add(self.me)
+            is_open = self._awaited[0] // self._lanes > self.certified(self.me)
             if is_open and not self.timer("car", self.patience(), self._cars):
                 return
         if (waiting := self.own_batches(self.certified(self.me))) is None:
@@ -132,4 +157,4 @@ class Lanes(Rules):
             self._cars += 1
             value = tuple((ref.first, ref.last, ref.size_bytes) for ref in refs)
             self.say(Car, self._cars, value, height, proof=[self.available.get(self.me)])
-        self._awaited = ((refs[-1].last + 1) * self.n + self.me, height) if refs else None
+        self._awaited = (self._view_after(refs), height) if refs else None

@@ -122,6 +122,11 @@ class Replica:
         """Blocks whose transactions have been requested."""
         self._held: dict[tuple[PayloadRef, ...], bool] = {}
         """The latest answers of `holds`."""
+        self.changed_lanes: set[int] = set()
+        """The gateways whose batches the rules must look at again, because `holds` may answer
+        differently. Rules may add gateways, and remove those that they have dealt with."""
+        self._wakes_on_every_word = False
+        """Whether the last call of `upon` has suspended the rules' thresholds."""
         self._asked: dict[BlockId, None] = {}
         self._stalls = 0
         """Number of repair timers that have expired since the last commit."""
@@ -142,6 +147,9 @@ class Replica:
         for name, value in self._made_of[1].items():
             setattr(self.rules, name, value)
         self.heard.quorum_of = self._quorum_of
+        # Inherited thresholds do not count, because a subclass's rules may wait for other weights.
+        if "thresholds_of" in vars(self._made_of[0]):
+            self.heard.thresholds_of = self._thresholds_of
 
     def _quorum_of(self, phase: Phase, voters: Electorate) -> int:
         """Ask the rules for the quorum of a phase, as if `voters` were the current set."""
@@ -150,6 +158,14 @@ class Replica:
         quorum = self.rules.quorum_of(phase)
         self._use_validator_set(current)
         return quorum
+
+    def _thresholds_of(self, phase: Phase, voters: Electorate) -> tuple[int, ...]:
+        """Ask the rules for the thresholds of a phase, as `_quorum_of` does, and add its quorum."""
+        current = self.heard.current
+        self._use_validator_set(voters)
+        stated = self.rules.thresholds_of(phase)
+        self._use_validator_set(current)
+        return () if stated is None else tuple(sorted([*stated, self._quorum_of(phase, voters)]))
 
     def _use_validator_set(self, voters: Electorate) -> None:
         """Switch to the validator set `voters`, with its quorum, leader schedule and weights."""
@@ -259,6 +275,7 @@ class Replica:
     def _apply_rules(self, only_lanes: bool) -> None:
         """Call the protocol's rules repeatedly, until a pass sends, enters and commits nothing."""
         rules = self.rules
+        effects = 0
         self._needs_pass = True
         if self._applied_ns != self._now_ns:
             rules.now_ns = self._applied_ns = self._now_ns
@@ -266,12 +283,17 @@ class Replica:
         while self._needs_pass and not self.halted:
             self._needs_pass = False
             self._passes += 1
+            effects = len(self._out)
             if self._has_lanes:
                 rules.upon_lanes()
             if not only_lanes:
-                self._has_missed = False
+                self._has_missed = self._wakes_on_every_word = False
                 rules.upon()
                 self._upon_waits = self._has_missed
+        if self.heard.thresholds_of is not None:
+            # A pass that has had an effect may have left work for the next one.
+            is_busy = len(self._out) > effects or bool(self.changed_lanes)
+            self.heard.is_settled = not (is_busy or self._wakes_on_every_word)
 
     def _request_pass(self) -> None:
         """Ask for another pass over the rules. Raise inside the rule if they loop endlessly."""
@@ -335,6 +357,10 @@ class Replica:
             signed = self.mine[phase, view, height].signed(b"")
             self._out += (Send(self.me, signed), Broadcast(signed))
 
+    def wake_on_every_word(self) -> None:
+        """Suspend `thresholds_of` until the next call of `upon`."""
+        self._wakes_on_every_word = True
+
     # Called by rules: blocks
 
     def propose(
@@ -367,6 +393,8 @@ class Replica:
         below = self.blocks.held[parent]
         wait_ns = below.seen_ns + self.parameters.min_block_interval_ns - self._now_ns
         if wait_ns > 0 and not self.timer(_PACE, wait_ns, parent):
+            # The wait ends by the clock, which a message may find advanced before the timer fires.
+            self.wake_on_every_word()
             return False
         payload = self.batches(below.next_tx) if self.electorate.loaded else ()
         if payload is None:
@@ -506,12 +534,14 @@ class Replica:
 
     def holds(self, refs: tuple[PayloadRef, ...]) -> bool:
         """Return whether some batches are here. If not, the rules are applied when they are."""
-        if refs and refs not in self._held:
+        is_held = self._held.get(refs) if refs else True
+        if is_held is None:
             if len(self._held) > _HELD_PER_VALIDATOR * self.electorate.size + _MIN_SLOTS:
-                del self._held[next(iter(self._held))]
-            self._held[refs] = False
+                oldest = next(iter(self._held))
+                del self._held[oldest]
+                self.changed_lanes.add(oldest[0].gateway)
+            is_held = self._held[refs] = False
             self._out.append(RequestPayload(refs, 1))
-        is_held = not refs or self._held[refs]
         self._has_missed |= not is_held
         return is_held
 
@@ -622,6 +652,7 @@ class Replica:
 
     def _on_state_sync(self, message: StateSyncMessage) -> bool:
         """Handle a state sync message, and return whether it installed a snapshot."""
+        self.heard.is_settled = False
         out = self._out
         now_ns = self._now_ns
         fetched = self.state_sync.receive(self._sync_source(), self._sender, message, now_ns, out)
@@ -680,6 +711,7 @@ class Replica:
 
     def _report_bad_proposal(self, signed: Word) -> bool:
         """Tell the rules of a proposal that proves its signer faulty. Return whether they acted."""
+        self.heard.is_settled = False
         effects = len(self._out)
         self.rules.now_ns = self._now_ns
         self.rules.upon_bad_proposal(signed)
@@ -691,6 +723,7 @@ class Replica:
 
     def _on_event(self, event: Event) -> bool:
         """Process an event other than a message. Return whether the rules must be applied."""
+        self.heard.is_settled = False
         self._sender = self.me
         self.rules.now_ns = self._now_ns
         if isinstance(event, TimerFired):
@@ -744,6 +777,7 @@ class Replica:
             return
         if self._held and event.refs in self._held:
             self._held[event.refs] = True
+            self.changed_lanes.add(event.refs[0].gateway)
         for block_id in list(self._awaited):
             held = self.blocks.held.get(block_id)
             if held is not None and held.block.payload == event.refs:
@@ -788,6 +822,7 @@ class Replica:
         self._upon_waits = False
         self._awaited = {}
         self._held = {}
+        self.changed_lanes = set()
         self._asked = {}
         self._stalls = 0
         self._prune_above = blank._prune_above
@@ -826,6 +861,7 @@ class Replica:
         self._start_timer(REPAIR, None, self.patience(self._stalls - 1))
         self._asked.clear()
         self._awaited.clear()
+        self.changed_lanes.update([refs[0].gateway for refs in self._held])
         self._held.clear()
         self._idle_lane.forget()
         self._stalls += 1
@@ -865,6 +901,7 @@ class Replica:
     def _prune(self) -> None:
         """Prune old messages and blocks, and set the size at which to prune again."""
         tallies = self.heard
+        tallies.is_settled = False
         tallies.forget()
         self.blocks.forget(tallies.block_ids())
         self.mine = {slot: self.mine[slot] for slot in tallies.recent_slots(self.mine)}

@@ -100,6 +100,18 @@ class Tally:
 _NOTHING: Final = Tally()
 
 
+def _is_unanimous(tally: Tally, phase: Phase) -> bool:
+    """Return whether all messages and certificates in a tally are known to have one value."""
+    return len(tally.weights) == 1 and phase.holds is bytes
+
+
+def _recount(tally: Tally, phase: Phase, value: bytes, voters: Electorate) -> int:
+    """Return the weight of the messages in a tally that have one of its certified values."""
+    if _is_unanimous(tally, phase):
+        return tally.counted
+    return voters.weight([who for who, each in tally.by.items() if each.value == value])
+
+
 class Tallies:
     """A validator's received messages and certificates, which the caller has validated."""
 
@@ -107,11 +119,14 @@ class Tallies:
         self.slots: dict[Slot, Tally] = {}
         self.final = electorate.genesis
         self.quorum_of: Callable[[Phase, Electorate], int]
+        self.thresholds_of: Callable[[Phase, Electorate], tuple[int, ...]] | None = None
+        """Returns the ascending weights that the rules wait for in a phase, if they state any."""
         self.electorate = electorate
         self.current = electorate
         """The validator set of the height after the final block."""
         self.chained = chained
         self._quorums: dict[tuple[Phase, int], int] = {}
+        self._thresholds: dict[tuple[Phase, int], tuple[int, ...]] = {}
         self._high: dict[Phase, Certificate] = {}
         self._recent: dict[Phase, list[Certificate]] = {}
         """Certificates from the final block on, for the phases passed to `certificates`."""
@@ -123,6 +138,8 @@ class Tallies:
         """The messages that the rules have not fetched yet, for the phases passed to `news`."""
         self.eager = False
         """Whether the rules are applied after every ballot, and not only from a quorum on."""
+        self.is_settled = False
+        """Whether a pass over the rules would do nothing until a weight reaches a threshold."""
 
     def become(self, other: Tallies) -> None:
         """Copy the state of `other`. Its tallies are not copied, so they must be `shared`."""
@@ -225,6 +242,34 @@ class Tallies:
             known = self._quorums[phase, voters.height] = self.quorum_of(phase, voters)
         return known
 
+    def _thresholds_at(self, phase: Phase, height: int) -> tuple[int, ...]:
+        """Return the thresholds of a phase and height, or nothing if the rules state none."""
+        if self.thresholds_of is None:
+            return ()
+        voters = self.electorate.at(height)
+        known = self._thresholds.get((phase, voters.height))
+        if known is None:
+            known = self._thresholds[phase, voters.height] = self.thresholds_of(phase, voters)
+        return known
+
+    def _room_below(self, thresholds: tuple[int, ...], tally: Tally, slot: Slot) -> int:
+        """Return the least weight of further messages that may take a count to a threshold.
+
+        The messages may have any values. A count is the weight of one value or of several.
+        """
+        if not self.is_settled or slot[1] > self._beyond.get(slot[0], FARTHEST):
+            return 0
+        if tally.weights and not _is_unanimous(tally, slot[0]):
+            return 0
+        room = thresholds[0]
+        for threshold in thresholds:
+            # A received certificate may have raised `weight` above `counted`.
+            if threshold > tally.weight:
+                return min(room, threshold - tally.weight)
+            if threshold > tally.counted:
+                room = min(room, threshold - tally.counted)
+        return room
+
     def share(self, slot: Slot, tally: Tally) -> bool:
         """Store `tally` for a (phase, view, height) that has none yet; return whether it was."""
         before = len(self.slots)
@@ -259,6 +304,8 @@ class Tallies:
         tally._by[by] = signed
         voters = self.electorate.at(fields[1]) if self.electorate.later else self.electorate
         weight = voters.weights[by]
+        thresholds = self._thresholds_at(phase, fields[1])
+        is_awaited = not thresholds or weight >= self._room_below(thresholds, tally, slot)
         tally.counted = counted = tally.counted + weight
         if counted > tally.weight:
             tally.weight = counted
@@ -266,28 +313,27 @@ class Tallies:
             # Only values that are bytes form certificates. The rules evaluate the others.
             if phase in self._news:
                 self._news[phase].append(signed)
-            return True
+            return is_awaited
         if not tally.quorum:
             tally.quorum = self.quorum(phase, fields[1])
             tally.eager = not isinstance(signed, Ballot)
         if tally.certificate is not None and value in tally.certificates:
             # The value is already certified, perhaps by a received certificate that includes this
             # signer. Recount instead of adding, so that it is not counted twice.
-            same = [who for who, each in tally.by.items() if each.value == value]
-            tally.weights[value] = max(voters.weight(same), tally.weights[value])
+            tally.weights[value] = max(_recount(tally, phase, value, voters), tally.weights[value])
         else:
             tally.weights[value] = agreed = tally.weights.get(value, 0) + weight
-            if counted < tally.quorum:
+            if counted < tally.quorum and not thresholds:
                 # Below a quorum, a ballot matters only to rules that use f, n or `ahead`.
-                return self.eager or tally.eager or signed.view > self._beyond.get(phase, FARTHEST)
+                return self.eager or tally.eager or fields[0] > self._beyond.get(phase, FARTHEST)
             if agreed < tally.quorum:
-                return True
+                return is_awaited
             formed.append(made := self._build_certificate(signed, tally))
             tally.certify(made, agreed)
             self._update_high_and_recent(made)
-        if not (self.eager or tally.eager) and tally.quorum >= voters.quorum:
+        if not (self.eager or tally.eager or thresholds) and tally.quorum >= voters.quorum:
             tally.close()
-        return True
+        return is_awaited
 
     def room_for(self, signed: Word) -> int:
         """Return the weight at which further ballots in this one's slot need the rules applied.
@@ -296,10 +342,15 @@ class Tallies:
         may collect such ballots and pass them to `add_all`.
         """
         fields: tuple[Any, ...] = signed
-        tally = self.slots.get((type(signed), fields[0], fields[1]), _NOTHING)
+        slot: Slot = (type(signed), fields[0], fields[1])
+        tally = self.slots.get(slot)
+        if tally is None or tally.shared:
+            return 0
         if tally.closed:
             return UNLIMITED
-        if self.eager or tally.eager or tally.shared or tally.certificate is not None:
+        if thresholds := self._thresholds_at(slot[0], slot[2]):
+            return self._room_below(thresholds, tally, slot)
+        if self.eager or tally.eager or tally.certificate is not None:
             return 0
         if fields[0] > self._beyond.get(type(signed), FARTHEST):
             return 0
@@ -311,7 +362,9 @@ class Tallies:
         tally = self.slots[type(first), first[0], first[1]]
         by = tally._by
         weights = tally.weights
-        of = self.electorate.at(first[1]).weights
+        certified = [(each, weights[each]) for each in tally.certificates]
+        voters = self.electorate.at(first[1])
+        of = voters.weights
         value = first[2]
         agreed = 0
         for ballot in ballots:
@@ -332,6 +385,8 @@ class Tallies:
         if agreed:
             weights[value] = weights.get(value, 0) + agreed
         tally.weight = max(tally.weight, tally.counted)
+        for each, before in certified:
+            weights[each] = max(_recount(tally, type(ballots[0]), each, voters), before)
 
     def _build_certificate(self, last: Word, tally: Tally) -> Certificate:
         """Build the certificate from all signed messages that have the same value as `last`."""

@@ -107,6 +107,15 @@ def test_leaving_consensus_alone_changes_no_result(tmp_path, monkeypatch, source
     assert by_class["Autobahn"] < by_class["AutobahnUponEveryEvent"] / 2
 
 
+def test_a_car_is_examined_when_it_arrives_and_when_its_batches_do(tmp_path, monkeypatch):
+    looks = counted(monkeypatch, Autobahn, "_continues")
+    # Checking the transactions takes long enough for other events to come between.
+    clients = {"rate": "2000 /s", "size": "100 B", "costs": {"verify": "2 ms"}}
+    nodes = probe(tmp_path, clients=clients, duration="100 ms").run().world.driver.nodes
+    cars = sum(len(cars_of(node.validator)) for node in nodes)
+    assert 0 < len(looks) <= 2 * cars * len(nodes)
+
+
 def test_a_protocol_of_ones_own_proposes_when_a_batch_is_ready(tmp_path):
     consensus = {"epoch_blocks": None, "min_block_interval": None, "timer_base": "2 s"}
     done = probe(tmp_path, f"{OWN}:SimplexWithoutEmptyBlocks", consensus=consensus).run()

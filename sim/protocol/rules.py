@@ -7,7 +7,7 @@ is never compiled, because authors subclass `Rules`. The runtime in `hosting/` i
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from pathlib import PurePath
 from traceback import extract_tb, walk_tb
 from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple
@@ -174,7 +174,7 @@ class Rules:
         """Return the weight that a certificate of this phase needs."""
         return self.quorum
 
-    def thresholds_of(self, phase: Phase) -> Iterable[int] | None:
+    def thresholds_of(self, phase: Phase) -> list[int] | None:
         """Return the weights, besides its quorum, that the rules wait for in a phase, or None.
 
         This promises that the rules act on the phase's words only when a weight in one view and

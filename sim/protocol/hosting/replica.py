@@ -151,21 +151,26 @@ class Replica:
         if "thresholds_of" in vars(self._made_of[0]):
             self.heard.thresholds_of = self._thresholds_of
 
-    def _quorum_of(self, phase: Phase, voters: Electorate) -> int:
-        """Ask the rules for the quorum of a phase, as if `voters` were the current set."""
+    def _ask(self, question: Callable[[Phase], Any], phase: Phase, voters: Electorate) -> Any:
+        """Ask the rules about a phase, as if `voters` were the current set."""
         current = self.heard.current
         self._use_validator_set(voters)
-        quorum = self.rules.quorum_of(phase)
+        answer = question(phase)
         self._use_validator_set(current)
+        return answer
+
+    def _quorum_of(self, phase: Phase, voters: Electorate) -> int:
+        quorum: int = self._ask(self.rules.quorum_of, phase, voters)
         return quorum
 
     def _thresholds_of(self, phase: Phase, voters: Electorate) -> tuple[int, ...]:
-        """Ask the rules for the thresholds of a phase, as `_quorum_of` does, and add its quorum."""
-        current = self.heard.current
-        self._use_validator_set(voters)
-        stated = self.rules.thresholds_of(phase)
-        self._use_validator_set(current)
-        return () if stated is None else tuple(sorted([*stated, self._quorum_of(phase, voters)]))
+        """Return the stated thresholds of a phase with its quorum. Proposals have none."""
+        stated = self._ask(self.rules.thresholds_of, phase, voters)
+        if stated is None or issubclass(phase, BlockWord):
+            return ()
+        if not isinstance(stated, (list, tuple)) or any(type(each) is not int for each in stated):
+            raise AuthorError(f"`thresholds_of` must return a list of integers, not {stated!r}")
+        return tuple(sorted([*stated, self._quorum_of(phase, voters)]))
 
     def _use_validator_set(self, voters: Electorate) -> None:
         """Switch to the validator set `voters`, with its quorum, leader schedule and weights."""

@@ -392,7 +392,8 @@ class RoundStore(BlockStore):
         for view in sorted(rounds, reverse=True):
             level = [each for each in rounds[view] if any(c.has_parent(each) for c in children)]
             found += level
-            children += [self.links(each) for each in level]
+            # The nearest round goes first, because it has most of the children.
+            children = [self.links(each) for each in level] + children
         return found
 
     def _raise_floor(self, floor: int, now_ns: int) -> None:

@@ -10,8 +10,9 @@ from sim.protocol.baselines import alpenglow
 from sim.protocol.events import MessageReceived, Started
 from sim.protocol.hosting.electorate import Electorate
 from sim.protocol.hosting.replica import Replica
-from sim.protocol.rules import NIL, Ballot, BlockWord, Certificate, FaultModel, Rules, Word
-from sim.protocol.words import Again
+from sim.protocol.rules import AuthorError, FaultModel, Rules
+from sim.protocol.types import QC, Block
+from sim.protocol.words import NIL, Again, Ballot, BlockWord, Certificate, Word
 from tests.protocol.harness import MS, settings
 
 COUNT = 10
@@ -36,7 +37,7 @@ class Counting(Rules):
     is_proposing = False
 
     def thresholds_of(self, phase):
-        return (9, 3)
+        return [9, 3]
 
     def upon(self):
         self.calls += 1
@@ -82,6 +83,24 @@ def test_ballots_call_the_rules_at_the_thresholds_and_the_quorum():
 
 def test_other_words_count_by_their_total_weight():
     assert calling(started(), [Note(1, 0, who, who) for who in range(COUNT)]) == [3, 7, 9]
+
+
+def test_every_proposal_is_stored_and_calls_the_rules():
+    replica = started()
+    root = replica.rules.final.id
+    blocks = [Block(0, 1, 1, who, root, QC(0, 0, root, 0)) for who in (1, 2)]
+    assert calling(replica, [Proposal(1, 0, each, each.proposer) for each in blocks]) == [1, 2]
+    assert [replica.block(each.id) for each in blocks] == blocks
+
+
+@pytest.mark.parametrize("stated", [8, [0.8 * COUNT]])
+def test_thresholds_must_be_a_list_of_integers(stated):
+    class Wrong(Counting):
+        def thresholds_of(self, phase):
+            return stated
+
+    with pytest.raises(AuthorError, match="must return a list of integers"):
+        calling(started(Wrong), votes([1]))
 
 
 def test_every_ballot_calls_the_rules_once_they_disagree():

@@ -87,14 +87,6 @@ def core() -> str:
     return _FINDER.core
 
 
-def prefer_interpreted() -> None:
-    """Interpret the validators in this process, unless a compiled module has been imported already.
-
-    Worker processes decide for themselves.
-    """
-    _FINDER.core = _FINDER.core or "interpreted"
-
-
 def is_native(kind: type) -> bool:
     """Return whether a class is machine code whose `__new__` calls its `__init__`."""
     return "__internal_mypyc_setup" in vars(kind) and not issubclass(kind, BaseException)

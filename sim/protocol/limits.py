@@ -202,7 +202,8 @@ class Limits:
         certificates = _CERTIFICATES_PER_MESSAGE + (0 if chained else self._identities)
         attached = certificates * self.certificate
         attached += _BALLOTS_PER_VALIDATOR * self._identities * ballot_bytes
-        return max([self.block + attached + _VALUE_BYTES, *(each.max_bytes for each in phases)])
+        declared = [int(each.max_bytes) for each in phases]
+        return max([self.block + attached + _VALUE_BYTES, *declared])
 
     def of(self, kind: type) -> int:
         """Return the limit of a kind of message. It is 0 for a kind of another protocol."""

@@ -7,13 +7,14 @@ is never compiled, because authors subclass `Rules`. The runtime in `hosting/` i
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import PurePath
 from traceback import extract_tb, walk_tb
 from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple
 
 from sim.protocol.hosting.substitutes import ChainSchedule
 from sim.protocol.types import Block
+from sim.protocol.unchecked import Unchecked
 from sim.protocol.words import NIL, Ballot, BlockWord, Certificate, Phase, Word
 
 if TYPE_CHECKING:
@@ -52,7 +53,7 @@ class Rules:
     synchrony: ClassVar[str | None] = None
     """The name of the bound within which every message between honest validators must arrive for
     safety to hold: a setting such as "delta_ns", or "timer_base". None is partial synchrony."""
-    forgets: ClassVar[tuple[str | Phase, ...]] = ()
+    forgets: ClassVar[Sequence[str | Phase]] = ()
     """What a restart loses. A named attribute goes back to its value in the class. Of a phase, all
     received messages and certificates are lost."""
     chained: ClassVar[bool] = True
@@ -72,7 +73,7 @@ class Rules:
     symmetric: ClassVar[bool] = False
     """Whether all quorums are interchangeable: the rules never look at the signers of a ballot
     certificate or at the order in which messages arrived. `explore` then visits fewer states."""
-    lane_phases: ClassVar[tuple[Phase, ...]] = ()
+    lane_phases: ClassVar[Sequence[Phase]] = ()
     """The phases that `upon_lanes` handles. Their messages and new transactions cause no call of
     `upon`, unless that waits for transactions. A subclass must repeat this to save those calls."""
     empty_blocks = True
@@ -80,6 +81,7 @@ class Rules:
     as no gap between commits. A subclass may annotate this, to make it a setting."""
 
     def __init_subclass__(cls) -> None:
+        cls.chained = bool(cls.chained)
         if hidden := [name for name in _PROVIDED if callable(vars(cls).get(name))]:
             raise TypeError(
                 f"{cls.__name__} cannot replace {', '.join(hidden)}, which the runtime provides: "
@@ -170,7 +172,7 @@ class Rules:
         """Return the argument of `leader` that gives the proposer of a view."""
         return view
 
-    def quorum_of(self, phase: Phase) -> int:
+    def quorum_of(self, phase: Phase) -> Unchecked[int]:
         """Return the weight that a certificate of this phase needs."""
         return self.quorum
 

@@ -13,6 +13,7 @@ from types import UnionType
 from typing import Any, ClassVar, NamedTuple, TypeAlias
 
 from sim.protocol.types import Block, ValidatorId, digest
+from sim.protocol.unchecked import Unchecked
 
 NIL = b""
 """The value of a ballot for no block. `Rules.high` ignores certificates of this value."""
@@ -42,11 +43,11 @@ class Word(_WordFields):
     __slots__ = ()
     holds: ClassVar[Any] = bytes
     """The value's type: bytes, int, None, Certificate, a phase, or tuples and unions of them."""
-    durable: ClassVar[bool] = True
+    durable: ClassVar[Unchecked[bool]] = True
     """Whether a validator still knows after a restart that it has sent this message."""
     counts_as: ClassVar[Phase | None] = None
     """For a proposal, the ballot phase in which its signature also counts as a vote for it."""
-    max_bytes: ClassVar[int] = 0
+    max_bytes: ClassVar[Unchecked[int]] = 0
     """Raises the protocol's limit on the size of a signed message to this many bytes."""
 
     def signed_bytes(self) -> bytes:
@@ -74,7 +75,7 @@ class BlockWord(Word):
     """A signed message with a block. `Rules.propose` sends it, and `Rules.proposal` reads it."""
 
     holds = Block
-    fresh: ClassVar[bool] = True
+    fresh: ClassVar[Unchecked[bool]] = True
     """Whether the block must be the sender's own and of this view. If not, it may be older."""
 
 

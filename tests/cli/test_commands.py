@@ -18,7 +18,6 @@ from typer.main import get_command
 from typer.testing import CliRunner, Result
 
 from sim.cli.main import app
-from sim.compiled import cache
 from sim.escapes import command_line
 from sim.record.folder.runs import open_run
 from sim.scenario.loading.load import load_scenario
@@ -96,8 +95,6 @@ def test_help_imports_nothing_heavy(here: Path) -> None:
     # Typer's own command parser and rich's tables are all that help needs.
     assert [name for name in loaded if name.startswith(HEAVY)] == []
     assert len(loaded) < 600
-    # The first compiled module decides for all, and `explore` must still be able to choose.
-    assert not set(loaded) & set(cache.MODULES)
 
 
 def test_version(call: Callable[..., Result]) -> None:

@@ -63,6 +63,7 @@ def test_the_whole_protocol_is_compiled() -> None:
         if path.stem not in ("policies", "weighted_voting", "adaptive_quorum")
         # These run only for an offence.
         if path.stem not in ("accountability", "evidence")
+        if path.stem != "unchecked"  # It holds only an annotation.
     }
     assert protocol <= set(cache.MODULES)
 

@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 
 from sim.protocol.messages import BlocksResponse, Message
 from sim.protocol.types import Block, BlockId
+from sim.protocol.unchecked import Unchecked
 from sim.protocol.words import Certificate, Word
 
 UNCOMMITTED_BLOCKS: Final = 1_024
@@ -74,7 +75,7 @@ class BlockStore:
             own = self.held[block_id] = HeldBlock(held.block, held.next_tx, held.seen_ns)
             own.payload = held.payload
 
-    def parent(self, block: Block) -> Block:
+    def parent(self, block: Unchecked[Block]) -> Block:
         """Return a block's first parent, or the genesis block if it has none or it was pruned."""
         held = self.held.get(block.parent)
         return self._genesis if held is None else held.block

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from math import gcd
+from operator import index
 from typing import Any, Final
 
 from sim.protocol.effects import Committed, SetTimer, ViewChanged
@@ -23,6 +24,7 @@ from sim.protocol.types import (
     digest,
     new_tuple,
 )
+from sim.protocol.unchecked import Unchecked
 
 _KEPT: Final = 4096
 
@@ -96,10 +98,11 @@ class Electorate:
             found = each
         return found
 
-    def leader(self, turn: int) -> ValidatorId:
+    def leader(self, turn: Unchecked[int]) -> ValidatorId:
         """Return the leader of a turn, such as a view: drawn by weight, or by rotation."""
         known = self._turns.get(turn)
         if known is None:
+            turn = index(turn)
             order = self._first.order
             if self.count < self.size:
                 order = tuple([who for who in order if self.weights[who]])
@@ -111,7 +114,7 @@ class Electorate:
             known = self._turns[turn] = leader(self.pinned, place, self._leaders)
         return known
 
-    def weight(self, validators: Iterable[ValidatorId]) -> int:
+    def weight(self, validators: Iterable[Unchecked[ValidatorId]]) -> int:
         """Return the weight of some validators, each counted once."""
         return sum(self.weights[who] for who in dict.fromkeys(validators))
 

@@ -9,6 +9,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from copy import deepcopy
+from math import ceil
+from operator import index
 from typing import Any, Final
 
 from sim.protocol.dag_rules import DagRules
@@ -47,6 +49,7 @@ from sim.protocol.state_sync.download import TIMER as DOWNLOAD_TIMER
 from sim.protocol.state_sync.messages import StateSyncMessage
 from sim.protocol.state_sync.service import StateSync
 from sim.protocol.types import QC, Block, BlockId, PayloadRef, ValidatorId, new_tuple
+from sim.protocol.unchecked import Unchecked
 from sim.protocol.words import (
     FARTHEST,
     YES,
@@ -160,7 +163,7 @@ class Replica:
         return answer
 
     def _quorum_of(self, phase: Phase, voters: Electorate) -> int:
-        quorum: int = self._ask(self.rules.quorum_of, phase, voters)
+        quorum: int = ceil(self._ask(self.rules.quorum_of, phase, voters))
         return quorum
 
     def _thresholds_of(self, phase: Phase, voters: Electorate) -> tuple[int, ...]:
@@ -311,12 +314,12 @@ class Replica:
     def say(
         self,
         phase: Phase,
-        view: int,
+        view: Unchecked[int],
         value: Any = YES,
-        height: int = 0,
+        height: Unchecked[int] = 0,
         *,
         proof: Sequence[Any] = (),
-        to: ValidatorId | None = None,
+        to: Unchecked[ValidatorId | None] = None,
     ) -> bool:
         """Sign a message and send it to all validators including this one, or only `to` one.
 
@@ -324,13 +327,12 @@ class Replica:
         `proof` holds certificates and other validators' signed messages to attach.
         """
         slot: Slot = (phase, view, height)
-        if slot in self.mine or self.heard.age(view, height) > KEPT_BEHIND:
-            # Never sign twice in a slot. Old slots have been pruned, so they count as used.
-            return False
-        if self.electorate.later and self._is_outsider(height):
-            return False
+        if slot in self.mine:
+            return False  # Never sign twice in a slot.
         if type(view) is not int or type(height) is not int:
             raise TypeError("view and height must be integers: say(Phase, view, value, height)")
+        if self.spoke(phase, view, height):
+            return False
         if type(value) is not phase.holds or type(value) is not bytes:
             value = _validate_value(phase, value)
         attached = _validate_proof(proof) if proof else ()
@@ -339,24 +341,26 @@ class Replica:
             self._out.append(new_tuple(Send, (self.me, signed)))
             self._out.append(new_tuple(Broadcast, (signed, ())))
         elif 0 <= to < self.electorate.size:
-            self._private[slot] = to
+            self._private[slot] = to = index(to)
             self._out.append(new_tuple(Send, (to, signed)))
         else:
             raise ValueError(f"there is no validator {to}")
         self._request_pass()
         return True
 
-    def spoke(self, phase: Phase, view: int, height: int = 0) -> bool:
+    def spoke(self, phase: Phase, view: Unchecked[int], height: Unchecked[int] = 0) -> bool:
         """Return whether this validator has signed a message for this phase, view and height.
 
         The result is also True for views so old that their record has been pruned, and at heights
         at which it is not in the validator set.
         """
-        if self.electorate.later and self._is_outsider(height):
+        if (phase, view, height) in self.mine:
             return True
-        return (phase, view, height) in self.mine or self.heard.age(view, height) > KEPT_BEHIND
+        if self.electorate.later and self._is_outsider(int(height)):
+            return True
+        return self.heard.age(int(view), int(height)) > KEPT_BEHIND
 
-    def repeat(self, phase: Phase, view: int, height: int = 0) -> None:
+    def repeat(self, phase: Phase, view: Unchecked[int], height: Unchecked[int] = 0) -> None:
         """Broadcast a message that was sent to a single validator. Later calls do nothing."""
         if self._private.pop((phase, view, height), None) is not None:
             signed = self.mine[phase, view, height].signed(b"")
@@ -371,13 +375,13 @@ class Replica:
     def propose(
         self,
         phase: Phase,
-        view: int,
-        parent: BlockId,
-        height: int = 0,
+        view: Unchecked[int],
+        parent: Unchecked[BlockId],
+        height: Unchecked[int] = 0,
         *,
         proof: Sequence[Any] = (),
-        others: Sequence[BlockId] = (),
-        only: Callable[[PayloadRef], bool] | None = None,
+        others: Sequence[Unchecked[BlockId]] = (),
+        only: Callable[[PayloadRef], object] | None = None,
     ) -> bool:
         """Propose a new block on `parent` and `others`, filled with pending transactions.
 
@@ -385,9 +389,10 @@ class Replica:
         parents, its transactions or `min_block_interval`. The rules are applied again after that.
         `only` selects batches, and must not accept one of a gateway after refusing an earlier one.
         """
+        view, height = index(view), index(height)
         if self.spoke(phase, view, height):
             return False
-        parents = [self.block(each) for each in [parent, *others]]
+        parents = [self.block(parent), *map(self.block, others)]
         heights = [-1 if each is None else each.height for each in parents]
         if min(heights) < 0:
             return False
@@ -441,7 +446,7 @@ class Replica:
             size_bytes=self.parameters.max_block_size_bytes,
         )
 
-    def has_transactions(self, parent: BlockId) -> bool:
+    def has_transactions(self, parent: Unchecked[BlockId]) -> bool:
         """Return whether a block on `parent` would hold transactions, if it were proposed now.
 
         If not, the rules are applied as soon as one arrives.
@@ -467,7 +472,7 @@ class Replica:
             self._request_batches()
         return False
 
-    def own_batches(self, first: int = 0) -> tuple[PayloadRef, ...] | None:
+    def own_batches(self, first: Unchecked[int] = 0) -> tuple[PayloadRef, ...] | None:
         """Return a block's worth of this validator's own batches, or None while they are requested.
 
         They begin with its transaction `first`, or else the first that is not final. If there is
@@ -475,7 +480,7 @@ class Replica:
         """
         if not self.electorate.loaded:
             return ()
-        first = max(first, self.blocks.tip.next_tx[self.me])
+        first = max(index(first), self.blocks.tip.next_tx[self.me])
         if self._idle_lane.lacks(first) and self._refilled_ns != self._now_ns:
             self._has_missed = True
             return ()
@@ -514,7 +519,13 @@ class Replica:
         self._has_missed |= self._waiting is None
         return self._waiting
 
-    def proposal(self, phase: Phase, by: ValidatorId, view: int, height: int = 0) -> Block | None:
+    def proposal(
+        self,
+        phase: Phase,
+        by: Unchecked[ValidatorId],
+        view: Unchecked[int],
+        height: Unchecked[int] = 0,
+    ) -> Block | None:
         """Return the first block that `by` proposed, once its ancestors and payload are here."""
         tally = self.heard.slots.get((phase, view, height))
         signed = None if tally is None else tally.by.get(by)
@@ -555,7 +566,7 @@ class Replica:
         if not self.state_sync.is_busy:
             self._out.append(RequestBlocks(peer, block_id, above, 0))
 
-    def block(self, block_id: BlockId | None) -> Block | None:
+    def block(self, block_id: Unchecked[BlockId | None]) -> Block | None:
         """Return a block if it and its ancestors are present. If not, fetch and return None."""
         if not block_id:
             return None
@@ -573,7 +584,7 @@ class Replica:
                     self._out.append(RequestBlocks(peer, gap, self.heard.final.height, 0))
         return None
 
-    def commit(self, block_id: BlockId | None) -> bool:
+    def commit(self, block_id: Unchecked[BlockId | None]) -> bool:
         """Finalize a block and its ancestors once they are present. Return whether it is final.
 
         The validator halts if the block conflicts with its final chain.
@@ -600,17 +611,21 @@ class Replica:
 
     # Called by rules: views and timers
 
-    def enter(self, view: int, height: int = 0, *, timeout: bool = False) -> None:
+    def enter(
+        self, view: Unchecked[int], height: Unchecked[int] = 0, *, timeout: Unchecked[bool] = False
+    ) -> None:
         """Enter a view. Set `timeout` if the previous view failed."""
         if view != self.view or height != self.epoch:
+            view, height = index(view), index(height)
             self.rules.view = self.view = view
             self.epoch = height
             reason = "timeout" if timeout else "certificate"
             self._out.append(self.electorate.view_effect(height, view, reason))
             self._request_pass()
 
-    def timer(self, name: str, after_ns: int, about: Any) -> bool:
+    def timer(self, name: Unchecked[str], after_ns: Unchecked[int], about: Any) -> bool:
         """Return whether a timer has expired. It restarts whenever `about` changes."""
+        name = str(name)
         known = self.timers.get(name)
         if known is not None and known[0] == about:
             return bool(known[1] == _EXPIRED)
@@ -623,9 +638,11 @@ class Replica:
         self.timers[name] = (about, self._now_ns + after_ns)
         self._out.append(self.electorate.timer(name, after_ns))
 
-    def patience(self, failures: int = 0) -> int:
+    def patience(self, failures: Unchecked[int] = 0) -> int:
         """Return the view timer of the scenario's `consensus` after `failures` failed views."""
-        return self._timeout_ns if failures <= 0 else delay_ns(self.parameters, min(failures, 999))
+        if failures <= 0:
+            return self._timeout_ns
+        return delay_ns(self.parameters, min(index(failures), 999))
 
     # Incoming events
 

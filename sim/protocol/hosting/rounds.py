@@ -20,9 +20,10 @@ from sim.protocol.hosting.electorate import Electorate
 from sim.protocol.messages import Message
 from sim.protocol.multi_signature import members
 from sim.protocol.types import Block, BlockId, ValidatorId
+from sim.protocol.unchecked import Unchecked
 from sim.protocol.words import Again, Certificate, Phase, Word
 
-Choice: TypeAlias = Callable[[Block, int], BlockId | None]
+Choice: TypeAlias = Callable[[Block, Any], Any]
 
 _LINKS_KEPT: Final = 32
 """Number of rounds for which the validators of a run share their `Ancestry`."""
@@ -71,8 +72,8 @@ class _Count:
     __slots__ = ("choices", "weights")
 
     def __init__(self) -> None:
-        self.choices: list[BlockId | None] = []
-        self.weights: dict[BlockId | None, int] = {}
+        self.choices: list[Any] = []
+        self.weights: dict[Any, int] = {}
 
 
 class Round:
@@ -94,7 +95,7 @@ class Round:
         self.words: list[Word] = []
         """The signed blocks that peers may fetch, including those that fell below the floor."""
         self.certificates: dict[BlockId, Certificate] = {}
-        self.counts: dict[tuple[str, int], _Count] = {}
+        self.counts: dict[tuple[str, Any], _Count] = {}
 
 
 _EMPTY: Final = Round(0)
@@ -139,7 +140,7 @@ class RoundStore(BlockStore):
 
     # Queries by rules
 
-    def round(self, view: int) -> Round:
+    def round(self, view: Unchecked[int]) -> Round:
         """Return the delivered blocks of a round."""
         return self._rounds.get(view, _EMPTY)
 
@@ -155,18 +156,20 @@ class RoundStore(BlockStore):
             known = shared[block.id] = Ancestry(block, parents, self.depth, self._electorate)
         return known
 
-    def votes(self, view: int, proposer: ValidatorId) -> dict[BlockId | None, int]:
+    def votes(
+        self, view: Unchecked[int], proposer: Unchecked[ValidatorId]
+    ) -> dict[BlockId | None, int]:
         """Return the weight in the next round that votes for each of a proposer's blocks.
 
         The key None has the weight of the blocks that vote for none of them.
         """
         return self.tally(view + 1, self.vote, proposer)
 
-    def vote(self, block: Block, proposer: ValidatorId) -> BlockId | None:
+    def vote(self, block: Block, proposer: Unchecked[ValidatorId]) -> BlockId | None:
         """Return the block of a proposer in the previous round for which a block votes, if any."""
         return self.links(block).first.get(proposer)
 
-    def tally(self, view: int, choice: Choice, about: int) -> dict[BlockId | None, int]:
+    def tally(self, view: Unchecked[int], choice: Choice, about: Any) -> dict[Any, int]:
         """Return the weight of a round's proposers for each result of `choice(block, about)`.
 
         The function is called once per block, so it must depend only on the block's ancestors.
@@ -191,10 +194,10 @@ class RoundStore(BlockStore):
             choices.append(chosen)
         return count.weights
 
-    def ancestors(self, block: Block, view: int) -> list[Block]:
+    def ancestors(self, block: Unchecked[Block], view: Unchecked[int]) -> list[Block]:
         """Return the blocks of an earlier round that a block reaches without weak links."""
         level = [block]
-        for _ in range(block.view - view):
+        for _ in range(int(block.view - view)):
             below = {each.id: each for above in level for each in self.links(above).previous}
             level = list(below.values())
         return level

@@ -12,6 +12,7 @@ from typing import Any, Final, TypeAlias
 from sim.protocol.hosting.electorate import Electorate
 from sim.protocol.limits import MISSING_SLOTS
 from sim.protocol.types import Block, ValidatorId
+from sim.protocol.unchecked import Unchecked
 from sim.protocol.words import FARTHEST, Ballot, Certificate, Missing, Phase, Word
 
 Slot: TypeAlias = tuple[Any, ...]
@@ -155,7 +156,7 @@ class Tallies:
 
     # Queries by rules
 
-    def said(self, phase: Phase, view: int, height: int = 0) -> Tally:
+    def said(self, phase: Phase, view: Unchecked[int], height: Unchecked[int] = 0) -> Tally:
         """Return the tally of one phase, view and height.
 
         It has the signed messages (`by`), their `weight`, and the `value` that a quorum signed.
@@ -189,18 +190,19 @@ class Tallies:
             self._recent[phase] = [c for c in held if self.age(c.view, c.height) <= 0]
         return self._recent[phase].copy()
 
-    def certificate(self, phase: Phase, block: Block) -> Certificate | None:
+    def certificate(self, phase: Phase, block: Unchecked[Block]) -> Certificate | None:
         """Return the certificate that a block received in the view of its proposal, or None."""
         if not block.height:
             return Certificate(phase, 0, 0, block.id)
         return self.slots.get((phase, block.view, block.epoch), _NOTHING).certificates.get(block.id)
 
-    def ahead(self, phase: Phase, above: int, height: int = 0) -> int:
+    def ahead(self, phase: Phase, above: Unchecked[int], height: Unchecked[int] = 0) -> int:
         """Return the highest view after `above` that more than f of the weight has reached, or 0.
 
         A validator has reached a view if it signed a message of `phase` in that view or a later
         one.
         """
+        above, height = int(above), int(height)
         top = self._top.get(phase)
         if top is None:
             positions = [(slot[2], slot[1]) for slot in self.slots if slot[0] is phase]

@@ -22,9 +22,12 @@ IMPORTS = """\
 import numpy as np
 from sim.attacks.base import Alarm, Delayed, ValidatorAttack
 from sim.faults.base import ValidatorFault
+from sim.protocol.baselines.mysticeti import Mysticeti
+from sim.protocol.baselines.simplex import Proposal, Simplex, Skip, Vote
 from sim.protocol.effects import Broadcast, Send
 from sim.protocol.invariant import Invariant
 from sim.protocol.messages import BlocksRequest
+from sim.protocol.rules import Word
 """
 NETWORK = {
     "duration": "500 ms",
@@ -37,6 +40,52 @@ EXACT = "N = int; F = round; L = tuple; B = bool\n"
 LOOSE = "N = np.int64; F = float; L = list; B = int\n"
 """How the classes below make their integers, durations, sequences and flags."""
 
+CHAIN = """
+class Note(Word):
+    durable = B(0)
+    max_bytes = F(2e6)
+
+class Mine(Simplex):
+    chained = B(1)
+    forgets = L([Skip])
+    lane_phases = L([Note])
+
+    def quorum_of(self, phase):
+        return F(2.6)
+
+    def upon_lanes(self):
+        self.said(Note, N(self.view), N(0))
+
+    def upon(self):
+        view = N(self.view)
+        leader = N(self.leader(view + 1))
+        self.commit(view < 0 and self.final.id)
+        self.has_transactions(None)
+        self.propose(Proposal, view + 1, None)
+        self.proposal(Proposal, leader, view)
+        self.own_batches(N(0))
+        self.ahead(Vote, view)
+        if self.weight([leader]) and not self.spoke(Note, view):
+            self.say(Note, self.view, to=leader)
+        if self.timer(("repeat", 1), self.patience(N(1)) // 9, self.view):
+            self.repeat(Note, view)
+        if view == 3:
+            self.enter(view + 1, timeout=B(1))
+        super().upon()
+"""
+DAG = """
+def names(block, parent):
+    return parent in block.parents
+
+class Mine(Mysticeti):
+    def leaders_of(self, view):
+        return [N(each) for each in super().leaders_of(view)]
+
+    def may_leave(self, view):
+        self.dag.ancestors(self.final, N(self.final.view - 1))
+        weights = self.dag.tally(N(view), names, self.final.id)
+        return sum(weights.values()) == self.dag.round(N(view)).weight
+"""
 ATTACK = """
 class Mine(ValidatorAttack):
     def begin(self, me, now_ns):
@@ -87,7 +136,9 @@ def run(folder: Path, source: str) -> Probe:
 
 
 @pytest.mark.integration
-@pytest.mark.parametrize("source", [ATTACK, FAULT], ids=["attack", "fault"])
+@pytest.mark.parametrize(
+    "source", [CHAIN, DAG, ATTACK, FAULT], ids=["chain", "dag", "attack", "fault"]
+)
 def test_loose_types_give_the_run_of_exact_ones(source: str, tmp_path: Path) -> None:
     exact = run(tmp_path, EXACT + source).metrics
     assert exact["blocks_committed"] > 0
@@ -97,6 +148,23 @@ def test_loose_types_give_the_run_of_exact_ones(source: str, tmp_path: Path) -> 
 def test_an_invariant_may_return_false(tmp_path: Path) -> None:
     (violation,) = run(tmp_path, INVARIANT).violations
     assert violation.proof["why"] == "too high"
+
+
+@pytest.mark.parametrize(
+    ("call", "error"),
+    [
+        ("self.timer('view', 1e9, 1)", "a timer needs a positive integer of nanoseconds"),
+        ("self.say(Vote, self.final.id, 1)", "view and height must be integers"),
+        ("self.commit(self.high(Vote))", "expected the id of a block, not a Certificate"),
+        ("self.propose(Proposal, 1, self.final)", "expected the id of a block, not a Block"),
+        ("self.certificate(Vote, self.final.id)", "'bytes' object has no attribute 'height'"),
+        ("self.parent(None)", "'NoneType' object has no attribute 'parent'"),
+        ("self.enter(1.5)", "'float' object cannot be interpreted as an integer"),
+    ],
+)
+def test_a_mistake_in_a_protocol_is_explained(call: str, error: str, tmp_path: Path) -> None:
+    with pytest.raises(AuthorError, match=rf"mine\.py:\d+:\d+: \w+: {error}"):
+        run(tmp_path, f"class Mine(Simplex):\n    def start(self):\n        {call}\n")
 
 
 @pytest.mark.parametrize(

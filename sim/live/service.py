@@ -24,11 +24,11 @@ from typing import Any
 
 import sim.protocol
 from sim.compiled.finder import core as kind_of_core
-from sim.engine.clients.clients import ClientPayload
 from sim.engine.lifecycle.own_code import own_modules
 from sim.engine.resolved import ResolvedScenario, resolve
 from sim.engine.validators.peer_limits import limits_of
 from sim.live import line
+from sim.live.clients import ServiceClients
 from sim.live.codec import STATE, Malformed, encode
 from sim.live.deployed import TEST_BED, Address, network_id, only_simulated
 from sim.live.framing import Framing, add_stamp, split_stamp
@@ -50,13 +50,12 @@ from sim.protocol.effects import (
 from sim.protocol.events import Event
 from sim.protocol.hosting.replica import Replica
 from sim.protocol.messages import Message, proposed_block, wire_size_bytes
-from sim.protocol.types import Block, BlockId, EpochParameters, PayloadRef
+from sim.protocol.types import Block, BlockId, EpochParameters
 from sim.protocol.units import PPM, SECOND_NS
 from sim.protocol.validator import Validator
 from sim.protocol.words import Certificate
 from sim.scenario.model import Scenario
 from sim.settings.user_code import own_state
-from sim.world.agents.kinds import NEVER
 from sim.world.chance import Chance
 from sim.world.crypto.signing import Signatures
 from sim.world.payload import Payload
@@ -67,25 +66,11 @@ SILENT_S = 3
 """A peer that has sent nothing for this long counts as down, and nothing is queued for it."""
 START_PATIENCE_S = 30
 """After this time, validator 0 starts the network with more than two thirds of the validators."""
-CLOCK_SKEW_NS = SECOND_NS
-"""A validator accepts transactions that its own clock places up to this far in the future."""
 _UNANSWERED_MS = 10_000
 _HEARTBEAT_BYTES = 4
 """The end of a heartbeat holds the sender's height, modulo 2**32."""
 _PROPOSALS_KEPT = 1_024
 _REPORT_EVERY_S = 10
-
-
-class _Clients(ClientPayload):
-    """Offers only full batches, because each process would cut an unfilled one elsewhere."""
-
-    def __init__(self, *parts: Any, **options: Any) -> None:
-        super().__init__(*parts, **options)
-        self._handed = [int(NEVER)] * len(self._handed)
-
-    def ready_ns(self, validator: int, refs: tuple[PayloadRef, ...], now_ns: int) -> int:
-        ready_ns = super().ready_ns(validator, refs, now_ns + CLOCK_SKEW_NS)
-        return now_ns if ready_ns == now_ns + CLOCK_SKEW_NS else ready_ns
 
 
 @dataclass(slots=True)
@@ -245,7 +230,7 @@ class ValidatorService(NodeEnvironment):
 
     def _genesis(self) -> _Durable:
         validator: Any = self.resolved.nodes[self.me].validator
-        return _Durable(validator, payload_of(self.resolved, _Clients))
+        return _Durable(validator, payload_of(self.resolved, ServiceClients))
 
     def address(self, node: int) -> tuple[str, int]:
         return self._listen if node == self.me else self._peers[node].host, self._peers[node].port

@@ -98,7 +98,8 @@ class Shares:
             while group.ends and group.ends[0][0] <= group.progress:
                 ended.append(heappop(group.ends)[2])
                 group.connections -= len(ended[-1].connections)
-        self._groups = [group for group in self._groups if group.ends]
+        if not all(group.ends for group in self._groups):
+            self._groups = [group for group in self._groups if group.ends]
         return ended
 
     def remaining_work(self, now_ns: int) -> list[tuple[Transfer, int]]:

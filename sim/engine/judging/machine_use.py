@@ -23,7 +23,7 @@ from sim.engine.judging.token_buckets import TokenBuckets
 from sim.engine.validators.servers import LEADER, WHOLE, Servers
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.folder.runs import NotRecorded
-from sim.record.metrics.outcomes import Tables
+from sim.record.metrics.outcomes import Tables, has_rows, summed
 from sim.record.tables.definitions import table_of
 from sim.scenario.geography import peer_source
 from sim.scenario.model import Scenario
@@ -210,6 +210,8 @@ class MachineAccount:
     @cached_property
     def queued(self) -> set[tuple[str, int]]:
         """The (resource, validator) pairs at which work has queued for a machine-wide resource."""
+        if not has_rows(self.tables, "machine_queues"):
+            return set()
         return set(self._queues.select("part", "station").unique().collect().iter_rows())
 
     def _demand_rows(self) -> pl.LazyFrame:
@@ -377,7 +379,7 @@ class MachineAccount:
         # A request that waits at one part of a machine is kept from its other parts too.
         holding = {node for _, node in self.queued}
         found = []
-        for station, node, peak in peaks.collect(engine="streaming").iter_rows():
+        for station, node, peak in summed(self.tables, peaks).iter_rows():
             if station in MACHINE_PARTS and node in holding:
                 found += self._queued_overload(done, station, node)
             elif peak > self.servers.at(station, WHOLE, node):

@@ -12,11 +12,14 @@ import os
 import re
 import sys
 from collections.abc import Iterable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Literal
 
 import polars as pl
+
+_SYNCED_AT_ONCE = 8
 
 
 def sync_folder(folder: Path) -> None:
@@ -37,11 +40,11 @@ def _temporary(path: Path) -> Path:
     return path.with_name(f".{path.name}.tmp")
 
 
-def _publish(path: Path) -> None:
-    """Sync the temporary file of `path`, and then give it that name."""
-    with _temporary(path).open("rb+") as handle:
+def _synced(path: Path) -> Path:
+    """Sync the temporary file of `path`, and return that file."""
+    with (temporary := _temporary(path)).open("rb+") as handle:
         os.fsync(handle.fileno())
-    os.replace(_temporary(path), path)
+    return temporary
 
 
 @contextmanager
@@ -50,7 +53,7 @@ def whole_file(path: Path) -> Iterator[Path]:
     temporary = _temporary(path)
     try:
         yield temporary
-        _publish(path)
+        os.replace(_synced(path), path)
         sync_folder(path.parent)
     except Exception as error:
         temporary.unlink(missing_ok=True)
@@ -80,7 +83,7 @@ def write_frame(path: Path, frame: pl.DataFrame, codec: Literal["zstd", "lz4"] =
 def write_small_frames(folder: Path, frames: Iterable[tuple[str, pl.DataFrame]]) -> None:
     """Write Parquet files by name into one folder, each of them atomically.
 
-    All are written before the first is synced, so a journal commits once and not once per file.
+    They are synced at the same time, so that the disk is flushed once and not once per file.
     If one cannot be written, those before it are kept, and no more are taken from `frames`.
     """
     written: list[Path] = []
@@ -94,9 +97,10 @@ def write_small_frames(folder: Path, frames: Iterable[tuple[str, pl.DataFrame]])
             written.append(folder / name)
     finally:
         try:
-            for path in written:
-                _publish(path)
-                begun.remove(path)
+            with ThreadPoolExecutor(_SYNCED_AT_ONCE, "sync") as threads:
+                for path, temporary in zip(written, threads.map(_synced, written), strict=True):
+                    os.replace(temporary, path)
+                    begun.remove(path)
             sync_folder(folder)
         finally:
             for path in begun:

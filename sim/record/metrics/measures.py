@@ -9,7 +9,7 @@ histogram, with the range of the true value. `catalogue` says which metric has w
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from functools import cached_property, partial
 from typing import TypeAlias
@@ -29,6 +29,7 @@ from sim.record.metrics.outcomes import (
     flows,
     has_rows,
     honest_tables,
+    summed,
 )
 from sim.record.metrics.service import Prospects, RegionService, recorded_service
 from sim.scenario.sections.checks import DEADLINE_NS, HONEST
@@ -47,12 +48,17 @@ class TableFigure:
     expression: pl.Expr
 
     def __call__(self, tables: Tables) -> int | None:
-        value = tables(self.table).select(self.expression).collect().item()
+        value = summed(tables, tables(self.table).select(self.expression)).item()
         return None if value is None else int(value)
 
 
 def _last_quarter_s(requests: RequestCounts) -> int:
     return requests.end_ns * 3 // 4 // SECOND_NS
+
+
+def _sums_of(kinds: tuple[str, ...], by_kind: pl.DataFrame) -> Iterator[int]:
+    """Yield the sum of each column after the first, over the rows of some kinds."""
+    return map(sum, zip(*(row[1:] for row in by_kind.rows() if row[0] in kinds), strict=True))
 
 
 class SharedMetricData:
@@ -65,7 +71,7 @@ class SharedMetricData:
         self.deadline_ns = deadline_ns
         self.outcomes = Outcomes(tables)
         sums = tables("latency").group_by("kind", "bucket").agg(pl.sum("count"), pl.min("second"))
-        self._latencies = sums.collect(engine="streaming").rows()
+        self._latencies = summed(tables, sums).rows()
         self._halted_since_ns = halted_since_ns
         self._waits: dict[tuple[str, ...], Waits] = {}
         self._judged_waits: dict[tuple[str, ...], Waits] = {}
@@ -107,16 +113,13 @@ class SharedMetricData:
         """Return how many requests of some kinds were served by the deadline."""
         waits = self._judged_waits_of(kinds)
         if (setbacks := self._setbacks_of(kinds)) is None:
-            sums = self._blame.filter(pl.col("kind").is_in(kinds)).select(BlameSums._fields).sum()
-            return waits.timeliness_by_traffic(BlameSums(*sums.row(0)), self.deadline_ns)
+            blame = BlameSums(*_sums_of(kinds, self._blame))
+            return waits.timeliness_by_traffic(blame, self.deadline_ns)
         has_failovers = kinds == GROUPS["registrations"]
         return waits.timeliness(setbacks, self.deadline_ns, has_failovers=has_failovers)
 
     def _setbacks_of(self, kinds: tuple[str, ...]) -> SetbackSums | None:
-        if self._setbacks is None:
-            return None
-        rows = self._setbacks.filter(pl.col("kind").is_in(kinds))
-        return SetbackSums(*rows.drop("kind").sum().row(0))
+        return None if self._setbacks is None else SetbackSums(*_sums_of(kinds, self._setbacks))
 
     def _judged_waits_of(self, kinds: tuple[str, ...]) -> Waits:
         """Return the waits, whose trend rests only on requests that count against the network."""
@@ -392,6 +395,8 @@ def rejoin_time(tables: Tables) -> int | None:
 
 def stake_slashed(tables: Tables) -> int | None:
     """Return the stake that was burned by blocks that remained committed."""
+    if not has_rows(tables, "slashes"):
+        return 0
     lasted = tables("blocks").filter(status="committed").select("block")
     burned = tables("slashes").join(lasted, on="block", how="semi").select(pl.col("burned").sum())
     return int(few(burned).item())

@@ -21,6 +21,7 @@ import polars as pl
 
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.folder.runs import NotRecorded
+from sim.record.tables.closed import ClosedTables
 from sim.record.tables.definitions import table_of
 from sim.world.chance import I64
 
@@ -58,6 +59,12 @@ def few(query: pl.LazyFrame) -> pl.DataFrame:
     return query.collect(engine="in-memory")
 
 
+def summed(tables: Tables, query: pl.LazyFrame) -> pl.DataFrame:
+    """Collect a query that reduces tables of any size. It streams unless all of them are small."""
+    is_small = isinstance(tables, ClosedTables) and not tables.files
+    return few(query) if is_small else query.collect(engine="streaming")
+
+
 def ended_ns(tables: Tables) -> int | None:
     """Return when the run ended; None where that is not recorded."""
     try:
@@ -68,10 +75,7 @@ def ended_ns(tables: Tables) -> int | None:
 
 def flows(tables: Tables) -> pl.LazyFrame:
     """Return the agents' traffic per second. A run with `record.step` keeps it in `flows`."""
-    with suppress(NotRecorded):
-        if few(tables("flows").head(1)).height:
-            return tables("flows")
-    return tables("traffic").filter(lane="agents")
+    return tables("flows") if has_rows(tables, "flows") else tables("traffic").filter(lane="agents")
 
 
 def has_attack_traffic(tables: Tables) -> bool:
@@ -91,6 +95,8 @@ def has_attack_traffic(tables: Tables) -> bool:
 
 def has_rows(tables: Tables, name: str, **among: tuple[str, ...]) -> bool:
     """Return whether a table was recorded and has a row with one of the values in each column."""
+    if isinstance(tables, ClosedTables) and not (among and tables.has_rows(name)):
+        return tables.has_rows(name)
     conditions = [pl.col(column).is_in(values) for column, values in among.items()]
     try:
         return bool(few(tables(name).filter(True, *conditions).head(1)).height)
@@ -234,7 +240,10 @@ class RequestCounts:
         ages = Counter[int]()
         waiting = max(0, waiting)
         failed = 0
+        failed_since = next((s for s, count in enumerate(failures) if count), len(admitted))
         for second in reversed(range(len(admitted))):
+            if not waiting and not failed and second < failed_since:
+                break
             age_ns = max(0, self.end_ns - (second + 1) * SECOND_NS)
             failed += failures[second]
             of_waiting = min(waiting, admitted[second])
@@ -311,7 +320,7 @@ class Outcomes:
         tables = honest_tables(tables) if honest else tables
         keys = ("kind", "outcome", "reason")
         sums = flows(tables).group_by("second", *keys).agg(pl.col("messages").sum())
-        rows = sums.collect(engine="streaming")
+        rows = summed(tables, sums)
         seconds = int(rows["second"].to_numpy().max(initial=-1)) + 1
         self._end_ns = end_ns or ended_ns(tables) or seconds * SECOND_NS
         self._seconds = max(seconds, self._end_ns // SECOND_NS)

@@ -25,7 +25,7 @@ from sim.record.metrics.measures import (
     latency_measure,
     row_count,
 )
-from sim.record.metrics.outcomes import Tables, few
+from sim.record.metrics.outcomes import Tables, few, summed
 from sim.record.tables.closed import ClosedTables
 from sim.scenario.sections.checks import DEADLINE_NS
 
@@ -100,8 +100,7 @@ def metrics_of(
             others[metric.name] = metric.measure
 
     def of_table(table: str) -> Metrics:
-        is_small = closed is not None and table in closed.frames
-        measure = partial(_table_figures, table, figures[table], is_small)
+        measure = partial(_table_figures, table, figures[table])
         return _evaluate(tables, (table, *figures[table]), measure)
 
     def of_measure(name: str) -> int | None:
@@ -124,12 +123,9 @@ def metrics_of(
     return with_open_waits(found)
 
 
-def _table_figures(
-    table: str, expressions: dict[str, pl.Expr], is_small: bool, tables: Tables
-) -> Metrics:
+def _table_figures(table: str, expressions: dict[str, pl.Expr], tables: Tables) -> Metrics:
     """Return several aggregates of one table, computed in one query."""
-    query = tables(table).select(**expressions)
-    row = (few(query) if is_small else query.collect()).row(0, named=True)
+    row = summed(tables, tables(table).select(**expressions)).row(0, named=True)
     return {name: None if value is None else int(value) for name, value in row.items()}
 
 
@@ -147,15 +143,10 @@ def _evaluate(tables: Tables, key: Hashable, measure: Callable[[Tables], T]) -> 
         return measure(tables)
     if key in _WITHOUT_ROWS and not any(map(tables.has_rows, _WITHOUT_ROWS[key][0])):
         return cast("T", _WITHOUT_ROWS[key][1])
-    read: set[str] = set()
-
-    def noting(name: str) -> pl.LazyFrame:
-        read.add(name)
-        return tables(name)
-
+    noting = ClosedTables(tables.frames, tables.files)
     value = measure(noting)
-    if not any(map(tables.has_rows, read)):
-        _WITHOUT_ROWS[key] = read, value
+    if not any(map(tables.has_rows, noting.asked)):
+        _WITHOUT_ROWS[key] = noting.asked, value
     return value
 
 

@@ -15,7 +15,7 @@ import polars as pl
 
 from sim.faults.effects import FaultEffect
 from sim.record.metrics.fault_effects import RecordedEffects
-from sim.record.metrics.outcomes import Outcomes, few
+from sim.record.metrics.outcomes import Outcomes, few, has_rows
 from sim.record.metrics.outcomes import Tables as Tables
 from sim.record.metrics.outcomes import ended_ns as ended_ns
 from sim.record.metrics.outcomes import flows as flows
@@ -128,6 +128,8 @@ def last_onset_ns(tables: Tables, *, with_recurrences: bool = False) -> int | No
     A recurring fault counts from its first occurrence, unless `with_recurrences` is set. An attack
     that a trigger switches on and off always counts from each attacker's first action.
     """
+    if not has_rows(tables, "faults"):
+        return None
     time_ns = pl.col("time_ns")
     fault_ns = time_ns if with_recurrences else time_ns.min().over("source", "index")
     attack_ns = time_ns.min().over("source", "index", "node")
@@ -198,6 +200,8 @@ def _proposed_blocks(tables: Tables) -> pl.LazyFrame:
 
 def _down_at_the_end(tables: Tables) -> list[int]:
     """Return the validators that a fault has crashed and not restarted."""
+    if not has_rows(tables, "faults"):
+        return []
     is_begin = pl.col("event") == "begin"
     by_target = tables("faults").group_by("source", "index", "kind", "target", "node")
     counts = by_target.agg(begun=is_begin.sum(), ended=(~is_begin).sum())

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cache
 from pathlib import Path
 
@@ -20,8 +20,11 @@ class ClosedTables:
     """The tables that are in memory, in canonical order."""
     files: Mapping[str, Path]
     """The other tables: each is a Parquet file, or a folder of such files."""
+    asked: set[str] = field(default_factory=set, compare=False)
+    """The tables that have been read or tested for rows."""
 
     def __call__(self, name: str) -> pl.LazyFrame:
+        self.asked.add(name)
         if name in self.frames:
             return self.frames[name].lazy()
         if name not in self.files:
@@ -32,6 +35,7 @@ class ClosedTables:
 
     def has_rows(self, name: str) -> bool:
         """Return True if a table has at least one row."""
+        self.asked.add(name)
         return name in self.frames or name in self.files
 
 

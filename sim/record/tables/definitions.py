@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import tomllib
 from dataclasses import dataclass
-from functools import cache
+from functools import cache, cached_property
 from pathlib import Path
 from typing import Any
 
@@ -49,7 +49,7 @@ _STORAGE = {"int": pl.Int64, "uint": pl.UInt64, "id": pl.String, "label": pl.Str
 _enum = cache(pl.Enum)
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class TableDefinition:
     """One table: its columns in stored order, and the least level of detail that keeps it."""
 
@@ -64,17 +64,18 @@ class TableDefinition:
     span: tuple[str, str] = ("time_ns", "time_ns")
     """The columns with a row's start and end. A window keeps the rows that overlap it."""
 
-    @property
+    @cached_property
     def names(self) -> tuple[str, ...]:
         return tuple(column.name for column in self.columns)
 
-    @property
+    @cached_property
     def additive(self) -> bool:
         """True if rows of one key are merged, so that slices and part files make no difference."""
         return any(column.merge != "key" for column in self.columns)
 
-    @property
+    @cached_property
     def keys(self) -> tuple[str, ...]:
+        """The columns by which rows are sorted, and merged if the table is additive."""
         return tuple(c.name for c in self.columns if c.merge == "key" and not c.wall)
 
     @property

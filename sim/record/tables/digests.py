@@ -10,86 +10,105 @@ from __future__ import annotations
 
 import hashlib
 import struct
-from collections.abc import Iterable, Mapping
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
 from functools import cache, lru_cache
 from itertools import groupby
-from typing import NamedTuple
+from operator import add, call, itemgetter
+from typing import Any, NamedTuple
 
 import numpy as np
 import polars as pl
+from numpy.typing import NDArray
 
 from sim.protocol.types import digest
 from sim.record.tables.definitions import DERIVED, TABLES, Column, TableDefinition, table_of
 
 SMALL_ROWS = 4096
 """Up to this many rows, calling Polars takes longer than the work that it does on them."""
-_KEY_BITS = 63
-_KEY = "(key)"
 REDUCE = {"sum": np.add, "min": np.minimum, "max": np.maximum}
+_MERGE: dict[str, Any] = {"sum": add, "min": min, "max": max, "key": min}
 
 
 def canonical(table: TableDefinition, rows: pl.LazyFrame | pl.DataFrame) -> pl.DataFrame:
-    """Return the rows in canonical form."""
+    """Return the rows in canonical form.
+
+    NumPy finds the order, because a query costs Polars more than sorting a thousand rows.
+    """
     frame = rows.select(table.names).collect() if isinstance(rows, pl.LazyFrame) else rows
-    by = [c for c in table.columns if not c.wall and (c.merge == "key" or not table.additive)]
-    if frame.height <= SMALL_ROWS:
-        return _merged_by_columns(table, frame).sort([c.name for c in by])[list(table.names)]
-    labels = [c.name for c in by if c.dtype == "label"]
-    frame = frame.with_columns(_rank_strings(frame.get_column(name)) for name in labels)
-    key = _sort_key(frame, by)
-    if key is None:
-        frame = _merged_by_columns(table, frame).sort([c.name for c in by])
-    else:
-        frame = frame.with_columns(key.alias(_KEY)).sort(_KEY)
-        frame = _merged_in_order(table, frame).drop(_KEY) if table.additive else frame.drop(_KEY)
-    return frame.select(table.names).cast(dict.fromkeys(labels, pl.String))
-
-
-def _rank_strings(words: pl.Series) -> pl.Series:
-    """Encode strings by their rank among those that occur. Python and UTF-8 sort them alike."""
-    return words.cast(pl.Enum(sorted(words.unique().to_list())))
-
-
-def _sort_key(frame: pl.DataFrame, columns: list[Column]) -> pl.Expr | None:
-    """Return one integer that orders like `columns`, or None where that takes too many bits."""
-    if any(column.dtype == "id" for column in columns):
-        return None
-    lows, highs = (
-        frame.select(getattr(pl.col(c.name).to_physical(), side)() for c in columns).row(0)
-        for side in ("min", "max")
-    )
-    widths = [(high - low).bit_length() for low, high in zip(lows, highs, strict=True)]
-    if sum(widths) > _KEY_BITS:
-        return None
-    key: pl.Expr | None = None
-    for column, low, width in zip(columns, lows, widths, strict=True):
-        if width:
-            codes = pl.col(column.name).to_physical()
-            wide = codes if column.dtype in ("int", "uint") else codes.cast(pl.Int64)
-            part = (wide - low).cast(pl.Int64)
-            key = part if key is None else key * (1 << width) + part
-    return pl.lit(0, pl.Int64) if key is None else key
-
-
-def _merged_by_columns(table: TableDefinition, frame: pl.DataFrame) -> pl.DataFrame:
+    if tuple(frame.columns) != table.names:
+        frame = frame.select(table.names)
+    if frame.height < 2:
+        return frame
+    keys = [_ordinals(frame.get_column(name)) for name in table.keys]
+    if frame.height > SMALL_ROWS:
+        keys = _packed(keys)
+    order = keys[0].argsort() if len(keys) == 1 else np.lexsort(keys[::-1])
     if not table.additive:
-        return frame
-    return frame.group_by(table.keys).agg(
-        getattr(pl.col(c.name), c.merge)() for c in table.columns if c.merge != "key"
-    )
+        return frame[order]
+    in_order = np.array([key[order] for key in keys])
+    first = np.flatnonzero(np.append(True, (in_order[:, 1:] != in_order[:, :-1]).any(axis=0)))
+    merged = frame[order[first]]
+    for place, column in enumerate(table.columns):
+        if column.merge != "key" and first.size < frame.height:
+            values = REDUCE[column.merge].reduceat(frame.to_series(place).to_numpy()[order], first)
+            merged.replace_column(place, pl.Series(column.name, values))
+    return merged
 
 
-def _merged_in_order(table: TableDefinition, frame: pl.DataFrame) -> pl.DataFrame:
-    """Merge adjacent rows with the same key. `frame` must be sorted by that key."""
-    key = frame.get_column(_KEY).to_numpy()
-    first = np.flatnonzero(np.concatenate(([True], key[1:] != key[:-1])))
-    if first.size == frame.height:
-        return frame
-    return frame[first].with_columns(
-        pl.Series(c.name, REDUCE[c.merge].reduceat(frame.get_column(c.name).to_numpy(), first))
-        for c in table.columns
-        if c.merge != "key"
-    )
+def canonical_rows(table: TableDefinition, rows: Iterable[Sequence[Any]]) -> list[Sequence[Any]]:
+    """Return what `canonical` does, for a few rows that are not in a frame yet."""
+    keys = [place for place, c in enumerate(table.columns) if c.name in table.keys]
+    key_of = itemgetter(*keys)
+    if table.additive:
+        merges = [_MERGE[column.merge] for column in table.columns]
+        merged: dict[Any, Sequence[Any]] = {}
+        for row in rows:
+            earlier = merged.get(key := key_of(row))
+            merged[key] = row if earlier is None else list(map(call, merges, earlier, row))
+        rows = merged.values()
+    enums = [(place, c.values.index) for place, c in enumerate(table.columns) if c.values]
+
+    def with_codes(row: Sequence[Any]) -> Any:
+        values = list(row)
+        for place, code_of in enums:
+            values[place] = code_of(values[place])
+        return key_of(values)
+
+    return sorted(rows, key=with_codes if enums else key_of)
+
+
+def _ordinals(values: pl.Series) -> NDArray[np.uint64]:
+    """Return integers that sort as the values do. Python and UTF-8 sort strings alike."""
+    if values.dtype == pl.String and len(values) <= SMALL_ROWS:
+        words = values.to_list()
+        ranks = {word: rank for rank, word in enumerate(sorted(set(words)))}
+        return np.fromiter(map(ranks.__getitem__, words), np.uint64, len(words))
+    if values.dtype == pl.String:
+        values = values.cast(pl.Enum(values.unique().sort()))
+    numbers = _integers(values)
+    return numbers.astype(np.uint64) ^ np.uint64((numbers.dtype.kind == "i") << 63)
+
+
+def _integers(values: pl.Series) -> NDArray[np.integer]:
+    """Return a column of integers, or the codes of an enum."""
+    return (values if values.dtype.is_integer() else values.to_physical()).to_numpy()
+
+
+def _packed(keys: list[NDArray[np.uint64]]) -> list[NDArray[np.uint64]]:
+    """Return as few keys as possible that sort like `keys`, the most significant first."""
+    packed: list[NDArray[np.uint64]] = []
+    free_bits = -1
+    for key in keys:
+        offsets = key - key.min()
+        bits = int(offsets.max()).bit_length()
+        if bits > free_bits:
+            packed.append(offsets)
+            free_bits = 64 - bits
+        elif bits:
+            packed[-1] = packed[-1] << np.uint64(bits) | offsets
+            free_bits -= bits
+    return packed
 
 
 class TableDigest(NamedTuple):
@@ -105,7 +124,7 @@ class TableHash:
     def __init__(self, table: TableDefinition) -> None:
         self._table = table
         self._columns = [c for c in table.columns if not c.wall]
-        self._hashes = {c.name: hashlib.sha256() for c in self._columns}
+        self._hashes = defaultdict[str, Any](hashlib.sha256)
         self._runs: dict[str, tuple[str, int]] = {}
         self._rows = 0
 
@@ -163,8 +182,7 @@ def _bytes(column: Column, values: pl.Series) -> bytes | memoryview:
     if column.dtype == "id":
         return "".join(values.to_list()).encode()  # 64 digits each
     words = "<u8" if column.dtype == "uint" else "<i8"
-    codes = values.to_physical() if column.dtype == "enum" else values
-    return np.ascontiguousarray(codes.to_numpy(), words).data
+    return np.ascontiguousarray(_integers(values), words).data
 
 
 def digest_rows(table: TableDefinition, rows: pl.LazyFrame) -> TableDigest:

@@ -2,8 +2,8 @@
 
 Its memory does not grow with the duration of the run. A full buffer is either merged, in tables
 whose rows add up by key, or written as a part file by a thread that also starts sorting the parts.
-`close` finishes the sorting and returns the digests. Small tables need neither parts nor threads,
-and are written together.
+`close` finishes the sorting and returns the digests. Small tables need no parts, and are written
+together.
 """
 
 from __future__ import annotations
@@ -29,6 +29,7 @@ from sim.record.tables.digests import (
     SMALL_ROWS,
     TableDigest,
     canonical,
+    canonical_rows,
     digest_of_nothing,
     digest_sorted,
 )
@@ -48,6 +49,8 @@ BUFFER_ROWS = 1 << 16
 """Rows that one table may hold in memory."""
 BUFFER_BYTES = 32 << 20
 """Bytes that all tables together may hold in memory."""
+_FEW_ROWS = 100
+"""Up to this many rows are quicker to check and to store one by one than as NumPy columns."""
 _MERGED_SHARE = 0.9
 """If merging leaves more than this share of a full buffer, that table is not merged early again."""
 _CLOSED_AT_ONCE = 2
@@ -164,12 +167,15 @@ class _Buffer:
                 row = [values[name] for name in self._names]
             except KeyError:
                 row = []
-            if row and self._fits(row):
+            if row and self.fits(row):
                 return row
         # `frame_of` also accepts codes and NumPy integers, and words all error messages.
         return frame_of(self.table, {n: _one(v) for n, v in values.items()}, vocabularies).row(0)
 
-    def _fits(self, row: list[Any]) -> bool:
+    def fits(self, row: list[Any]) -> bool:
+        """Return True if a row can be stored as it is, once its ids have been turned into text."""
+        if len(row) != len(self._types):
+            return False
         for place in self._ids:
             value = row[place]
             if type(value) is bytes:
@@ -178,7 +184,7 @@ class _Buffer:
                 return False
         if list(map(type, row)) != self._types:
             return False
-        return all(row[place] in words for place, words in self._enums)
+        return not self._enums or all(row[place] in words for place, words in self._enums)
 
     def _frame(self) -> pl.DataFrame:
         """Return a frame of the single rows; RecordError for an integer that does not fit."""
@@ -198,13 +204,6 @@ class _Buffer:
     def size(self) -> int:
         """Return the number of values in the table so far, in memory and in parts."""
         return (self.height() + sum(part.height for part in self.writer.parts)) * len(self._names)
-
-    def wants(self, row: Sequence[Any]) -> bool:
-        """Return True if the table keeps a row, given in stored order."""
-        if self.window is None:
-            return True
-        first, last = self.span
-        return self.window.meets(row[first], row[last])
 
     def add(self, chunk: Chunk) -> None:
         """Hold those rows of a chunk that the table keeps."""
@@ -237,9 +236,11 @@ class _Buffer:
 
     def whole(self) -> pl.DataFrame:
         """Empty the buffer; return its rows, of which there must be some, in canonical form."""
+        if is_sorted := not self.held_rows:
+            self.rows = canonical_rows(self.table, self.rows)
         taken = self.take()
         assert taken is not None
-        return canonical(self.table, taken.frame())
+        return taken.frame() if is_sorted else canonical(self.table, taken.frame())
 
     def finish(self, path: Path) -> TableDigest:
         """Write the table from its parts and from the rows still here; return its digest."""
@@ -338,11 +339,15 @@ class Recorder:
             self._refuse(table)
             return
         row = buffer.row(values, self._vocabularies)
-        if not buffer.wants(row):
-            return
-        buffer.rows.append(row)
-        self._held_bytes += buffer.row_bytes
-        buffer.bytes += buffer.row_bytes
+        self._add_rows(buffer, [row])
+
+    def _add_rows(self, buffer: _Buffer, rows: Sequence[Sequence[Any]]) -> None:
+        if buffer.window is not None:
+            first, last = buffer.span
+            rows = [row for row in rows if buffer.window.meets(row[first], row[last])]
+        buffer.rows += rows
+        self._held_bytes += buffer.row_bytes * len(rows)
+        buffer.bytes += buffer.row_bytes * len(rows)
         if buffer.height() >= self._buffer_rows or self._held_bytes >= self._buffer_bytes:
             self._make_room(buffer)
 
@@ -351,8 +356,15 @@ class Recorder:
 
         Raises ValueError if a row's length differs from that of `names`.
         """
-        if rows:
-            self.append(table, dict(zip(names, zip(*rows, strict=True), strict=True)))
+        if not rows:
+            return
+        buffer = self._buffers.get(table)
+        if buffer is not None and len(rows) <= _FEW_ROWS and names == buffer.table.names:
+            copies = list(map(list, rows))
+            if all(map(buffer.fits, copies)):
+                self._add_rows(buffer, copies)
+                return
+        self.append(table, dict(zip(names, zip(*rows, strict=True), strict=True)))
 
     def latency(
         self,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from itertools import pairwise
+from random import Random
 from typing import Any
 from unittest import mock
 
@@ -13,7 +14,7 @@ from hypothesis import strategies as st
 
 from sim.record.tables import digests as module
 from sim.record.tables.definitions import TABLES, TableDefinition
-from sim.record.tables.digests import TableHash, canonical, digest_rows
+from sim.record.tables.digests import TableHash, canonical, canonical_rows, digest_rows
 
 WORDS = st.text("aäz\U0001d537", max_size=2)
 SMALL = st.integers(-3, 3)
@@ -81,20 +82,31 @@ def test_canonical_form_equals_its_twin(
         assert dict(found.schema) == table.schema
         assert found.rows() == twin(table, rows)
     assert len(digests) == 1
+    assert list(map(tuple, canonical_rows(table, rows))) == twin(table, rows)
 
 
-def test_both_ways_of_sorting_are_taken(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(module, "SMALL_ROWS", 0)
-    taken = []
-    packed = module._sort_key
-    monkeypatch.setattr(
-        module, "_sort_key", lambda *a: taken.append(packed(*a) is not None) or packed(*a)
-    )
-    table = TABLES["levels"]
-    for time_ns in (5, 2**62):
-        rows = [(0, 0, 0, 1, "x"), (time_ns, 3, 0, 1, "y")]
-        canonical(table, pl.LazyFrame(rows, schema=table.schema, orient="row"))
-    assert taken == [True, False]
+@pytest.mark.parametrize("name", sorted(TABLES))
+def test_every_way_of_sorting_a_table_equals_the_twin(name: str) -> None:
+    table = TABLES[name]
+    choices = {"int": [-(2**63), -1, 2**62], "uint": [0, 2**63], "label": ["", "z", "ä"]}
+    choices["id"] = ["0" * 64, "ab" * 32]
+    chance = Random(name)
+    columns = [
+        range(-3, 4) if c.merge != "key" else c.values or choices[c.dtype] for c in table.columns
+    ]
+    rows = [
+        tuple(
+            0 if c.wall else chance.choice(v) for c, v in zip(table.columns, columns, strict=True)
+        )
+        for _ in range(20)
+    ] * 2
+    frame = pl.DataFrame(rows, schema=table.schema, orient="row")
+    expected = twin(table, rows)
+    assert list(map(tuple, canonical_rows(table, rows))) == expected
+    assert canonical(table, frame).rows() == expected
+    with mock.patch.object(module, "SMALL_ROWS", 0):
+        assert canonical(table, frame).rows() == expected
+    assert frame.rows() == rows
 
 
 def test_one_column_may_take_all_bits_of_the_key(monkeypatch: pytest.MonkeyPatch) -> None:

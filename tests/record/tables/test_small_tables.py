@@ -39,13 +39,32 @@ def test_each_file_is_synced_before_it_has_its_name_and_the_folder_after_all(
 
     monkeypatch.setattr(os, "fsync", lambda file: steps.append(("sync", os.fstat(file).st_ino)))
     monkeypatch.setattr(os, "replace", renamed)
-    monkeypatch.setattr(threading.Thread, "start", lambda _: pytest.fail("a thread was started"))
-    recorder = filled(tmp_path / "r", THREE)
-    recorder.close()
-    metrics_of(recorder.tables)
+    filled(tmp_path / "r", THREE).close()
     files = [(tmp_path / "r" / f"{name}.parquet").stat().st_ino for name in THREE]
-    each = [(step, file) for file in files for step in ("sync", "rename")]
-    assert steps == [*each, ("sync", (tmp_path / "r").stat().st_ino)]
+    assert all(steps.index(("sync", file)) < steps.index(("rename", file)) for file in files)
+    assert steps[2 * len(files) :] == [("sync", (tmp_path / "r").stat().st_ino)]
+
+
+def test_small_tables_are_synced_at_the_same_time(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    together = threading.Barrier(len(THREE), timeout=60)
+    monkeypatch.setattr(os, "fsync", lambda file: os.path.isdir(file) or together.wait())
+    assert filled(tmp_path / "r", THREE).close()[THREE[0]].rows == 1
+
+
+def test_small_tables_are_sorted_without_polars_and_measured_without_threads(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    recorder = Recorder(tmp_path / "r")
+    names = TABLES["views"].names
+    rows = [example_row(TABLES["views"]) | {"time_ns": time_ns} for time_ns in (2, 1)]
+    recorder.append_rows("views", names, [[row[name] for name in names] for row in rows])
+    monkeypatch.setattr("sim.record.tables.recorder.canonical", None)
+    recorder.close()
+    assert recorder.tables.frames["views"]["time_ns"].to_list() == [1, 2]
+    monkeypatch.setattr(threading.Thread, "start", lambda _: pytest.fail("a thread was started"))
+    metrics_of(recorder.tables)
 
 
 @pytest.mark.parametrize("step", ["write", "sync"])
@@ -53,11 +72,12 @@ def test_a_full_disk_leaves_whole_files_only(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, step: str
 ) -> None:
     owner, name = (Path, "write_bytes") if step == "write" else (os, "fsync")
-    plain, calls = getattr(owner, name), []
+    plain = getattr(owner, name)
+    second = tmp_path / "r" / f".{THREE[1]}.parquet.tmp"
 
-    def second_fails(*arguments: object) -> None:
-        calls.append(plain(*arguments))
-        if len(calls) == 2:
+    def second_fails(file: Path | int, *content: object) -> None:
+        plain(file, *content)
+        if second.exists() and os.path.samestat(os.stat(file), second.stat()):
             raise OSError(errno.ENOSPC, "No space left on device")
 
     monkeypatch.setattr(owner, name, second_fails)

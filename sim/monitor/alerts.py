@@ -23,6 +23,7 @@ _WHOLE_PPM = 1_000_000
 Sample: TypeAlias = Mapping[str, Mapping[str, int]]
 """Values by metric and then by label value ("" for a metric without a label). Counters are totals
 since the start. A gauge that is absent has no value."""
+_ABSENT: Mapping[str, int] = {}
 
 
 @dataclass(slots=True)
@@ -37,32 +38,43 @@ class _State:
     worst: int = 0
 
 
+@dataclass(slots=True)
+class _Watch:
+    """The state of one rule on all of its time series."""
+
+    rule: AlertRule
+    states: dict[str, _State] = field(default_factory=dict)
+    settled: Mapping[str, int] | None = None
+    """The values of the metric for which another evaluation would change nothing, if any."""
+
+
 class AlertEvaluator:
-    """Evaluates the alert rules of a run, and calls `write(**row)` for each alert that fired."""
+    """Evaluates the alert rules of a run, and calls `write(**row)` for each alert that fired.
+
+    Most metrics stay the same for many seconds, and their rules are skipped until they change.
+    """
 
     def __init__(self, rules: Iterable[AlertRule], write: Callable[..., None]) -> None:
-        self._rules = tuple(rules)
+        self._watches = [_Watch(rule) for rule in rules]
         self._write = write
-        self._states: list[dict[str, _State]] = [{} for _ in self._rules]
-        self._per: list[_State] = [_State() for _ in self._rules]
+        self._divisors = {
+            (rule.per, rule.window_ns): deque([(0, 0)])
+            for rule in (watch.rule for watch in self._watches)
+            if rule.per is not None
+        }
+        """The history of each total that rules divide by, for each length of window."""
         self._seen_ns = 0
 
     def observe(self, now_ns: int, sample: Sample) -> None:
         """Evaluate every rule on a sample. `now_ns` must be later than in the previous call."""
         if now_ns <= self._seen_ns:
             raise ValueError(f"{now_ns} ns was observed already")
-        for rule, states, per in zip(self._rules, self._states, self._per, strict=True):
-            divisor = self._divisor(rule, per, now_ns, sample)
-            seen = sample.get(rule.metric, {})
-            for series in seen:
-                if series not in states and (not rule.series or series in rule.series):
-                    states[series] = _State()
-                    if METRIC[rule.metric].counter:
-                        # A counter that appears for the first time was 0 at the previous
-                        # evaluation.
-                        states[series].history.append((self._seen_ns, 0))
-            for series, state in states.items():
-                self._evaluate_rule(rule, series, state, now_ns, seen.get(series), divisor)
+        for (metric, window_ns), history in self._divisors.items():
+            if metric in sample or history[-1][1]:
+                _push(history, now_ns, sum(sample.get(metric, {}).values()), window_ns)
+        for watch in self._watches:
+            if (seen := sample.get(watch.rule.metric, _ABSENT)) != watch.settled:
+                self._evaluate(watch, now_ns, seen)
         self._seen_ns = now_ns
 
     def firing(self, severity: str | None = None) -> list[tuple[str, str]]:
@@ -80,30 +92,40 @@ class AlertEvaluator:
 
     def _active_alerts(self) -> Iterator[tuple[AlertRule, str, _State]]:
         """Yield the alerts that are firing now, in rule order."""
-        for rule, states in zip(self._rules, self._states, strict=True):
-            for series, state in states.items():
+        for watch in self._watches:
+            for series, state in watch.states.items():
                 if state.fired_ns != OPEN:
-                    yield rule, series, state
+                    yield watch.rule, series, state
 
-    def _divisor(self, rule: AlertRule, per: _State, now_ns: int, sample: Sample) -> int | None:
-        if rule.per is None:
-            return None
-        total = sum(sample.get(rule.per, {}).values())
-        if not per.history:
-            per.history.append((0, 0))
-        _push(per.history, now_ns, total, rule.window_ns)
-        return max(1, total - per.history[0][1])
+    def _evaluate(self, watch: _Watch, now_ns: int, seen: Mapping[str, int]) -> None:
+        """Evaluate one rule on each of its series, and note whether it has settled."""
+        rule = watch.rule
+        states = watch.states
+        for series in seen:
+            if series not in states and (not rule.series or series in rule.series):
+                states[series] = _State()
+                if METRIC[rule.metric].counter and rule.over != "last":
+                    # A counter that appears for the first time was 0 at the previous evaluation.
+                    states[series].history.append((self._seen_ns, 0))
+        divisor = None
+        if rule.per is not None:
+            totals = self._divisors[rule.per, rule.window_ns]
+            divisor = max(1, totals[-1][1] - totals[0][1])
+        is_settled = rule.when == "above" or now_ns >= rule.window_ns
+        for series, state in states.items():
+            history = state.history
+            if history and history[-1][0] < self._seen_ns:
+                # The last value has held through the evaluations that were skipped.
+                history.append((self._seen_ns, history[-1][1]))
+            current = seen.get(series)
+            self._judge(rule, series, state, now_ns, _value(rule, state, now_ns, current, divisor))
+            is_pending = state.since_ns != OPEN and state.fired_ns == OPEN
+            is_settled = is_settled and not is_pending and _is_constant(history)
+        watch.settled = dict(seen) if is_settled else None
 
-    def _evaluate_rule(
-        self,
-        rule: AlertRule,
-        series: str,
-        state: _State,
-        now_ns: int,
-        current: int | None,
-        divisor: int | None,
+    def _judge(
+        self, rule: AlertRule, series: str, state: _State, now_ns: int, value: int | None
     ) -> None:
-        value = _value(rule, state, now_ns, current, divisor)
         holds = value is not None and _is_breached(rule, value)
         if rule.when == "below" and now_ns < rule.window_ns:
             holds = False
@@ -150,6 +172,10 @@ def _push(history: deque[tuple[int, int]], now_ns: int, value: int, window_ns: i
         history.popleft()
 
 
+def _is_constant(history: deque[tuple[int, int]]) -> bool:
+    return not history or (history[0][1] == history[-1][1] and len({v for _, v in history}) == 1)
+
+
 def _value(
     rule: AlertRule, state: _State, now_ns: int, current: int | None, divisor: int | None
 ) -> int | None:
@@ -157,10 +183,10 @@ def _value(
     if current is None:
         state.history.clear()
         return None
-    history = state.history
-    _push(history, now_ns, current, rule.window_ns)
     if rule.over == "last":
         return current
+    history = state.history
+    _push(history, now_ns, current, rule.window_ns)
     if rule.over == "increase":
         grown = current - history[0][1]
         return grown if divisor is None else grown * _WHOLE_PPM // divisor

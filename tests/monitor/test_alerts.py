@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import replace
+from random import Random
 from typing import Any
 
 import pytest
@@ -175,6 +176,41 @@ def test_chosen_series_only() -> None:
 def _ended(rig: Rig) -> list[dict[str, Any]]:
     rig.alerts.finish()
     return rig.rows
+
+
+def test_a_steady_metric_is_not_evaluated_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    rig = Rig(*SHIPPED)
+    steady = {metric.name: 7 for metric in METRICS}
+    rig.see(*[steady] * 60)
+    firing = rig.alerts.firing()
+    monkeypatch.setattr(AlertEvaluator, "_judge", lambda *_: pytest.fail("evaluated again"))
+    rig.see(*[steady] * 60)
+    assert rig.alerts.firing() == firing != []
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_skipping_steady_metrics_changes_no_alert(seed: int) -> None:
+    rules = [
+        replace(rule, over=over, when=when, window_ns=4 * S, for_ns=for_ns)
+        for rule in SHIPPED[seed::3]
+        for over in (["increase"] if METRIC[rule.metric].counter else ["last", "max", "min"])
+        for when, for_ns in (("above", 0), ("below", 6 * S))
+    ]
+    skipping, thorough = Rig(*rules), Rig(*rules)
+    chance = Random(seed)
+    values: dict[str, int] = {}
+    for _ in range(200):
+        for name in chance.sample(sorted(METRIC), len(METRIC) // 10):
+            before = values.pop(name, 0) * METRIC[name].counter
+            if METRIC[name].counter or chance.random() < 0.8:
+                values[name] = before + chance.choice([0, 1, 50, 10**6, 10**10])
+        for watch in thorough.alerts._watches:
+            watch.settled = None
+        skipping.see(values)
+        thorough.see(values)
+    assert skipping.episodes()
+    thorough.alerts.finish()
+    assert skipping.rows == thorough.rows
 
 
 def test_time_does_not_stand_still() -> None:

@@ -76,7 +76,8 @@ class MachineRows:
         self._flooded_bytes = flooded_bytes
         for node in range(len(self._nodes)):
             capacity = capacities[node] - self._capacity_bytes[node]
-            sent, received = (self._take_bytes(node, way, capacity, now_ns) for way in range(2))
+            sent = self._take_bytes(node, 0, capacity, now_ns)
+            received = self._take_bytes(node, 1, capacity, now_ns)
             sent += relayed if relays[node] else 0
             from_clients = submitted[node] - self._submitted_bytes[node]
             rows.append((second, node, capacity, sent, received, 0, from_clients, 0))
@@ -93,8 +94,11 @@ class MachineRows:
         link = self._nodes[node].links[way]
         batches = link.agents.passed_bytes(now_ns) + self._copied[node][way]
         recorded = self._recorded[node][way]
+        totals = [link.consensus.passed_bytes(now_ns), batches]
+        if totals == recorded:
+            return 0
         before = sum(recorded)
-        for lane, total in enumerate((link.consensus.passed_bytes(now_ns), batches)):
+        for lane, total in enumerate(totals):
             most = -(-capacity * self._shares_ppm[lane] // PPM)
             recorded[lane] += min(max(0, total - recorded[lane]), most)
         return sum(recorded) - before
@@ -153,6 +157,6 @@ class LeaderRows:
     def close_second(self, now_ns: int) -> None:
         """Write the work that is known by `now_ns`."""
         self._count_leader_uplink_time(now_ns)
-        rows = [(*key, busy_ns) for key, busy_ns in (+self._busy_ns).items()]
+        rows = [(*key, busy_ns) for key, busy_ns in self._busy_ns.items() if busy_ns > 0]
         self._rows.append_rows("leaders", table_of("leaders").names, rows)
         self._busy_ns.clear()

@@ -58,10 +58,10 @@ class StationRows:
         for sums in self._sums:
             station = sums.station
             done = done_ns(station, sums.servers, now_ns) - sums.busy_ns
-            done = min(max(0, done), sums.servers * span_ns)
             served = station.served - sums.served
-            waited = station.wait_ns - sums.wait_ns
-            if served or done:
+            if served or (done > 0 and span_ns):
+                done = min(max(0, done), sums.servers * span_ns)
+                waited = station.wait_ns - sums.wait_ns
                 rows.append((second, sums.name, sums.lane, sums.node, served, done, waited, -1, 0))
                 sums.served = station.served
                 sums.wait_ns = station.wait_ns

@@ -122,7 +122,7 @@ def test_a_scheduler_that_goes_away_ends_the_study(cluster, tmp_path):
 @pytest.mark.slow
 def test_a_worker_with_another_data_file_gets_no_work(cluster, spawn, tmp_path, caplog):
     other = shutil.copytree(Path(sim.__file__).parent, tmp_path / "other" / "sim")
-    with (other / "scenario" / "alert_rules.yaml").open("a") as file:
+    with (other / "scenario" / "sections" / "alert_rules.toml").open("a") as file:
         file.write("\n")
     spawn("good")
     spawn("stale", other.parent)

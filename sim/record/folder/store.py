@@ -11,7 +11,7 @@ import json
 import os
 import re
 import sys
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
@@ -19,7 +19,7 @@ from typing import Any, Literal
 
 import polars as pl
 
-_SYNCED_AT_ONCE = 8
+_SYNCED_AT_ONCE = 4
 
 
 def sync_folder(folder: Path) -> None:
@@ -80,21 +80,24 @@ def write_frame(path: Path, frame: pl.DataFrame, codec: Literal["zstd", "lz4"] =
         frame.write_parquet(temporary, compression=codec, statistics=True)
 
 
-def write_small_frames(folder: Path, frames: Iterable[tuple[str, pl.DataFrame]]) -> None:
-    """Write Parquet files by name into one folder, each of them atomically.
+def write_small_frames(folder: Path, frames: Mapping[str, pl.DataFrame]) -> None:
+    """Write each frame atomically to the file `NAME.parquet` in a folder.
 
-    They are synced at the same time, so that the disk is flushed once and not once per file.
-    If one cannot be written, those before it are kept, and no more are taken from `frames`.
+    One query encodes all of them, which takes half as long as one query each. They are synced at
+    the same time, so that they share flushes of the disk. If one cannot be written, those before
+    it are kept.
     """
+    contents = {folder / f"{name}.parquet": io.BytesIO() for name in frames}
+    pairs = zip(frames.values(), contents.values(), strict=True)
+    sinks = [frame.lazy().sink_parquet(content, lazy=True) for frame, content in pairs]
+    pl.collect_all(sinks, engine="streaming")
     written: list[Path] = []
     begun: list[Path] = []
     try:
-        for name, frame in frames:
-            content = io.BytesIO()
-            frame.write_parquet(content, compression="zstd", statistics=True)
-            begun.append(folder / name)
-            _temporary(folder / name).write_bytes(content.getbuffer())
-            written.append(folder / name)
+        for path, content in contents.items():
+            begun.append(path)
+            _temporary(path).write_bytes(content.getbuffer())
+            written.append(path)
     finally:
         try:
             with ThreadPoolExecutor(_SYNCED_AT_ONCE, "sync") as threads:

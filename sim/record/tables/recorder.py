@@ -11,7 +11,7 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import shutil
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from pathlib import Path
 from typing import Any, NamedTuple, Protocol
@@ -49,7 +49,7 @@ BUFFER_ROWS = 1 << 16
 """Rows that one table may hold in memory."""
 BUFFER_BYTES = 32 << 20
 """Bytes that all tables together may hold in memory."""
-_FEW_ROWS = 100
+_FEW_ROWS = 64
 """Up to this many rows are quicker to check and to store one by one than as NumPy columns."""
 _MERGED_SHARE = 0.9
 """If merging leaves more than this share of a full buffer, that table is not merged early again."""
@@ -190,7 +190,9 @@ class _Buffer:
         """Return a frame of the single rows; RecordError for an integer that does not fit."""
         columns = dict(zip(self._names, map(list, zip(*self.rows, strict=True)), strict=True))
         try:
-            return pl.DataFrame(columns, schema=self.table.schema)
+            return pl.DataFrame(
+                [pl.Series(c.name, columns[c.name], c.storage) for c in self.table.columns]
+            )
         except (OverflowError, TypeError, pl.exceptions.PolarsError):
             return frame_of(self.table, columns, {})
 
@@ -235,12 +237,16 @@ class _Buffer:
         return taken
 
     def whole(self) -> pl.DataFrame:
-        """Empty the buffer; return its rows, of which there must be some, in canonical form."""
+        """Return the rows, of which there must be some, in canonical form.
+
+        They stay in the buffer, so that they can still be flushed if writing the table fails.
+        """
         if is_sorted := not self.held_rows:
             self.rows = canonical_rows(self.table, self.rows)
         taken = self.take()
         assert taken is not None
-        return taken.frame() if is_sorted else canonical(self.table, taken.frame())
+        self.hold(frame := taken.frame() if is_sorted else canonical(self.table, taken.frame()))
+        return frame
 
     def finish(self, path: Path) -> TableDigest:
         """Write the table from its parts and from the rows still here; return its digest."""
@@ -525,16 +531,10 @@ class Recorder:
         # Start with the largest tables, so that the threads finish together.
         large = sorted((b for b in buffers if b not in small), key=_Buffer.size, reverse=True)
         files = {b.table.name: self.directory / f"{b.table.name}.parquet" for b in large}
-        frames: dict[str, pl.DataFrame] = {}
-
-        def sorted_frames() -> Iterator[tuple[str, pl.DataFrame]]:
-            for buffer in small:
-                frames[buffer.table.name] = frame = buffer.whole()
-                yield f"{buffer.table.name}.parquet", frame
-
         with ThreadPoolExecutor(_CLOSED_AT_ONCE, "recorder") as threads:
             finished = threads.map(_Buffer.finish, large, files.values())
-            write_small_frames(self.directory, sorted_frames())
+            frames = {buffer.table.name: buffer.whole() for buffer in small}
+            write_small_frames(self.directory, frames)
             written = dict(zip(files, finished, strict=True))
         self.tables = ClosedTables(frames, files)
         shutil.rmtree(self._parts)
@@ -548,8 +548,7 @@ class Recorder:
         return {name: digest_sorted(TABLES[name], frame) for name, frame in frames.items()}
 
     def _write_derived(self, frames: Mapping[str, pl.DataFrame]) -> None:
-        for name, frame in frames.items():
-            write_frame(self.directory / f"{name}.parquet", frame)
+        write_small_frames(self.directory, frames)
 
     def __enter__(self) -> Recorder:
         return self

@@ -32,6 +32,7 @@ Handler: TypeAlias = Callable[[int, int, Any], None]
 
 _SHOWN: tuple[type, ...] = (*get_args(Observation), VoteMessage, TimeoutMessage, Word)
 """The types that monitors can receive: validators' observations and their signed messages."""
+_HANDLER_NAMES = {kind: f"_on_{kind_of(kind)}" for kind in _SHOWN}
 
 _ID_DIGITS = 8
 """The number of hex digits of an id that are printed."""
@@ -108,7 +109,7 @@ def _format_fact(key: str, value: Any) -> str:
 
 def handlers_of(listener: object) -> dict[type, Handler]:
     """Return a listener's handlers by type. The method `_on_committed` handles `Committed`."""
-    found = {kind: getattr(listener, f"_on_{kind_of(kind)}", None) for kind in _SHOWN}
+    found = {kind: getattr(listener, name, None) for kind, name in _HANDLER_NAMES.items()}
     return {kind: handler for kind, handler in found.items() if handler is not None}
 
 

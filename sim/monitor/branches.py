@@ -121,6 +121,8 @@ class ConflictNoticed(Monitor):
             return
         # Validators with the same final block are represented by the one with the lowest id.
         ends = {chains[node].tree.final.id: node for node in sorted(chains, reverse=True)}
+        if len(ends) == 1:
+            return
         trees = [(node, chains[node].tree) for node in ends.values()]
         ranked = sorted(trees, key=lambda each: (-each[1].final.height, each[0]))
         best, longest = ranked[0]

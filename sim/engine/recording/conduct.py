@@ -101,6 +101,8 @@ class ConductRows:
 
     def close_second(self, second: int) -> None:
         """Write the counts of a second that has ended."""
+        if not (self._invalid or self._rejected or self._receipts):
+            return
         written: dict[str, list[Any]] = {
             "invalid_signatures": [(second, *key, n) for key, n in self._invalid.items()],
             "peer_rejections": [(second, *key, n) for key, n in self._rejected.items()],

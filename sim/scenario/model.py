@@ -154,7 +154,8 @@ class Scenario:
         if not self.expect or isinstance(self.expect, Derived):
             within_ns = min(10 * self.consensus.longest_timer_ns, self.duration_ns)
             live = DurationCheck(metric="longest_commit_gap", at_most_ns=within_ns)
-            object.__setattr__(self, "expect", Derived((Safety(safety="held"), live)))
+            if (derived := Derived((Safety(safety="held"), live))) != self.expect:
+                object.__setattr__(self, "expect", derived)
 
     @property
     def digest(self) -> str:
@@ -263,7 +264,8 @@ def checked_points(scenario: Scenario) -> _Checked:
     may change the defaults of others. Raise QuantityError if the path of a setting leads nowhere.
     """
     for known, checked in _LAST_CHECKED:
-        if known is scenario:
+        # The API wraps the same settings in a subclass.
+        if all(getattr(known, f.name) is getattr(scenario, f.name) for f in fields(Scenario)):
             return checked
     assert scenario.sweep is not None
     rest = replace(scenario, sweep=None)

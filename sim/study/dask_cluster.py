@@ -7,7 +7,6 @@ pinned to one worker, so Dask never moves it to an unchecked one or runs two in 
 
 from __future__ import annotations
 
-import asyncio
 import logging
 import threading
 import time
@@ -203,6 +202,8 @@ def _run_task(expected: Mapping[str, str], work: Callable[[Any], Any], task: Any
 
 async def _save_before_closing(dask_worker: Any) -> None:
     """Make a worker wait for its running task when it shuts down, so that the task can save."""
+    import asyncio
+
     from distributed import WorkerPlugin
 
     class SaveBeforeClosing(WorkerPlugin):  # type: ignore[misc]

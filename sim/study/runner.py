@@ -18,6 +18,7 @@ from math import inf
 from pathlib import Path
 
 from sim.engine.lifecycle.checkpoints import folder_of, remove_checkpoint, stamp_of
+from sim.engine.lifecycle.garbage import frozen_heap
 from sim.engine.lifecycle.stopping import honour_sigterm
 from sim.engine.run import Detail, RunOutcome, StopRequest, graceful_stop, identity, new_directory
 from sim.monitor.verdict import by_point
@@ -262,7 +263,8 @@ def _run(
                 sweep.keep(intact_replicates(before, scenario))
             if started is not None:
                 started(writer.path)
-            supervisor.run()
+            with frozen_heap():
+                supervisor.run()
         finally:
             for slot in slots:
                 slot.close()

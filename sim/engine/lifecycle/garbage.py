@@ -75,30 +75,40 @@ def no_collections() -> Iterator[None]:
 
 
 @contextmanager
-def rare_collections(*, large: bool = False) -> Iterator[None]:
-    """Make garbage collections rare and thread switches quick, for the duration of a run.
+def frozen_heap(*, large: bool = False) -> Iterator[None]:
+    """Exclude the existing objects from garbage collection, after freeing earlier runs if due.
 
-    Validators and message deliveries create no reference cycles. The objects built so far live as
-    long as the run and are frozen (`gc.freeze`), unless the process has already frozen its imports:
-    it then expects many runs, and each run's objects must be freed. `large` says that the run takes
-    much memory, however short it is.
+    Around a series of runs, this leaves only their own objects to be searched between two of them.
+    Nothing more is frozen if the heap is frozen already, so that each run's objects can be freed.
     """
-    before = gc.get_threshold()
     _COLLECTOR.collect(large=large)
-    alone = _COLLECTOR.can_freeze()
-    if alone:
-        gc.freeze()
-        _COLLECTOR.frozen_for_a_run = True
-    gc.set_threshold(_COLLECT_EVERY, 20, 20)
-    switch_s = sys.getswitchinterval()
-    sys.setswitchinterval(_SWITCH_EVERY_S)
+    if not _COLLECTOR.can_freeze():
+        yield
+        return
+    gc.freeze()
+    _COLLECTOR.frozen_for_a_run = True
     try:
         yield
     finally:
+        gc.freeze()  # Mark the run's objects as old, or the next allocation traverses them all.
+        gc.unfreeze()
+        _COLLECTOR.frozen_for_a_run = False
+
+
+@contextmanager
+def rare_collections(*, large: bool = False) -> Iterator[None]:
+    """Make garbage collections rare and thread switches quick, for the duration of a run.
+
+    Validators and message deliveries create no reference cycles, and the objects built so far live
+    as long as the run. `large` says that the run takes much memory, however short it is.
+    """
+    before = gc.get_threshold()
+    switch_s = sys.getswitchinterval()
+    try:
+        with frozen_heap(large=large):
+            gc.set_threshold(_COLLECT_EVERY, 20, 20)
+            sys.setswitchinterval(_SWITCH_EVERY_S)
+            yield
+    finally:
         sys.setswitchinterval(switch_s)
-        if alone:
-            gc.freeze()  # Mark the run's objects as old, or the next allocation traverses them all.
         gc.set_threshold(*before)
-        if alone:
-            gc.unfreeze()
-            _COLLECTOR.frozen_for_a_run = False

@@ -67,6 +67,7 @@ def print_summary(
     from sim.analysis.results import is_single, shown_replicate
     from sim.analysis.story import summary
     from sim.analysis.story.headlines import Headlines
+    from sim.record.folder.runs import ReadOnce
     from sim.record.machine import cpu_time_ns
 
     has_tables = any(result.tables for result in run.results)
@@ -78,7 +79,8 @@ def print_summary(
         screen.out(f"{_verdict_text(run)}; now repeating the run to test the causes", style="bold")
 
     of_point = scenario.points()[stored.result.point].scenario
-    lines = Headlines(run, of_point, stored.result, announce, False if no_causes else None)
+    held = ReadOnce(run.path, run.manifest)
+    lines = Headlines(held, of_point, stored.result, announce, False if no_causes else None)
     status = summary.status_lines(lines)
     if not is_single(run):
         status = summary.study_lines(run, scenario, stored) + status

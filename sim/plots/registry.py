@@ -41,7 +41,8 @@ def registry(data: RunData, ax: Axes | None = None) -> Figure | None:
     host = hosts["host"][0]
     who = shorten_name(Names(data.scenario).own(host)) or f"validator {host}"
     label = literal(f"busiest: {who},\n{share[0]:.2f} %")
-    bottom.bar(np.arange(1, share.size + 1), share, 1.0, color=COLOURS[6], lw=0, label=label)
+    edges = np.arange(share.size + 1) + 0.5
+    bottom.stairs(share, edges, fill=True, color=COLOURS[6], lw=0, label=label)
     bottom.axhline(100 / share.size, color=COLOURS[0], lw=0.8, linestyle="--", label="even split")
     bottom.set(xlabel="host, ranked by load", ylabel="operations (%)")
     bottom.locator_params(axis="x", integer=True)

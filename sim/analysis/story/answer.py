@@ -46,13 +46,17 @@ _VERDICTS = {
 }
 
 
-def answer(run: Run) -> list[str]:
-    """Return up to three short passages on a run or a study; none without a readable replicate."""
+def answer(run: Run, lines: Headlines | None = None) -> list[str]:
+    """Return up to three short passages on a run or a study; none without a readable replicate.
+
+    A caller that has the headlines of the shown replicate passes them, to save diagnosing it again.
+    """
     stored = shown_replicate(run)
     scenario = readable_scenario(run)
     if stored is None or scenario is None:
         return []
-    lines = Headlines(run, scenario.points()[stored.result.point].scenario, stored.result)
+    if lines is None or lines.result != stored.result:
+        lines = Headlines(run, scenario.points()[stored.result.point].scenario, stored.result)
     found = dict(lines.troubles)
     worst = worst_incident(lines)
     verdict = _why_collected(stored) if run.is_collected else _why(stored, lines.scenario, found)

@@ -73,7 +73,7 @@ from sim.export.report.study import study_section
 from sim.monitor.verdict import VerdictLine, tally
 from sim.plots.catalogue import REPORT_PLOTS
 from sim.plots.style import can_draw, svg
-from sim.record.folder.runs import Run, RunError, portable, restored_metrics
+from sim.record.folder.runs import ReadOnce, Run, RunError, portable, restored_metrics
 from sim.record.folder.store import write_text
 from sim.record.metrics.asked import metric_named
 from sim.record.metrics.outcomes import OUTCOMES
@@ -168,7 +168,7 @@ def render_template(template: str, values: Mapping[str, Any]) -> str:
 def content(run: Run) -> dict[str, Any]:
     """Return the content of the page, by the names that its template uses."""
     summary = run.summary
-    run = Run(run.path.resolve(), run.manifest)
+    run = ReadOnce(run.path.resolve(), run.manifest)
     scenario = stored_scenario(run)
     places = [(entry["point"], entry["replicate"]) for entry in summary["replicates"]]
     if not places:
@@ -200,7 +200,7 @@ def content(run: Run) -> dict[str, Any]:
         "title": title_of(scenario),
         "heading": f"{join(run.verdict, but, by=', ')}: {title_of(scenario)}",
         "reservation": but,
-        "answer": answer(run),
+        "answer": answer(run, story),
         "question": scenario.question,
         "state": run.state,
         "verdict": run.verdict,

@@ -35,6 +35,7 @@ from sim.record.forked_process import refuse_broken_fork
 from sim.record.metrics.histogram import from_upper_edge
 from sim.record.tables.definitions import DERIVED, DERIVED_FROM, TABLES, TableDefinition, table_of
 from sim.record.tables.digests import SMALL_ROWS, TableDigest, canonical, replicate_digest
+from sim.record.tables.pieces import PIECE_ROWS
 from sim.record.tables.recorder import PARTS, Window
 from sim.scenario.loading.run_folders import resolve_latest
 from sim.scenario.sections.checks import is_part_of_whole
@@ -504,6 +505,30 @@ class Run:
         raise NotRecorded(
             f"table {name!r} was not stored with this run; open it with `sim.open_run` to derive it"
         )
+
+
+@dataclass(frozen=True, slots=True)
+class ReadOnce(Run):
+    """A run whose tables of moderate size stay in memory, for one analysis with many queries."""
+
+    _held: dict[tuple[str, int, int], pl.LazyFrame] = field(
+        default_factory=dict, init=False, repr=False, compare=False
+    )
+
+    def table(
+        self, name: str, *, point: int | None = None, replicate: int | None = None
+    ) -> pl.LazyFrame:
+        """Return a table as `Run.table` does. Only one replicate's tables are held at a time."""
+        if point is None or replicate is None:
+            return Run.table(self, name, point=point, replicate=replicate)
+        if (key := (name, point, replicate)) not in self._held:
+            if any(other[1:] != key[1:] for other in self._held):
+                self._held.clear()
+            rows = Run.table(self, name, point=point, replicate=replicate)
+            counts = self._row_counts(point, replicate)
+            is_small = counts is not None and counts.get(name, 0) <= PIECE_ROWS
+            self._held[key] = rows.collect().lazy() if is_small else rows
+        return self._held[key]
 
 
 def check_resumable(run: Run) -> None:

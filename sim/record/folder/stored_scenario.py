@@ -6,6 +6,8 @@ import hashlib
 import logging
 import shlex
 from dataclasses import dataclass
+from functools import lru_cache
+from pathlib import Path
 
 from sim.escapes import printable
 from sim.record.folder.own_files import damaged_copies, is_made_here
@@ -32,17 +34,23 @@ def recorded_scenario(run: Run) -> Scenario:
     return scenario
 
 
-def checked_scenario(run: Run) -> Scenario:
+def checked_scenario(run: Run, *, cached: bool = False) -> Scenario:
     """Return the scenario in a run's folder. Raises RunError if its file has been changed.
 
-    Runs of earlier releases have no digest of that file, and are not checked.
+    Runs of earlier releases have no digest of that file, and are not checked. With `cached`, a
+    file that has been loaded lately is not loaded again, and neither are the inputs that it names.
     """
     if not (file := run.path / "scenario.yaml").is_file():
         raise RunError(f"{file}: this file is missing; the run has been moved or damaged")
-    scenario = load_scenario(file, run_code=False)
+    scenario = (_load if cached else _load.__wrapped__)(file.resolve(), file.read_bytes())
     if (stated := run.manifest.get("scenario_sha256")) and not has_digest(file, stated):
         _check_digest(run, scenario)
     return scenario
+
+
+@lru_cache(maxsize=4)
+def _load(file: Path, _content: bytes) -> Scenario:
+    return load_scenario(file, run_code=False)
 
 
 def _check_digest(run: Run, scenario: Scenario) -> None:

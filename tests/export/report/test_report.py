@@ -233,7 +233,7 @@ def test_the_registrys_load_is_by_host(finished: Run) -> None:
     figure = registry(data)
     assert figure is not None
     rows = data.table("registry").filter(pl.col("event").is_in(["read", "write"])).collect()
-    bars = [patch.get_height() for patch in figure.axes[1].patches]
+    bars = list(figure.axes[1].patches[0].get_data().values)
     assert len(bars) == rows["node"].n_unique()
     assert bars == sorted(bars, reverse=True)
     assert sum(bars) == pytest.approx(100, abs=0.01)

@@ -8,8 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
-from itertools import accumulate
-from operator import sub
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -87,8 +85,6 @@ class AlertFeed:
         self._weights: dict[int, int] = {}
         self._weights_before: dict[int, int] = {}
         """The validators' weights in the current epoch, and in the previous one."""
-        self._halting_coalition: int | None = None
-        """The fewest validators whose silence halts the chain; None after weights have changed."""
         self._missed_ppm = self._most_members = 0
         self._unbonded: set[int] = set()
         """Validators that have unbonded stake since their last row in the table `validators`."""
@@ -252,6 +248,7 @@ class AlertFeed:
 
     def _update_weight_gauges(self) -> None:
         epoch = self._epoch
+        weights = self._weights
         if self._has_ledger:
             self.gauge("proven_weight", max(self._accused_weight_ppm(), self._proven_peak_ppm))
             self._proven_peak_ppm = 0
@@ -259,25 +256,23 @@ class AlertFeed:
             self.gauge("quorum_level", epoch["level"])
             self.gauge("quorum_rise", max(0, epoch["level"] - self._first_level))
             self.gauge("members_lost", self._most_members - epoch["members"])
-        if self._halting_coalition is None:
-            left = accumulate(
-                sorted(self._weights.values(), reverse=True), sub, initial=epoch["total_weight"]
-            )
-            self._halting_coalition = min(
-                len(self._weights), sum(w >= epoch["quorum"] for w in left)
-            )
-        self.gauge("halting_coalition", self._halting_coalition)
+        left = epoch["total_weight"]
+        silent = 0
+        for weight in sorted(weights.values(), reverse=True):
+            if left < epoch["quorum"]:
+                break
+            left -= weight
+            silent += 1
+        self.gauge("halting_coalition", silent)
 
     def _update_validator_gauges(self, nodes: Sequence[Node], chains: Sequence[Chain]) -> None:
         # Candidates without voting weight are free to be offline.
-        running = [node.id for node in nodes if self._weights.get(node.id) and node.is_running]
-        down = [
-            weight
-            for node in nodes
-            if (weight := self._weights.get(node.id)) and not node.is_running
-        ]
+        members = [node for node in nodes if self._weights.get(node.id, 0)]
+        down = [node.id for node in members if not node.is_running]
+        weight = sum(self._weights[node] for node in down)
         self.gauge("validators_down", len(down))
-        self.gauge("weight_down", sum(down) * PPM // self._epoch["total_weight"])
+        self.gauge("weight_down", weight * PPM // self._epoch["total_weight"])
+        running = [node.id for node in members if node.is_running]
         if chains:
             heights = [chains[node].tree.final.height for node in running]
         else:
@@ -288,17 +283,12 @@ class AlertFeed:
     def _update_impairment_gauges(self, nodes: Sequence[Node]) -> None:
         """Set the metrics of impaired disks, unreachable key services and signing delays."""
         impaired = [n.validator for n in nodes if isinstance(n.validator, ImpairedValidator)]
-        struck = unreachable = signed = took_ns = 0
-        for each in impaired:
-            struck += not each.disk.sound
-            unreachable += each.unsigned > 0
-            signed += each.signed
-            took_ns += each.signing_ns
-        self.gauge("disks_struck", struck)
-        self.gauge("keys_out_of_reach", unreachable)
+        self.gauge("disks_struck", sum(not each.disk.sound for each in impaired))
+        self.gauge("keys_out_of_reach", sum(each.unsigned > 0 for each in impaired))
         before = self._signed
-        self._signed = (signed, took_ns)
-        fresh = signed - before[0]
+        took_ns = sum(each.signing_ns for each in impaired)
+        self._signed = (sum(each.signed for each in impaired), took_ns)
+        fresh = self._signed[0] - before[0]
         self.gauge("signature_wait", (took_ns - before[1]) // max(1, fresh))
 
     # -- validators' rows --------------------------------------------------------------------
@@ -352,7 +342,6 @@ class AlertFeed:
         self._weights_before = self._weights
         self._epoch = {**row, "total_weight": max(1, row["total_weight"])}
         self._weights = {}
-        self._halting_coalition = None
         if not self._has_ledger:
             # Such a protocol writes no table `validators`, from which the weights would come.
             pinned = next(e for e in self._chain_rows.epochs() if e.epoch == row["epoch"])
@@ -363,7 +352,6 @@ class AlertFeed:
             return
         who = row["validator"]
         self._weights[who] = row["weight"]
-        self._halting_coalition = None
         has_left = self._weights_before.get(who) and not row["weight"]
         if has_left and who in self._unbonded and not row["jailed"]:
             # A validator that withdraws its stake leaves by choice: that is no lost member.

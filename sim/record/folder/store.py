@@ -20,6 +20,7 @@ from typing import Any, Literal
 import polars as pl
 
 _SYNCED_AT_ONCE = 4
+"""The threads that sync small files. Each takes about 0.3 ms of CPU time to start."""
 
 
 def sync_folder(folder: Path) -> None:

@@ -42,14 +42,16 @@ def checked_scenario(run: Run, *, cached: bool = False) -> Scenario:
     """
     if not (file := run.path / "scenario.yaml").is_file():
         raise RunError(f"{file}: this file is missing; the run has been moved or damaged")
-    scenario = (_load if cached else _load.__wrapped__)(file.resolve(), file.read_bytes())
+    load = _load if cached else _load.__wrapped__
+    scenario = load(file, run.path.resolve(), file.read_bytes())
     if (stated := run.manifest.get("scenario_sha256")) and not has_digest(file, stated):
         _check_digest(run, scenario)
     return scenario
 
 
 @lru_cache(maxsize=4)
-def _load(file: Path, _content: bytes) -> Scenario:
+def _load(file: Path, _folder: Path, _content: bytes) -> Scenario:
+    """Load a stored scenario. It is cached until the file's real folder or its content changes."""
     return load_scenario(file, run_code=False)
 
 

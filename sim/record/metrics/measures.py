@@ -395,8 +395,6 @@ def rejoin_time(tables: Tables) -> int | None:
 
 def stake_slashed(tables: Tables) -> int | None:
     """Return the stake that was burned by blocks that remained committed."""
-    if not has_rows(tables, "slashes"):
-        return 0
     lasted = tables("blocks").filter(status="committed").select("block")
     burned = tables("slashes").join(lasted, on="block", how="semi").select(pl.col("burned").sum())
     return int(few(burned).item())

@@ -3,16 +3,12 @@
 from __future__ import annotations
 
 import gc
-import subprocess
-import sys
 from pathlib import Path
 from unittest import mock
 
 import pytest
-from scipy.special import stdtrit
 
 import sim
-from sim.analysis.stats.intervals import t_quantile
 from sim.analysis.story import headlines
 from sim.export.report import page
 from sim.record.folder import stored_scenario
@@ -66,18 +62,3 @@ def test_the_heap_stays_frozen_between_the_points_of_a_sweep(tmp_path: Path) -> 
     )
     assert max(frozen) > 0
     assert gc.get_freeze_count() <= before
-
-
-@pytest.mark.integration
-def test_a_report_does_not_import_scipy(tmp_path: Path) -> None:
-    run = sim.run(TINY | {"duration": "8 s", "clients": {"rate": "50 /s"}}, tmp_path)
-    code = "import sim, sys; sim.report(sys.argv[1]); print(*sys.modules)"
-    modules = subprocess.check_output([sys.executable, "-c", code, run.path], text=True).split()
-    assert "scipy" not in modules
-
-
-@pytest.mark.parametrize("degrees", [1, 2, 3, 4, 7.5, 29, 30, 3_600])
-def test_students_t_is_that_of_scipy(degrees: float) -> None:
-    for probability in (0.025, 0.6, 0.975, 0.99995):
-        expected = stdtrit(degrees, probability)
-        assert t_quantile(probability, degrees) == pytest.approx(expected, rel=1e-9)

@@ -8,8 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from functools import lru_cache
-from math import cos, inf, isfinite, pi, sin, sqrt, tan
+from math import inf, isfinite, sqrt
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -24,8 +23,6 @@ F64 = NDArray[np.float64]
 
 MANY_TRIALS = 400
 """Up to this many trials, the bounds of a proportion are computed in integers."""
-_MOST_DEGREES = 100_000
-"""Beyond this many degrees of freedom, the series for Student's t is slower than SciPy."""
 _LOPSIDED = 1.1
 """An interval is lopsided if its farther end is more than this many half widths away."""
 
@@ -99,25 +96,11 @@ def checked(confidence: float) -> float:
     return confidence
 
 
-@lru_cache(maxsize=256)
 def t_quantile(probability: float, degrees: float) -> float:
-    """Return a quantile of Student's t. The `degrees` of freedom may be fractional.
+    """Return a quantile of Student's t. The `degrees` of freedom may be fractional."""
+    from scipy.special import stdtrit
 
-    Importing SciPy takes 0.2 s, so the upper quantiles of the usual, whole degrees come from the
-    finite series of Abramowitz and Stegun, 26.7.3 and 26.7.4, by bisection.
-    """
-    if degrees % 1 or not (1 <= degrees <= _MOST_DEGREES and 0.5 < probability < 1):
-        from scipy.special import stdtrit
-
-        return float(stdtrit(degrees, probability))
-    powers = np.arange(degrees % 2, degrees - 1, 2)
-    factors = np.cumprod(np.where(powers < 2, 1, (powers - 1) / powers.clip(1)))
-    low, high = 0.0, pi / 2
-    while low < (angle := (low + high) / 2) < high:
-        series = sin(angle) * float(factors @ cos(angle) ** powers)
-        within = (angle + series) * 2 / pi if degrees % 2 else series
-        low, high = (angle, high) if within < 2 * probability - 1 else (low, angle)
-    return sqrt(degrees) * tan(angle)
+    return float(stdtrit(degrees, probability))
 
 
 def _flat(values: ArrayLike) -> F64:

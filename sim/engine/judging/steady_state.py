@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from dataclasses import replace
-from math import ceil, exp, inf, lgamma, log, sqrt
+from math import ceil, exp, inf
 from typing import NamedTuple, TypeAlias
 
 import numpy as np
@@ -162,6 +162,8 @@ def _offline_queues(
 
 def _overflowing_share(scenario: Scenario, agents: Agents, holding_ns: float) -> float:
     """Return the share of messages whose receiver gets more in a holding time than is stored."""
+    from scipy.special import gammainc
+
     assert agents.workload.messages is not None
     to = agents.workload.messages.destinations
     exponent = 0 if isinstance(to, Uniform) else to.exponent_micro / PPM
@@ -172,18 +174,7 @@ def _overflowing_share(scenario: Scenario, agents: Agents, holding_ns: float) ->
     popularity = np.sqrt(edges[:-1] * (edges[1:] - 1)) ** -exponent
     each = skewed * popularity / (popularity @ sizes) + (1 - skewed) / agents.count
     arriving = each * demand.rates(scenario)["message"] * holding_ns / SECOND_NS
-    stored = agents.store.messages_per_agent
-    return float((each * sizes) @ [_poisson_tail(stored, mean) for mean in arriving])
-
-
-def _poisson_tail(least: int, mean: float) -> float:
-    """Return the probability of `least` events or more, without the 0.2 s of importing SciPy."""
-    reach = 10 * sqrt(mean) + 30
-    if not mean or abs(least - mean) > reach:
-        return float(least <= mean)
-    ratios = mean / np.arange(least + 1, mean + 2 * reach)
-    first = least * log(mean) - mean - lgamma(least + 1)
-    return min(1, exp(first) + float(np.exp(first + np.log(ratios).cumsum()).sum()))
+    return float((each * sizes) @ gammainc(agents.store.messages_per_agent, arriving))
 
 
 def _leases(scenario: Scenario, agents: Agents) -> _Drift | None:

@@ -1,10 +1,9 @@
 """A run that is too short for offline queues or leases to settle passes nothing that they fail."""
 
 import pytest
-from scipy.special import gammainc
 
 import sim
-from sim.engine.judging.steady_state import _poisson_tail, why_unsettled
+from sim.engine.judging.steady_state import why_unsettled
 from sim.engine.judging.untested import untested_warnings
 
 SECOND = 10**9
@@ -92,9 +91,3 @@ def test_a_short_run_does_not_pass_the_latency_that_a_longer_one_misses(tmp_path
 @pytest.mark.integration
 def test_a_bound_on_the_drops_of_a_storm_does_not_wait_for_the_leases(tmp_path):
     assert sim.run("threats/reconnect_storm", tmp_path, progress=False).verdict == "met"
-
-
-@pytest.mark.parametrize("least", [1, 10, 1_000, 10**6])
-def test_the_poisson_tail_is_that_of_scipy(least):
-    for mean in (0, 1e-9, 0.5, least / 2, least, least * 1.002, 3 * least, 1e12):
-        assert _poisson_tail(least, mean) == pytest.approx(gammainc(least, mean), abs=1e-8)

@@ -70,25 +70,30 @@ class PackedHeap:
 
     Each event has a seat, which is its index in `_events` and `_turns`. `_ranks` and `_seats` are
     the heap, and the free seats follow it in `_seats`.
+
+    `pop` leaves a gap at the root, because most events schedule another one that belongs near it.
     """
 
-    __slots__ = ("_events", "_ranks", "_seats", "_turns", "size")
+    __slots__ = ("_events", "_has_gap", "_ranks", "_seats", "_turns", "size")
 
     def __init__(self) -> None:
         self.size = 0
-        self._ranks = vec[i64]()
+        self._has_gap = False
+        self._ranks = vec[i64]([_NO_RANK])
+        """It has `_NO_RANK` after the last event, so that every event's sibling has a rank."""
         self._seats = vec[i64]()
         self._turns = vec[i64]()
         self._events: list[Any] = []
 
     def lowest(self) -> int:
         """Return the rank of the first event."""
+        self._close_gap()
         return self._ranks[0]
 
     def push(self, event: NativeEvent) -> None:
-        place: i64 = self.size
+        place: i64 = 0 if self._has_gap else self.size
         if place == len(self._seats):
-            self._ranks = append(self._ranks, 0)
+            self._ranks = append(self._ranks, _NO_RANK)
             self._turns = append(self._turns, 0)
             self._seats = append(self._seats, place)
             self._events.append(None)
@@ -96,22 +101,37 @@ class PackedHeap:
         self._events[int(seat)] = event
         self._turns[seat] = event.turn
         self.size += 1
-        self._rise(place, event.rank, seat)
+        if self._has_gap:
+            self._sink(event.rank, seat)
+        else:
+            self._rise(place, event.rank, seat)
 
     def pop(self) -> NativeEvent:
-        """Remove and return the first event.
+        """Remove and return the first event."""
+        self._close_gap()
+        self._has_gap = True
+        self.size -= 1
+        first = int(self._seats[0])
+        event: NativeEvent = self._events[first]
+        self._events[first] = None
+        return event
 
-        The gap moves down to a leaf, as in `heapq`, because the last event mostly belongs there.
-        """
+    def _close_gap(self) -> None:
+        """Fill a gap at the root with the last event, and free the gap's seat."""
+        if self._has_gap:
+            last: i64 = self.size
+            free = self._seats[0]
+            rank = self._ranks[last]
+            self._ranks[last] = _NO_RANK
+            self._sink(rank, self._seats[last])
+            self._seats[last] = free
+
+    def _sink(self, rank: i64, seat: i64) -> None:
+        """Put an event into the gap at the root, or as far below it as it belongs."""
         ranks = self._ranks
         seats = self._seats
         turns = self._turns
-        self.size -= 1
         size: i64 = self.size
-        first = seats[0]
-        last = seats[size]
-        rank = ranks[size]
-        ranks[size] = _NO_RANK
         place: i64 = 0
         child: i64 = 1
         while child < size:
@@ -119,15 +139,16 @@ class PackedHeap:
             if left == right:
                 left, right = turns[seats[child]], turns[seats[child + 1]]
             child += i64(right < left)  # No processor could predict a branch here.
-            ranks[place] = ranks[child]
+            other = ranks[child]
+            if rank < other or (rank == other and turns[seat] < turns[seats[child]]):
+                break
+            ranks[place] = other
             seats[place] = seats[child]
             place = child
             child = child + child + 1
-        self._rise(place, rank, last)
-        seats[size] = first
-        event: NativeEvent = self._events[int(first)]
-        self._events[int(first)] = None
-        return event
+        ranks[place] = rank
+        seats[place] = seat
+        self._has_gap = False
 
     def _rise(self, place: i64, rank: i64, seat: i64) -> None:
         """Put an event into the heap's gap at `place`, or as far above it as it belongs."""

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import numpy as np
 
-from sim.compiled.arrays import i64, vec
+from sim.compiled.arrays import append, i64, vec
 from sim.world.chance import MASK, Chance, as_i64, begin_array, mix_array, mix_i64, proceed
 from sim.world.crypto.costs import CostModel, attempt_thresholds
 from sim.world.network.tables import QUANTILE_MASK, QUANTILE_SHIFT, NetworkTables
@@ -78,13 +78,14 @@ class SenderDraws:
         """Return the receivers of broadcast `number` in order, by a loop for compiled code."""
         me: i64 = self._me
         count: i64 = len(self.regions)
-        ranks = vec[i64]([0] * count)
+        ranks = vec[i64](capacity=count)
         message = me << 32 | number
         for to in range(count):
-            ranks[to] = mix_i64(self._order_key, to, message)
+            ranks = append(ranks, mix_i64(self._order_key, to, message))
+        ranks[me] = -1  # As an unsigned number, this puts the sender last.
         boxed: Any = ranks
         order: list[int] = np.frombuffer(boxed, np.uint64).argsort().tolist()
-        order.remove(self._me)
+        order.pop()
         return order
 
     def sample_broadcast(self, number: int) -> list[list[int]]:

@@ -25,6 +25,8 @@ KEPT_OF_EACH: Final = 64
 KEPT_CERTIFICATES: Final = 1024
 """Number of additional certificates kept per phase while no block becomes final."""
 _PACKED_ABOVE: Final = 32
+_WORD_BITS: Final = 60
+"""Compiled code handles integers of this many bits without allocating them."""
 UNLIMITED: Final = 1 << 61
 """The room in a tally that ignores further ballots."""
 
@@ -392,18 +394,20 @@ class Tallies:
 
     def _build_certificate(self, last: Word, tally: Tally) -> Certificate:
         """Build the certificate from all signed messages that have the same value as `last`."""
-        size = self.electorate.size
         value = last.value
-        octets = bytearray((size + 7) >> 3)
-        signed: list[Any] = [None] * size
+        by_signer: list[Any] = [None] * self.electorate.size
         for message in tally._by.values():
             fields: tuple[Any, ...] = message
             if fields[2] is value or fields[2] == value:
                 who: int = fields[3]
-                octets[who >> 3] = octets[who >> 3] | 1 << (who & 7)
-                signed[who] = fields[5]
-        signers = int.from_bytes(octets, "little")
-        signatures = self.electorate.intern(tuple([each for each in signed if each is not None]))
+                by_signer[who] = fields[5]
+        signers = 0
+        for first in range(0, len(by_signer), _WORD_BITS):
+            word = 0
+            for who in range(first, min(first + _WORD_BITS, len(by_signer))):
+                word |= (by_signer[who] is not None) << (who - first)
+            signers |= word << first
+        signatures = self.electorate.intern(tuple([each for each in by_signer if each is not None]))
         made = (type(last), last.view, last.height, value, signers, signatures)
         return tuple.__new__(Certificate, made)
 

@@ -76,7 +76,10 @@ class Cpu:
                 self.longest_wait_ns = wait
         end = start + service_ns
         # The first worker takes the job and becomes the last one, unless others finish later.
-        self._first = first = place + 1 if place + 1 < len(free_ns) else 0
+        first = place + 1
+        if first == len(free_ns):
+            first = 0
+        self._first = first
         if end >= self._last_end_ns:
             self._last_end_ns = end
         else:

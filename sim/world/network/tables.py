@@ -84,7 +84,7 @@ class NetworkTables:
         flat = self._flat
         pair = flat.count * src + dst
         spread = flat.spread[pair]
-        median = flat.median[pair]
+        median: int = flat.median[pair]
         if not spread:
             return median or 1
         # This inlines `chance.interpolate`, because a call would cost as much as the arithmetic.
@@ -93,7 +93,8 @@ class NetworkTables:
         low = shape[cell]
         fraction = quantile & _FRACTION_MASK
         drawn = low + (((shape[cell + 1] - low) * fraction) >> _FRACTION_BITS)
-        delay = median + (spread * drawn >> FIXED_POINT_BITS)
+        jitter: int = spread * drawn >> FIXED_POINT_BITS
+        delay = median + jitter  # As an `int`, which mypyc need not allocate for the choice below.
         return delay if delay > 1 else 1
 
     def delay_array(self, src: NDArray[Any], dst: NDArray[Any], bits: U64) -> I64:

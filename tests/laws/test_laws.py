@@ -106,6 +106,7 @@ def test_every_law_has_a_plant() -> None:
 
 @pytest.mark.replay
 @pytest.mark.integration
+@pytest.mark.interpreted
 @pytest.mark.parametrize("name", PLANTS)
 def test_a_law_catches_its_plant_and_holds_without_it(name: str, tmp_path: Path) -> None:
     plant, number = PLANTS[name]

@@ -101,6 +101,7 @@ def test_every_world_of_a_carrier_has_a_planted_fault() -> None:
 
 
 @pytest.mark.integration
+@pytest.mark.interpreted
 @pytest.mark.filterwarnings(INTERPRETED)
 @pytest.mark.parametrize(("name", "plant"), PLANTS)
 def test_a_planted_fault_changes_the_digest_of_a_table(

@@ -421,6 +421,7 @@ def test_faults_that_a_program_does_not_claim_to_survive_are_excused() -> None:
 
 
 @pytest.mark.integration
+@pytest.mark.interpreted
 def test_a_program_gets_a_batch_only_when_it_has_crossed_the_link() -> None:
     """Each validator's clients send 200 x 12.5 kB per second to a link that carries 100."""
     network = {"bandwidth": "10 Mbit/s", "delays": {"kind": "constant", "delay": "10 ms"}}

@@ -51,6 +51,8 @@ def _spread(count: int, seconds: int, **dissemination: object) -> dict[str, obje
 OTHERS = {
     "main protocol, 150": _network(150, 10),
     "PBFT, 40": _with_clients("pbft", 40, 5),
+    "Simplex, 40": _with_clients("simplex", 40, 5),
+    "Alpenglow, 16": _with_clients("alpenglow", 16, 5),
     "Mysticeti, 16": _with_clients("mysticeti", 16, 5),
     "Autobahn, 16": _with_clients("autobahn", 16, 5),
     "coded blocks, 100": _spread(100, 10, kind="coded"),

@@ -65,14 +65,18 @@ _MEMBER = _always(0.11e-6)
 """What each validator adds to such a message through certificates."""
 _TIMEOUT = CpuCost(12e-6, 25e-6)
 """One pair of validators in a view that times out."""
-_VOTE = CpuCost(3e-6, 36e-6)
-"""One pair of validators in a round of all-to-all votes. Only compiled ones count in bulk."""
+_VOTER = CpuCost(70e-6, 300e-6)
+"""One validator in a round of all-to-all votes, with the passes of its rules."""
+_VOTE = CpuCost(1.3e-6, 12e-6)
+"""One pair of validators in such a round."""
 _PROGRAM_VOTE = _always(200e-6)
 """The same for an external program, with its pipes and its own time."""
 _PROGRAM_START = _always(0.3)
-_DAG_PAIR = CpuCost(150e-6, 300e-6)
-"""One pair of validators in one round trip of a DAG protocol, with the passes of its rules."""
-_CAR_COPY = CpuCost(130e-6, 200e-6)
+_DAG_MEMBER = CpuCost(1.2e-3, 3.2e-3)
+"""One validator in one round trip of a DAG protocol, with the passes of its rules."""
+_DAG_PAIR = CpuCost(35e-6, 90e-6)
+"""One pair of validators in such a round trip."""
+_CAR_COPY = CpuCost(110e-6, 300e-6)
 """A car of Autobahn at one validator, with its vote and the passes of the lanes' rules."""
 _CHUNK_COPY = CpuCost(15e-6, 35e-6)
 _EDGE = CpuCost(45e-6, 110e-6)
@@ -93,13 +97,16 @@ _MESSAGES_PER_VIEW = 2.2
 """The messages between a leader and one validator in a view, with the late votes."""
 _BATCHES_PER_S = 1_000
 """The most batches that clients close in a second."""
-_CHECKED = 1.8
+_CHECKED = 1.25
 """How many times as long a DAG takes if every validator checks each block's transactions."""
 _SINGLE_RELAYS = 64
 """More relays of a coded block are simulated in about so many groups."""
 _FLOODED_LEADERS = 3
-_VOTES_PER_VIEW = {"creto": 0, "hotstuff": 0, "streamlet": 1}
-"""Rounds of all-to-all votes per round trip of a chain, if not 2."""
+_VOTES_PER_VIEW = {"creto": 0, "hotstuff": 0, "streamlet": 1, "tendermint": 1.4, "alpenglow": 11}
+"""Rounds of all-to-all votes per round trip of a chain, if not 2. An Alpenglow leader sends about
+five blocks in that time."""
+_DEARER_VOTES = {"simplex": 2.2, "alpenglow": 2.5}
+"""How many times as long as in PBFT a round of votes takes to simulate."""
 _DAGS = protocols.MysticetiSettings, protocols.BullsharkSettings, protocols.TuskSettings
 _NS = 1e9
 
@@ -192,12 +199,15 @@ def _consensus(scenario: Scenario, pace: ChainPace) -> _Work:
     yield pace.timeouts * n * n, _TIMEOUT
     if is_dag(scenario):
         checked = _CHECKED if scenario.clients and scenario.clients.costs else 1
+        yield pace.views * n * checked, _DAG_MEMBER
         yield pace.views * n * n * checked, _DAG_PAIR
     elif isinstance(scenario.protocol, protocols.ProgramSettings):
         yield 1, _PROGRAM_START
         yield votes * n * n, _PROGRAM_VOTE
     else:
-        yield votes * n * n, _VOTE
+        voters = votes * n * _DEARER_VOTES.get(scenario.protocol.kind, 1)
+        yield voters, _VOTER
+        yield voters * n, _VOTE
     if scenario.crypto.signatures == "real":
         costs = load_costs(scenario.crypto.suite)
         signatures = (pace.views + votes + pace.timeouts) * n

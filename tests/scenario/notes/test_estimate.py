@@ -128,7 +128,7 @@ def test_a_run_far_above_the_memory_is_refused_unless_asked_for(tmp_path, monkey
     assert CliRunner().invoke(app, [*command, "--ignore-memory"]).exit_code == 0
 
 
-PBFT = ["protocol=null", "protocol.kind=pbft", "validators.count=150", "duration=4 s"]
+PBFT = ["protocol=null", "protocol.kind=pbft", "validators.count=150", "clients.rate=100 /s"]
 
 
 @pytest.fixture
@@ -149,12 +149,13 @@ def worthwhile(uncompiled: None, monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.mark.parametrize(
     ("name", "settings", "cpu_s"),
     [
-        ("mysticeti", ["duration=2 s"], 0.88),
-        ("mysticeti", ["validators.count=30", "duration=1.5 s"], 2.9),
-        ("mysticeti", ["validators.count=50", "duration=2 s", "clients.costs={}"], 27),
-        ("bullshark", ["validators.count=30", "duration=3 s"], 5.1),
-        ("tusk", ["validators.count=30", "duration=3 s"], 5.1),
-        ("mysticeti", PBFT, 72),
+        ("mysticeti", ["duration=2 s"], 0.71),
+        ("mysticeti", ["validators.count=30", "duration=1.5 s"], 2.3),
+        ("mysticeti", ["validators.count=50", "duration=2 s"], 7.6),
+        ("mysticeti", ["validators.count=50", "duration=2 s", "clients.costs={}"], 13.8),
+        ("bullshark", ["validators.count=30", "duration=3 s"], 2.5),
+        ("tusk", ["validators.count=30", "duration=3 s"], 2.8),
+        ("mysticeti", [*PBFT, "duration=4 s"], 24.7),
     ],
 )
 def test_runs_that_were_measured_with_interpreted_validators(name, settings, cpu_s, uncompiled):
@@ -204,8 +205,8 @@ def test_a_long_search_estimates_its_time_before_its_first_run(tmp_path):
 @pytest.mark.parametrize(
     ("name", "settings", "gains"),
     [
-        ("published/mysticeti", PBFT, (9, 15)),
-        ("published/mysticeti", ["validators.count=50", "duration=20 s"], (1.7, 2.3)),
+        ("published/mysticeti", [*PBFT, "duration=20 s"], (5, 9)),
+        ("published/mysticeti", ["validators.count=50", "duration=20 s"], (1.7, 3)),
         ("published/mysticeti", ["replicates=200"], (1.5, 2.3)),
         ("clouds/dr_two_regions_warm", ["replicates=30"], (1.5, 2.5)),
         ("published/mysticeti", [], None),
@@ -229,7 +230,7 @@ def test_a_long_run_names_the_missing_tool(uncompiled, monkeypatch) -> None:
 
 
 def test_compiling_is_not_advised_if_done_refused_or_elsewhere(uncompiled, monkeypatch) -> None:
-    asked = load_scenario("published/mysticeti", PBFT)
+    asked = load_scenario("published/mysticeti", [*PBFT, "duration=20 s"])
     assert sim.WorkerPool().compile_advice(asked)
     assert sim.WorkerPool(scheduler="tcp://127.0.0.1:8786").compile_advice(asked) is None
     with monkeypatch.context() as patch:

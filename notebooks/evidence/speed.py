@@ -43,6 +43,7 @@ def _consensus_alone(protocol: str, validators: int, seconds: int) -> sim.Scenar
             "duration": f"{seconds} s",
             "protocol": {"kind": protocol},
             "validators": {"count": validators},
+            "signatures": {"kind": "ed25519"},  # Autobahn's ML-DSA certificates fill the links.
             "consensus": {"timer_base": timer},
             "clients": {"rate": "1000 /s"},
         }

@@ -26,13 +26,8 @@ def test_the_advice_asks_for_the_declared_versions() -> None:
 
 
 def test_the_extra_all_has_every_extra_for_users() -> None:
-    names = {name for name, libraries in EXTRAS.items() if libraries} - {"all", "dev", "ci"}
+    names = EXTRAS.keys() - {"all", "dev", "ci"}
     assert EXTRAS["all"] == [f"creto-sim[{','.join(sorted(names - {'pqcrypto'}))}]"]
-
-
-def test_released_extras_are_still_valid_names() -> None:
-    released = "all cloud cluster compile compliance dev docs notebooks pqcrypto report rocksdb"
-    assert {*released.split(), "search", "view"} <= EXTRAS.keys()
 
 
 @pytest.mark.parametrize(

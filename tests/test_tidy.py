@@ -33,7 +33,7 @@ SUITES_ACROSS_PACKAGES = {
 }
 
 SHARED_CLASS_NAMES = {
-    "Scenario": "the public class wraps the scenario's settings, and releases offered its name",
+    "Scenario": "the public class wraps the scenario's settings",
 }
 
 FOLDER_MODULES = 24

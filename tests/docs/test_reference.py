@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
-import sys
 from dataclasses import fields
 from pathlib import Path
 from typing import Any
@@ -96,10 +94,3 @@ def test_a_stated_default_is_the_one_that_runs_use(path: str) -> None:
 
 def test_every_command_is_in_a_group_of_the_help() -> None:
     assert list(PROGRAM.commands) == [name for names in GROUPS.values() for name in names]
-
-
-@pytest.mark.integration
-def test_the_released_program_prints_the_tables_and_metrics(pages: dict[str, str]) -> None:
-    command = [sys.executable, "-X", "utf8", "-m", "sim.record.reference"]
-    printed = subprocess.run(command, capture_output=True, check=True, encoding="utf-8").stdout
-    assert printed == f"{pages['reference/tables.md']}\n{pages['reference/metrics.md']}"

@@ -222,7 +222,7 @@ def resume_study(
 
 
 def _study_result(outcome: RunOutcome) -> Result:
-    """Return the result of a study. Scripts written for earlier releases check its state."""
+    """Return a study's result, whose state scripts check. IPython raises, to stop later cells."""
     result = result_of(outcome)
     return result if ipython_shell() is None else _raise_if_interrupted(result)
 

@@ -31,8 +31,9 @@ from sim.record.machine import peak_memory_bytes
 from sim.record.tables.recorder import NullRecorder
 from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
-from sim.scenario.sections.chain import Consensus, EqualStake
+from sim.scenario.sections.chain import Consensus
 from sim.scenario.sections.protocols import PbftSettings
+from sim.scenario.sections.validators import EqualStake
 from sim.settings.selection import Random
 from sim.world.chance import Chance
 

@@ -27,8 +27,9 @@ from sim.protocol.units import PPM
 from sim.protocol.validator import Validator
 from sim.record.tables.recorder import NullRecorder
 from sim.scenario.model import Scenario
-from sim.scenario.sections.chain import Consensus, NetworkSettings, Validators
+from sim.scenario.sections.chain import Consensus, NetworkSettings
 from sim.scenario.sections.checks import Safety
+from sim.scenario.sections.validators import Validators
 from sim.settings.fields import Placement
 from sim.settings.selection import Ids, IdsEnd
 

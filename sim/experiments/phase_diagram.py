@@ -34,8 +34,9 @@ from sim.protocol.types import WEIGHT_UNIT
 from sim.protocol.units import SECOND_NS
 from sim.record.tables.recorder import NullRecorder
 from sim.scenario.model import Scenario
-from sim.scenario.sections.chain import Consensus, NetworkSettings, Quorum, Validators
+from sim.scenario.sections.chain import Consensus, NetworkSettings, Quorum
 from sim.scenario.sections.checks import Safety
+from sim.scenario.sections.validators import Validators
 from sim.settings.fields import Placement
 from sim.settings.selection import Random
 

@@ -23,7 +23,7 @@ from sim.experiments.base import PlainAnswer, short_table
 from sim.plots.style import new_figure, style
 from sim.record.tables.recorder import NullRecorder
 from sim.scenario.model import Scenario
-from sim.scenario.sections.chain import Consensus, Crypto, NetworkSettings, Validators, Workers
+from sim.scenario.sections.chain import Consensus, Crypto, NetworkSettings
 from sim.scenario.sections.checks import Safety
 from sim.scenario.sections.protocols import (
     CRETO,
@@ -35,6 +35,7 @@ from sim.scenario.sections.protocols import (
     StreamletSettings,
     TendermintSettings,
 )
+from sim.scenario.sections.validators import Validators, Workers
 from sim.settings.fields import Placement
 from sim.world.crypto.costs import load_costs
 from sim.world.crypto.suites import SIGNATURE_BYTES

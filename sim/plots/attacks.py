@@ -220,29 +220,16 @@ def attack_table(runs: Mapping[str, RunData]) -> pl.DataFrame:
 def plot_attacks(table: pl.DataFrame) -> Figure:
     """Plot the result of `measure_attacks`: each attack's slowdown and its cost to the attacker."""
     seeds = " or ".join(map(str, table["seed"].unique().sort()))
-    return attacks(table, seeds)
+    return _attack_bars(table, seeds)
 
 
 @style()
-def attacks(table: pl.DataFrame, seed: int | str) -> Figure:
-    """Draw how each attack of an `attack_table` slows the chain, and the stake that it costs.
-
-    With the columns of `measure_attacks`, the bars cover the time of the attack and stand beside
-    those of the run without attackers. Otherwise they cover the whole run.
-    """
-    panels = [("longest_commit_gap_ns", 1e6, "Longest commit gap, whole run (ms)")]
-    if "gap_ns" in table.columns:
-        panels = [
-            ("blocks_per_s", 1, "Blocks per second"),
-            ("gap_ns", 1e6, "Longest commit gap (ms)"),
-        ]
-    if "served_percent" in table.columns and table["served_percent"].is_not_null().any():
+def _attack_bars(table: pl.DataFrame, seed: str) -> Figure:
+    """Draw the bars of each attack beside those of the run without attackers."""
+    panels = [("blocks_per_s", 1, "Blocks per second"), ("gap_ns", 1e6, "Longest commit gap (ms)")]
+    if table["served_percent"].is_not_null().any():
         panels.append(("served_percent", 1, "Honest requests on time (%)"))
-    has_shares = "lost_percent" in table.columns
-    if has_shares:
-        panels.append(("lost_percent", 1, "Attackers' stake burned (%)"))
-    else:
-        panels.append(("stake_slashed", 1e3, "Stake burned (thousands)"))
+    panels.append(("lost_percent", 1, "Attackers' stake burned (%)"))
     rows = table.sort(panels[0][0], "attack")
     size = (max(9.0, 2.8 * len(panels)), 1.2 + 0.4 * rows.height)
     figure, axes = new_figure(f"seed {seed}, one run each", 1, len(panels), size, sharey=True)
@@ -260,9 +247,8 @@ def attacks(table: pl.DataFrame, seed: int | str) -> Figure:
         axis.set(title=words, xlim=(0, 1.15 * max(1.0, axis.dataLim.x1)))
         axis.grid(visible=False, axis="y")
     names = [literal(name.replace("_", " ")) for name in rows["attack"]]
-    if has_shares:
-        sizes = rows.select("attackers", "validators", "weight_percent").rows()
-        names = [f"{name}\n{_size(*size)}" for name, size in zip(names, sizes, strict=True)]
+    sizes = rows.select("attackers", "validators", "weight_percent").rows()
+    names = [f"{name}\n{_size(*size)}" for name, size in zip(names, sizes, strict=True)]
     axes[0].set_yticks(places, names)
     figure.legend(*axes[0].get_legend_handles_labels(), loc="outside upper center", ncols=2)
     return figure

@@ -30,7 +30,6 @@ from sim.scenario.sections.chain import (
     OperationSettings,
     OwnRule,
     Quorum,
-    Validators,
     Weights,
 )
 from sim.scenario.sections.checks import DEADLINE_NS, Check, DurationCheck, Safety
@@ -39,6 +38,7 @@ from sim.scenario.sections.protocols import CRETO, Clients, OwnMonitor, Protocol
 from sim.scenario.sections.recording import STANDARD, Record
 from sim.scenario.sections.sweep import LEFT_OUT, Sweep, set_path, value_text, values_at
 from sim.scenario.sections.until import Until
+from sim.scenario.sections.validators import Validators
 from sim.settings.alerting import AlertRule
 from sim.settings.document import yaml_text
 from sim.settings.errors import Finding, Path
@@ -50,7 +50,7 @@ from sim.world.cloud.settings import Clouds
 from sim.world.compliance.settings import Compliance
 from sim.world.crypto.schemes import Scheme
 
-__all__ = ["NetworkSettings", "Point", "Scenario", "checked_points", "validate"]
+__all__ = ["Point", "Scenario", "checked_points", "validate"]
 
 DURATION_NS = 60_000_000_000
 

@@ -39,14 +39,10 @@ from sim.scenario.libraries import require_libraries
 from sim.scenario.loading.load import scenario_of
 from sim.scenario.model import Scenario
 from sim.scenario.notes.estimate import compile_advice
-from sim.study.schedule import RunningReplicate as RunningReplicate
 from sim.study.schedule import StudyProgress as StudyProgress
-from sim.study.schedule import Sweep as Sweep
-from sim.study.schedule import next_target as next_target
+from sim.study.schedule import Sweep
 from sim.study.slots import Slots
-from sim.study.units import STAGING as STAGING
-from sim.study.units import Session, simulate_unit
-from sim.study.units import StudyTask as StudyTask
+from sim.study.units import Session, StudyTask, simulate_unit
 from sim.study.units import warm_up as warm_up
 from sim.study.workers import (
     MemoryBudget,

@@ -17,12 +17,10 @@ from typing import Any, Generic, Protocol, TypeVar
 from sim.cgroups import cores as cores
 from sim.study.dask_cluster import DaskSlots
 from sim.study.dask_cluster import dask_slots as dask_slots
-from sim.study.memory_budget import OVER_LEAST as OVER_LEAST
 from sim.study.memory_budget import MemoryBudget as MemoryBudget
 from sim.study.memory_budget import available_memory_bytes as available_memory_bytes
 from sim.study.slots import ExecutorLost as ExecutorLost
 from sim.study.slots import InProcessSlot as InProcessSlot
-from sim.study.slots import ProcessSlot as ProcessSlot
 from sim.study.slots import WorkerSlot as WorkerSlot
 from sim.study.slots import local_slots as local_slots
 

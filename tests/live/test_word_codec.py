@@ -10,7 +10,8 @@ from sim.live.framing import HEAD_BYTES, Framing
 from sim.live.word_codec import codec_of
 from sim.protocol.messages import signed_statements
 from sim.protocol.words import Missing, Word, phases_of
-from sim.search.explore.rounds.network import SmallNetwork, Step
+from sim.search.explore.rounds.network import SmallNetwork
+from sim.search.explore.rounds.schedule import Step
 
 
 @pytest.mark.integration

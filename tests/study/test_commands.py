@@ -21,7 +21,8 @@ from sim.engine.run import Progress, ReplicateIndex
 from sim.record.folder.runs import RunError, open_run
 from sim.study import units
 from sim.study.progress import Pace, phase_of, runs_done, study_line, study_progress
-from sim.study.runner import RunningReplicate, StudyProgress, WorkerPool, run_study
+from sim.study.runner import StudyProgress, WorkerPool, run_study
+from sim.study.schedule import RunningReplicate
 from tests.study.studies import silent_address, study, study_file
 
 GRID = {"grid": {"validators.count": [4, 7]}}

@@ -10,7 +10,8 @@ from typing import Any
 
 import pytest
 
-from sim.study.workers import ExecutorLost, InProcessSlot, ProcessSlot, Supervisor, WorkerSlot
+from sim.study.slots import ProcessSlot
+from sim.study.workers import ExecutorLost, InProcessSlot, Supervisor, WorkerSlot
 from tests.study.tasks import Task, work
 
 

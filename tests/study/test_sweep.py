@@ -15,7 +15,8 @@ from sim.cli.main import app
 from sim.engine.run import RunOutcome, run
 from sim.record.folder.locks import lock_is_held
 from sim.record.folder.runs import RunError, open_run
-from sim.study.runner import STAGING, StudyProgress, WorkerPool, resume_study, run_study
+from sim.study.runner import StudyProgress, WorkerPool, resume_study, run_study
+from sim.study.units import STAGING
 from tests.study.studies import kill, start, study, study_file, wait_until, whole_units, workers_of
 
 pytestmark = pytest.mark.integration

@@ -9,8 +9,9 @@ import pytest
 from sim.record.folder.runs import open_run
 from sim.scenario.notes.estimate import least_memory_bytes
 from sim.study import runner as sweep
+from sim.study.memory_budget import OVER_LEAST
 from sim.study.runner import StudyProgress, WorkerPool, run_study
-from sim.study.workers import OVER_LEAST, MemoryBudget, available_memory_bytes, cores
+from sim.study.workers import MemoryBudget, available_memory_bytes, cores
 from tests.study.studies import study
 
 GIB = 1 << 30

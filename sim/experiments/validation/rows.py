@@ -26,7 +26,7 @@ PART_NAMES = {
     "registry: quorum": "registry: wait for a quorum",
     "registry: hottest": "registry: fullest shard",
 }
-"""The values of the column `part`, which are released names, in plain words."""
+"""The values of the column `part`, in plain words."""
 COLUMNS = {
     "part": pl.String,
     "case": pl.String,

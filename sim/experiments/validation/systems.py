@@ -35,7 +35,7 @@ from sim.experiments.validation.rows import ComparedValue, frame
 from sim.record.tables.recorder import NullRecorder
 from sim.scenario.loading.load import scenario_of
 from sim.scenario.model import Scenario
-from sim.scenario.sections.chain import Consensus, Crypto, NetworkSettings, Validators, Workers
+from sim.scenario.sections.chain import Consensus, Crypto, NetworkSettings
 from sim.scenario.sections.checks import Safety
 from sim.scenario.sections.protocols import (
     CRETO,
@@ -48,6 +48,7 @@ from sim.scenario.sections.protocols import (
     TendermintSettings,
 )
 from sim.scenario.sections.recording import Record
+from sim.scenario.sections.validators import Validators, Workers
 from sim.settings.fields import Placement
 from sim.settings.selection import Random
 from sim.world.agents.kinds import STATIONS

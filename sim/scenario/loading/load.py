@@ -23,7 +23,6 @@ from sim.scenario.loading.run_folders import LATEST, resolve_latest
 from sim.scenario.loading.settle import AmbiguityResolver, format_of, node_at, normalise_tree
 from sim.scenario.model import (
     DURATION_NS,
-    Point,
     Scenario,
     checked_points,
     own_class_findings,
@@ -51,7 +50,7 @@ from sim.settings.values import tree_of
 from sim.settings.variants import stale_defaults
 from sim.text import TextError, read_text
 
-__all__ = ["Point", "Scenario", "ScenarioError", "ScenarioErrors", "load_scenario"]
+__all__ = ["Scenario", "ScenarioError", "ScenarioErrors", "load_scenario"]
 
 MAX_PARENTS = 16
 NOT_INHERITED = ("name", "title", "question", "sweep", "defaulted")

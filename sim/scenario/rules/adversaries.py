@@ -24,7 +24,8 @@ from sim.scenario.notes.exposure import WeightRules, genesis_stakes, ids_of
 from sim.scenario.rules.agents import dht_nodes, flows_of, gateways_and_regions
 from sim.scenario.rules.rulebook import Finding, each, hint, inside, needs
 from sim.scenario.rules.validators import LEAST_VALIDATORS
-from sim.scenario.sections.chain import Consensus, LedgerSettings, Validators
+from sim.scenario.sections.chain import Consensus, LedgerSettings
+from sim.scenario.sections.validators import Validators
 from sim.scenario.sybils import groups_of, seats_taken, stakes_of
 from sim.settings import selection
 from sim.settings.errors import Path

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from sim.scenario.rules.rulebook import Finding, needs
-from sim.scenario.sections.chain import EqualStake
+from sim.scenario.sections.validators import EqualStake
 from sim.settings.input_files import as_input, input_text
 from sim.settings.quantities import DURATION
 from sim.world.compliance import settings as events

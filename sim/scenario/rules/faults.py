@@ -18,7 +18,7 @@ from sim.faults.rollout import Rollout
 from sim.scenario.notes.exposure import WeightRules, ids_of
 from sim.scenario.rules.rulebook import Finding, each, hint, needs
 from sim.scenario.sections.alerts import rules_in_force, shipped_rules
-from sim.scenario.sections.chain import Validators
+from sim.scenario.sections.validators import Validators
 from sim.settings.alerting import METRIC
 from sim.settings.distributions import BuiltInDistribution, figures
 from sim.settings.errors import Path

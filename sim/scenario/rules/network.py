@@ -18,8 +18,9 @@ from sim.scenario.geography import (
 )
 from sim.scenario.rules.faults import homes
 from sim.scenario.rules.rulebook import Finding, inside, needs
-from sim.scenario.sections.chain import Consensus, NetworkSettings, Validators
+from sim.scenario.sections.chain import Consensus, NetworkSettings
 from sim.scenario.sections.dissemination import Mesh
+from sim.scenario.sections.validators import Validators
 from sim.settings.quantities import plural
 from sim.world.agents.settings import Diurnal
 from sim.world.network.graphs import (

@@ -19,7 +19,6 @@ from sim.scenario.sections.chain import (
     LedgerSettings,
     NetworkSettings,
     Quorum,
-    Validators,
     Weights,
 )
 from sim.scenario.sections.checks import Level
@@ -35,6 +34,7 @@ from sim.scenario.sections.protocols import (
     is_chained,
     rules_of,
 )
+from sim.scenario.sections.validators import Validators
 from sim.settings.fields import yaml_key
 from sim.settings.quantities import DURATION
 from sim.world.crypto.schemes import figures_of

@@ -4,7 +4,7 @@ A field's YAML key is its name without the unit: `timer_base_ns` is written `tim
 The suffix `_ns` means nanoseconds, `_ppm` and `_ppb` parts per million and per billion, `_nhz`
 events per 10**9 seconds, and `_micro` millionths of a bare number.
 
-The section `validators` is in the module of that name. Its classes can be imported from here too.
+The section `validators` is in the module of that name.
 """
 
 from __future__ import annotations
@@ -19,16 +19,6 @@ from sim.scenario.sections.connections import ConnectionSettings
 from sim.scenario.sections.dissemination import Dissemination, Star
 from sim.scenario.sections.protocols import REGIONAL, Delays
 from sim.scenario.sections.state_sync import StateSyncSettings
-from sim.scenario.sections.validators import DEALT_STAKES as DEALT_STAKES
-from sim.scenario.sections.validators import GOVERNMENT_REGIONS as GOVERNMENT_REGIONS
-from sim.scenario.sections.validators import Candidates as Candidates
-from sim.scenario.sections.validators import EqualStake as EqualStake
-from sim.scenario.sections.validators import ListedStake as ListedStake
-from sim.scenario.sections.validators import LognormalStake as LognormalStake
-from sim.scenario.sections.validators import ProcessCosts as ProcessCosts
-from sim.scenario.sections.validators import Validators as Validators
-from sim.scenario.sections.validators import Workers as Workers
-from sim.scenario.sections.validators import ZipfStake as ZipfStake
 from sim.settings.distributions import Instant
 from sim.settings.fields import (
     Count,

@@ -420,7 +420,6 @@ class Capacity(SearchResult, Answer):
         trial = self.trial(new.held, upgrade.setting)
         if new.failed is None and not new.why and trial is not None:
             limit = predicted_limit(trial, self.scenario) or 0
-            # Released notebooks assert this phrase.
             ahead = f"; its utilisations predict {amount_text(of, int(limit))}" * (limit > new.held)
             return f"{step} improves the capacity beyond {amount_text(of, new.held)}{ahead}"
         bound = ""

@@ -19,8 +19,7 @@ from typing import Any
 from sim.protocol.pacemaker import LONGEST_TIMER
 from sim.scenario.model import validate
 from sim.scenario.sections.script import SomeNumbers
-from sim.search.draws import STEP_MS, Settings, milliseconds, time_text
-from sim.search.draws import Rng as Rng
+from sim.search.draws import STEP_MS, Rng, Settings, milliseconds, time_text
 from sim.search.fuzz.options import (
     OUTAGE_MS,
     add_design_options,

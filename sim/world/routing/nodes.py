@@ -204,10 +204,6 @@ def with_behaviours(
     )
 
 
-with_malice = with_behaviours
-"""The name that earlier releases offered."""
-
-
 def cut_off(bundle: Bundle, sources: Any, targets: Any, *, blocked: bool, at_ns: int = 0) -> None:
     """Block or unblock the links from some hosts to others. A request needs both directions."""
     links = np.ix_(np.asarray(sources, np.int64), np.asarray(targets, np.int64))

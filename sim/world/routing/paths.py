@@ -187,9 +187,6 @@ class Paths:
             return behaviour
         return behaviour - parameters.AIMED if self.aimed else parameters.HONEST
 
-    malice = behaviour
-    """The name that earlier releases offered."""
-
     def reaches(self, a: int, b: int) -> bool:
         """Return whether the hosts of nodes a and b can reach each other in both directions."""
         x, y = (int(self.bundle.node["host"][node]) for node in (a, b))

@@ -30,7 +30,8 @@ from sim.record.folder.runs import RunError, open_run
 from sim.scenario.loading.load import load_scenario
 from sim.scenario.sections.sweep import sobol_design
 from sim.scenario.sections.until import Until
-from sim.study.runner import WorkerPool, next_target, run_study
+from sim.study.runner import WorkerPool, run_study
+from sim.study.schedule import next_target
 from sim.world.chance import Chance
 from tests.study.studies import study, study_file
 from tests.tiers import slow_after

@@ -37,12 +37,11 @@ from sim.search.capacity.resources import (
 from sim.search.capacity.search import (
     Capacity,
     CapacityRequest,
-    SearchCallbacks,
     capacity,
     measure_capacity,
     open_capacity,
 )
-from sim.search.capacity.trials import Trial, predicted_limit
+from sim.search.capacity.trials import predicted_limit
 from sim.study.runner import WorkerPool
 
 SECOND = 1_000_000_000
@@ -374,15 +373,15 @@ def found(slow: Scenario, tmp_path_factory: pytest.TempPathFactory) -> Capacity:
     plan = CapacityRequest(
         of="load", replicates=1, duration_ns=slow.duration_ns, precision_ppm=200_000
     )
-    seen: list[Trial] = []
+    seen: list[str] = []
 
-    def stop_early(trial: Trial) -> None:
-        seen.append(trial)
+    def stop_early(line: str) -> None:
+        seen.append(line)
         if len(seen) == 2:
             raise KeyboardInterrupt
 
     with pytest.raises(KeyboardInterrupt):
-        measure_capacity(slow, plan, out, workers=HERE, callbacks=SearchCallbacks(tried=stop_early))
+        measure_capacity(slow, plan, out, workers=HERE, callbacks=stop_early)
     return measure_capacity(slow, plan, out, workers=HERE)
 
 

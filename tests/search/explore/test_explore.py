@@ -12,7 +12,8 @@ from sim.engine.build import build
 from sim.scenario.model import validate
 from sim.search.draws import Rng
 from sim.search.explore.counterexample.counterexample import Counterexample
-from sim.search.explore.rounds.network import SmallNetwork, Step
+from sim.search.explore.rounds.network import SmallNetwork
+from sim.search.explore.rounds.schedule import Step
 from sim.search.explore.rounds.snapshots import Snapshots
 from sim.search.explore.rounds.symmetry import SymmetricSnapshots
 from sim.search.explore.rounds.watched import CONFLICT, CONTRADICTION, STANDSTILL

@@ -6,7 +6,8 @@ import pytest
 
 from sim.protocol.hosting.replica import Replica
 from sim.protocol.validator import Validator
-from sim.search.explore.rounds.network import SmallNetwork, longer
+from sim.search.explore.rounds.network import SmallNetwork
+from sim.search.explore.rounds.schedule import longer
 from sim.search.explore.rounds.snapshots import Snapshots
 from sim.search.explore.rounds.symmetry import SymmetricSnapshots
 from sim.search.explore.rounds.watched import SKIPPED, WatchedNode

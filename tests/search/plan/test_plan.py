@@ -23,7 +23,6 @@ from sim.scenario.sections.checks import CountCheck
 from sim.search.plan import tolerance
 from sim.search.plan.loads import MEMORY, MachineWork, busiest, limits_of
 from sim.search.plan.request import request_of
-from sim.search.plan.runs import PlanCallbacks
 from sim.search.plan.sizing import MachineNeeds, offers
 from sim.search.plan.variants import (
     at_demand,
@@ -311,7 +310,7 @@ def found(file):
 
     options = {"out": file.parent, "workers": 0, "replicates": 1, "keep_validators": True}
     with pytest.raises(KeyboardInterrupt):
-        sim.plan(file, 200, progress=PlanCallbacks(tried=stop_early), **options)
+        sim.plan(file, 200, progress=stop_early, **options)
     (folder,) = file.parent.glob("small/plan-*")
     with pytest.raises(RunError, match="has not finished"):
         sim.open_plan(folder)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import shutil
 import signal
 from pathlib import Path
@@ -145,7 +146,8 @@ def _dead_study(tmp_path: Path, replicates: int = 2) -> Path:
     scenario = study(tmp_path, replicates=replicates, sweep=GRID)
     outcome = run_study(scenario, tmp_path / "out", workers=SERIAL)
     (outcome.path / "DONE").unlink()
-    (outcome.path / "RUNNING").write_bytes(bytes(64))
+    (outcome.path / "RUNNING").touch()
+    os.utime(outcome.path / "RUNNING", (0, 0))
     manifest = json.loads((outcome.path / "manifest.json").read_text())
     for key in ("digest", "digests", "verdict", "finished_utc"):
         del manifest[key]

@@ -163,7 +163,7 @@ def _read(path: Path) -> _Owner | None:
         owner = _Owner(**json.loads(record))
         if str(owner.token).isalnum() and owner.pid > 0 and owner.heartbeat_s > 0:
             return owner
-    # The file is just being created, or an earlier release made it.
+    # The file is just being created, or its creator died before writing it.
     return _Owner(f"{status.st_mtime_ns:x}", status.st_mtime)
 
 
@@ -198,27 +198,12 @@ def _time_to_expiry_s(owner: _Owner) -> float:
 
 def _is_alive(owner: _Owner, path: Path) -> bool | None:
     """Return whether the owner is alive, or None if only its heartbeat can tell."""
-    if not owner.pid:
-        return _is_flocked(path)
-    if owner.machine != _machine():
+    if not owner.pid or owner.machine != _machine():
         return None
     process = _process(owner.pid, path)
     if process is None:
         return False
     return True if process == owner.process else None
-
-
-def _is_flocked(path: Path) -> bool | None:
-    """Return whether an earlier release, which used `flock`, holds a file; None if unknown."""
-    try:
-        fcntl = import_module("fcntl")
-        with path.open("rb") as file:
-            fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
-            return False if file.read(1) == b"\0" else None
-    except BlockingIOError:
-        return True
-    except (ImportError, OSError):
-        return None
 
 
 def _process(pid: int, path: Path) -> str | None:

@@ -25,7 +25,8 @@ __all__ = ["NIL", "Ballot", "Block", "BlockWord", "Certificate", "Rules", "Word"
 _PROVIDED = (
     *("leader", "weight", "coin", "said", "high", "ahead", "certificates", "certificate"),
     *("news", "spoke", "patience", "proposal", "block", "parent", "waiting"),
-    *("say", "propose", "repeat", "commit", "enter", "timer"),
+    *("own_batches", "has_transactions"),
+    *("say", "propose", "repeat", "commit", "enter", "timer", "wake_on_every_word"),
 )
 """The queries and actions of each instance, which would hide a subclass's own of the same name."""
 
@@ -116,14 +117,10 @@ class Rules:
         self.block = replica.block
         self.parent = replica.blocks.parent
         self.waiting = replica.waiting
-        # Protocols of earlier releases may use these names.
-        if not hasattr(self, "own_batches"):
-            self.own_batches = replica.own_batches
-        if not hasattr(self, "has_transactions"):
-            self.has_transactions = replica.has_transactions
-        if not hasattr(self, "wake_on_every_word"):
-            self.wake_on_every_word = replica.wake_on_every_word
+        self.own_batches = replica.own_batches
+        self.has_transactions = replica.has_transactions
         # Actions
+        self.wake_on_every_word = replica.wake_on_every_word
         self.say = replica.say
         self.propose = replica.propose
         self.repeat = replica.repeat

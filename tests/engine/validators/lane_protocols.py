@@ -1,4 +1,4 @@
-"""Protocols that wait for batches, or that use the lanes of Autobahn as earlier releases did."""
+"""Protocols that wait for batches, or that use the lanes of Autobahn without declaring them."""
 
 from sim.protocol.baselines.autobahn import Autobahn
 from sim.protocol.baselines.simplex import Finalize, Proposal, Simplex
@@ -12,15 +12,6 @@ class SimplexWithoutEmptyBlocks(Simplex):
         is_due = self.leader(self.view) == self.me and not self.spoke(Proposal, self.view)
         if not is_due or self.own_batches():
             super().upon()
-
-
-class SimplexWithItsOwnName(Simplex):
-    def own_batches(self):
-        return "its own"
-
-    def upon(self):
-        assert self.own_batches() == "its own"
-        super().upon()
 
 
 class AutobahnUponEveryEvent(Autobahn):

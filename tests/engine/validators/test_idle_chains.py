@@ -40,7 +40,6 @@ RARE = {"rate": "0.25 /s"}
 """Validator 0 gets a transaction at 4 s, and validator 1 one at 8 s."""
 OWN = """
 from sim.protocol.baselines.pbft import Pbft
-from sim.protocol.baselines.simplex import Simplex
 from sim.protocol.rules import Rules
 
 
@@ -57,11 +56,6 @@ class Watcher(Rules):
 
 class Inherited(Pbft):
     pass
-
-
-class Older(Simplex):
-    def has_transactions(self):
-        return "its own"
 """
 
 
@@ -210,11 +204,6 @@ def test_the_timeline_of_a_fault_takes_idle_time_for_no_gap(tmp_path):
     run = sim.run(scenario_of(tmp_path, clients=RARE, faults=[crash(3, "5 s")]), tmp_path)
     seen = course(open_run(run.path))
     assert (seen.longest_gap_ns // DELAY, seen.recovered_ns) == (3, 0)
-
-
-def test_a_protocol_may_have_its_own_method_of_that_name(tmp_path):
-    done = ran(tmp_path, protocol={"kind": "own.py:Older"}, duration="100 ms", expect=[])
-    assert done.world.nodes[0].validator.rules.has_transactions() == "its own"
 
 
 @pytest.mark.parametrize("has_batches", [False, True])

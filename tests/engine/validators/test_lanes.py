@@ -126,11 +126,6 @@ def test_a_protocol_of_ones_own_proposes_when_a_batch_is_ready(tmp_path):
     assert len(blocks) > 4
 
 
-def test_a_protocol_may_have_its_own_method_of_the_name(tmp_path):
-    done = probe(tmp_path, f"{OWN}:SimplexWithItsOwnName", duration="300 ms").run()
-    assert done.metrics["blocks_committed"] > 0
-
-
 @pytest.mark.parametrize(
     ("body", "error"),
     [

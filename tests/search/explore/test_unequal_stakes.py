@@ -126,3 +126,6 @@ def test_a_long_pause_after_each_commit_is_no_stall():
 def test_a_class_cannot_replace_what_the_runtime_provides():
     with pytest.raises(TypeError, match="Mine cannot replace leader, propose"):
         type("Mine", (Rules,), {"propose": print, "leader": print})
+    names = ("own_batches", "has_transactions", "wake_on_every_word")
+    with pytest.raises(TypeError, match=", ".join(names)):
+        type("Mine", (Rules,), dict.fromkeys(names, print))

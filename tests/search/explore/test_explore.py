@@ -187,7 +187,7 @@ def test_a_careless_start_gets_its_schedule_picture_and_scenario(tmp_path, monke
     command = ["explore", "mine.py:MyProtocol", "--faults", "1", "--views", "2"]
     told = runner.invoke(app, command)
     assert (told.exit_code, "with up to 1 basic fault" in told.output) == (0, True)
-    assert runner.invoke(app, ["explore", "--faults", "5", "--minutes", "0.01"]).exit_code == 3
+    assert runner.invoke(app, ["explore", "--faults", "5", "--budget", "0.6 s"]).exit_code == 3
     assert runner.invoke(app, [*command[:3], "0", "--paced", "--monitors"]).exit_code == 0
     code.write_text(code.read_text().replace("if safe and", "if"))
     told = runner.invoke(app, command)

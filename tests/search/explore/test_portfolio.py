@@ -253,13 +253,13 @@ def test_nothing_found_says_what_was_covered_and_which_rules_never_fired(monkeyp
 def test_a_search_without_a_schedule_is_inconclusive(monkeypatch, tmp_path):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("sim.search.explore.portfolio._PortfolioSearch._is_over", lambda *_: True)
-    told = CliRunner().invoke(app, ["explore", "simplex", "--minutes", "1", "--jobs", "1"])
+    told = CliRunner().invoke(app, ["explore", "simplex", "--budget", "1 min", "--workers", "1"])
     assert (told.exit_code, "nothing was tested" in told.output) == (3, True)
     assert told.output.count("skipped: budget exhausted\n") == 6
 
 
 def test_a_file_without_a_class_is_told_what_it_lacks():
-    told = CliRunner().invoke(app, ["explore", "mine.py", "--minutes", "1"])
+    told = CliRunner().invoke(app, ["explore", "mine.py", "--budget", "1 min"])
     assert (told.exit_code, "mine.py:Class" in told.output) == (2, True)
 
 
@@ -282,14 +282,14 @@ def test_a_worker_reports_to_the_search(monkeypatch):
 
 
 @pytest.mark.integration
-def test_minutes_alone_selects_all_strategies_and_released_options_one(tmp_path):
+def test_a_budget_alone_selects_all_strategies_and_a_fault_limit_one(tmp_path):
     def told(*options):
         return CliRunner().invoke(app, ["explore", *options, "--out", str(tmp_path)])
 
-    everything = told("simplex", "--minutes", "0.01", "--jobs", "1")
+    everything = told("simplex", "--budget", "0.6 s", "--workers", "1")
     assert "guided by new states" in everything.output
     assert everything.exit_code == (3 if "nothing was tested" in everything.output else 0)
-    one = told("simplex", "--minutes", "5", "--faults", "0")
+    one = told("simplex", "--budget", "5 min", "--faults", "0")
     assert (one.exit_code, "with up to 0 basic faults" in one.output) == (0, True)
     assert "3 to 8 faults" in one.output
     assert told("simplex", "--budget", "soon").exit_code == 2

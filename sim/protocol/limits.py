@@ -104,8 +104,8 @@ class Limits:
     `transaction_bytes` counts only if blocks contain their transactions. `phases` are the message
     classes of a protocol written as `Rules`, and `chained` says that its blocks have one parent.
     `share_ppm` and `burst_ns` are the terms of `PeerShares`. `stakeless_ppm` and `shut_out_ns` are
-    those of `PeerRanks` and `ShutOuts`, or 0 if that defence is off. `small_stakes_last` sets
-    `members_first`, which says whether broadcasts follow those ranks.
+    those of `PeerRanks` and `ShutOuts`, or 0 if that defence is off. `members_first` says
+    whether broadcasts follow those ranks.
     """
 
     def __init__(
@@ -119,11 +119,11 @@ class Limits:
         chained: bool = True,
         share_ppm: int = PEER_SHARE_PPM,
         stakeless_ppm: int = 0,
-        small_stakes_last: bool = False,
+        members_first: bool = False,
         shut_out_ns: int = 0,
     ) -> None:
         self.stakeless_ppm = stakeless_ppm
-        self.members_first = small_stakes_last
+        self.members_first = members_first
         self.shut_out_ns = shut_out_ns
         self.sizes = sizes
         self.share_ppm = share_ppm

@@ -154,7 +154,7 @@ OF_THE_MAIN_PROTOCOL: dict[str, dict[str, Any]] = {
         "adversaries": [owned("peer_flood", 3, what="forged_votes", every="10 ms")],
     },
     "peer_flooding": {
-        "consensus.fair_queueing": {"small_stakes_last": True},
+        "consensus.fair_queueing": {"members_first": True},
         "validators.workers.consensus": 1,
         "adversaries": [
             owned("peer_flood", 2, 3, what="valid_votes", every="300 us", victims={"ids": [0]})

@@ -243,7 +243,7 @@ def with_options() -> list[dict[str, Any]]:
         {"duration": "100 ms", "consensus": {"dissemination": mesh | {"kind": "coded"}}},
         {
             "duration": "1 s",
-            "consensus": {"fair_queueing": {"small_stakes_last": True}, "shut_out": "1 s"},
+            "consensus": {"fair_queueing": {"members_first": True}, "shut_out": "1 s"},
             "quorum": {"stability": {}},
             "ledger": {"reputation": {"penalties": {}}},
         },

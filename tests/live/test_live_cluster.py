@@ -463,7 +463,7 @@ def test_a_stranger_gets_no_proposal_if_members_go_first() -> None:
 
     async def scene() -> None:
         genesis = (*accounts(4), GenesisAccount(stake=0))
-        defences = {"stakeless_ppm": 10_000, "small_stakes_last": True}
+        defences = {"stakeless_ppm": 10_000, "members_first": True}
         async with Cluster(plan(genesis=genesis), sent=sent, defences=defences) as cluster:
             assert await cluster.committed(10)
             assert cluster.commits[4]

@@ -36,7 +36,7 @@ def limits_of(resolved: ResolvedScenario) -> Limits:
         chained=resolved.chained,
         share_ppm=scenario.consensus.peer_share_ppm or PEER_SHARE_PPM,
         stakeless_ppm=0 if fair is None else fair.stakeless_ppm,
-        small_stakes_last=bool(fair and (fair.members_first or fair.small_stakes_last)),
+        members_first=bool(fair and fair.members_first),
         shut_out_ns=scenario.consensus.shut_out_ns or 0,
     )
     if certificate_bytes := certificate_costs(scenario, resolved.costs).in_block_bytes:

@@ -123,13 +123,6 @@ def _consensus_fits(consensus: Consensus, validators: Validators) -> Iterator[Fi
         yield ("validators", "process"), "is not supported with `coded` dissemination"
     if consensus.fair_queueing is not None and validators.process is not None:
         yield ("consensus", "fair_queueing"), "is not supported with `validators.process`"
-    fair = consensus.fair_queueing
-    if fair is not None and {fair.members_first, fair.small_stakes_last} == {True, False}:
-        yield (
-            ("consensus", "fair_queueing", "small_stakes_last"),
-            "is the old name of `members_first`, and their values conflict: set only "
-            "`members_first`",
-        )
     if consensus.shut_out_ns is not None and consensus.dissemination.kind == "mesh":
         yield ("consensus", "shut_out"), "is not supported with a `mesh`: use `gossip`"
     if consensus.longest_timer_ns < consensus.timer_base_ns:

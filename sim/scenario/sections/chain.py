@@ -117,8 +117,6 @@ class FairQueueing:
     """Whether a validator sends a broadcast to the members first, and then to the other peers that
     hold at least `ledger.min_stake`. Peers with less must request blocks. Default: `false`, so all
     peers get it at once."""
-    small_stakes_last: bool | None = None
-    """Former name of `members_first`. Default: `false`."""
 
 
 @settings

@@ -8,7 +8,7 @@ quorum: {adaptive: false}
 consensus:
   leader_reputation: {}
   leader_seed: vrf
-  fair_queueing: {small_stakes_last: true}
+  fair_queueing: {members_first: true}
   shut_out: 10 s
 agents: {admission: {per_agent: {}}, pull_after: 100 ms}
 operations: []

@@ -19,6 +19,6 @@ consensus:
   min_block_interval: 100 ms
   leader_reputation: {}
   leader_seed: vrf
-  fair_queueing: {small_stakes_last: true}
+  fair_queueing: {members_first: true}
   shut_out: 10 s
 clients: {rate: 20 /s}

@@ -25,12 +25,13 @@ from tests.attacks.effects import owned
 from tests.attacks.test_threats import THREATS
 from tests.engine.test_drills import DRILLS, ELSEWHERE, NEVER
 from tests.engine.worlds import AGENTS, EAST, SECOND, WEST, crash
+from tests.support.paths import REPAIRED
 from tests.tiers import slow_after
 
 SCENARIOS = THREATS.parent
 DESIGNS = ("repaired", "as_coded", "lost_hoster", "erasure_codes")
 WITH_THE_SAME_OPTIONS = {
-    "lost_hoster": ("lost_regions", "on_target"),
+    "lost_hoster": ("lost_regions",),
     "as_coded": ("as_coded_under_fire", "phase7_as_coded"),
     "repaired": ("recommended", "recommended_hour"),
 }
@@ -220,7 +221,8 @@ def settings_of(design: str) -> dict[str, Any]:
     if design in CHAINS + DAGS:
         pace = {} if design == "streamlet" else {"consensus.min_block_interval": "50 ms"}
         return {"protocol.kind": design, **pace}
-    stated = YAML(typ="safe").load(SCENARIOS / "designs" / f"{design}.yaml")
+    file = REPAIRED if design == "repaired" else SCENARIOS / "designs" / f"{design}.yaml"
+    stated = YAML(typ="safe").load(file)
     whole = ("weights", "quorum", "ledger", "signatures")
     found = {key: stated[key] for key in whole if key in stated}
     for section in ("consensus", "agents"):
@@ -267,7 +269,7 @@ def test_every_rule_has_a_trouble() -> None:
     others = {rule for rules in IN_SHIPPED_SCENARIOS.values() for rule in rules}
     assert _OWN | others == set(shipped_rules()) - NEVER
     files = {path.stem for path in (SCENARIOS / "designs").glob("*.yaml")}
-    assert files == set(DESIGNS).union(*WITH_THE_SAME_OPTIONS.values())
+    assert files | {REPAIRED.stem} == set(DESIGNS).union(*WITH_THE_SAME_OPTIONS.values())
 
 
 @pytest.mark.integration

@@ -4,6 +4,8 @@ import os
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
+REPAIRED = ROOT / "tests" / "support" / "repaired.yaml"
+"""A design with the mitigations of attacks, for tests that scale it down."""
 
 
 def python_path(first: Path = ROOT) -> str:

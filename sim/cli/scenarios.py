@@ -336,10 +336,9 @@ def new(
         bool,
         typer.Option(
             "--notebook",
-            help="Create a Jupyter notebook. FILE selects it: main_run, find_the_attackers, "
-            "targets, price_of_a_halt, forks, finding_agents, retry_storm, protocols or "
-            "validation. Names from earlier releases map to the notebook on the same subject, and "
-            "any other name gives main_run.",
+            help="Create a Jupyter notebook. FILE selects it: main_run (the default), "
+            "find_the_attackers, targets, price_of_a_halt, forks, finding_agents, retry_storm, "
+            "protocols or validation.",
         ),
     ] = False,
     validators: ValidatorFile = None,
@@ -361,7 +360,7 @@ def new(
         raise UsageError("--measures, --unit and --places require --latency")
     source = protocol or (data and Path(data.name.removesuffix(".gz")))
     source = Path("program") if program else source
-    file = file or (Path("first_run") if notebook else source and source.with_suffix(".yaml"))
+    file = file or (Path("main_run") if notebook else source and source.with_suffix(".yaml"))
     if file is None:
         raise UsageError("specify a file: creto-sim new mine.yaml, or new --protocol mine.py")
     if not file.name:
@@ -448,10 +447,13 @@ def _write_new(texts: dict[Path, str], scenario: Path | None) -> None:
 
 
 def _notebook(name: str) -> str:
-    """Return the shipped notebook of this name, or else the first one."""
+    """Return the shipped notebook of this name, or raise UsageError."""
     from sim.docs import starters
 
-    return starters.notebook_text(name)
+    try:
+        return starters.notebook_text(name)
+    except ValueError as error:
+        raise UsageError(str(error)) from None
 
 
 def _scenario_files(file: Path, protocol: Path | None) -> dict[Path, str]:

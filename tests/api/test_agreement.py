@@ -16,6 +16,7 @@ from typer.testing import CliRunner
 import sim
 from sim.cli.main import app
 from sim.settings.quantities import SHARE
+from tests.support.paths import EARLIER_RESULTS
 
 NET = {"duration": "1 s", "validators": {"count": 4}}
 INTERVAL = "consensus.min_block_interval"
@@ -41,7 +42,7 @@ def test_a_share_is_accepted_and_the_same_bare_number_is_refused(fraction: float
 
 @pytest.mark.integration
 def test_the_headroom_of_a_capacity_is_accepted_by_a_plan(monkeypatch, tmp_path) -> None:
-    found = sim.open_capacity(sim.experiments.example("capacity"))
+    found = sim.open_capacity(EARLIER_RESULTS / "capacity")
     monkeypatch.setattr("sim.api.planning.make_plan", lambda scenario, request, *rest: request)
     request = sim.plan("smoke", headroom=found.headroom, out=tmp_path)
     assert request.headroom_ppm == round(found.headroom * 10**6) > 0

@@ -131,12 +131,15 @@ def test_the_wheel_includes_the_scenarios() -> None:
 
 @pytest.mark.integration
 def test_new_writes_a_notebook(call: Callable[..., Result], tmp_path: Path) -> None:
-    assert "jupyter lab attacks.ipynb" in call("new", "attacks", "--notebook").stdout
-    for words in (("--notebook",), ("mine.ipynb",)):
+    assert "jupyter lab forks.ipynb" in call("new", "forks", "--notebook").stdout
+    for words in (("--notebook",), ("targets.ipynb",)):
         assert call("new", *words).exit_code == 0
-    for file, name in (("attacks", "attacks"), ("first_run", "first_run"), ("mine", "first_run")):
-        assert (tmp_path / f"{file}.ipynb").read_text("utf-8") == starters.notebook_text(name)
-    assert "already exists" in call("new", "attacks", "--notebook").stderr
+    for name in ("forks", "main_run", "targets"):
+        assert (tmp_path / f"{name}.ipynb").read_text("utf-8") == starters.notebook_text(name)
+    assert "already exists" in call("new", "forks", "--notebook").stderr
+    unknown = call("new", "mine.ipynb")
+    assert (unknown.exit_code, "choose one of main_run, " in unknown.stderr) == (2, True)
+    assert not (tmp_path / "mine.ipynb").exists()
     assert all(name in call("new", "--help").stdout for name in starters.notebook_files())
 
 

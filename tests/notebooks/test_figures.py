@@ -19,10 +19,7 @@ from sim.plots import spacetime
 from sim.plots.attacks import attackers_weight, block_tree, owned_share
 from sim.plots.style import PALETTE, SERIES
 from sim.search.capacity.search import open_capacity
-
-
-def stored(name: str) -> pl.DataFrame:
-    return pl.read_parquet(experiments.example(f"{name}.parquet"))
+from tests.support.paths import EARLIER_RESULTS
 
 
 def words(texts: Any) -> list[str]:
@@ -44,23 +41,23 @@ def test_every_exported_name_resolves_and_completes() -> None:
     assert dir(experiments) == sorted(experiments.__all__)
 
 
-@pytest.mark.replay
 @pytest.mark.integration
-def test_the_first_lengths_of_the_healing_experiment_give_the_stored_rows() -> None:
-    found = experiments.measure_healing(1, [10**9])
-    assert found.equals(stored("healing").filter(cut_ns=10**9))
-    assert min(experiments.measure_healing(1, [5 * 10**9])["waited_ns"]) > 0
+def test_commits_resume_within_the_bound_after_a_short_partition() -> None:
+    found = experiments.measure_healing(1, [10**9, 5 * 10**9])
+    assert set(found["pace"]) == {"steady", "growing"}
+    assert found.select(pl.col("waited_ns").is_between(1, "bound_ns").all()).item()
 
 
 def test_a_cell_on_the_wrong_side_of_its_limit_is_explained() -> None:
-    assert "whole validators" not in words(experiments.plot_phase(stored("phase")).texts)[0]
+    plain = frame([DiagramCell("safety_violated", 0, 13, 1, 3, 0)])
+    assert "whole validators" not in words(draw_phase(plain, 1).texts)[0]
     rounded = frame([DiagramCell("safety_violated", 2, 10, 7, 3, 0)])
     assert "whole validators" in words(draw_phase(rounded, 1).texts)[0]
 
 
 def test_conflicting_histories_are_drawn_apart_under_their_partition() -> None:
     axis = Figure().subplots()
-    assert block_tree(sim.open_run(experiments.example("fork")), ax=axis) is axis.figure
+    assert block_tree(sim.open_run(EARLIER_RESULTS / "fork"), ax=axis) is axis.figure
     one, other = (dots for dots in axis.collections if "branch" in dots.get_label())
     assert one.get_offsets()[0][1] == other.get_offsets()[0][1]
     assert (one.get_facecolor() != other.get_facecolor()).any()
@@ -90,7 +87,18 @@ def test_the_halt_limit_follows_the_quorum_and_the_caption_names_each_seed(tmp_p
 
 
 def test_attacks_show_their_size_and_their_cost_in_a_panel_of_its_own() -> None:
-    pace, _, cost = experiments.plot_attacks(stored("attacks")).axes
+    table = pl.DataFrame(
+        {
+            "attack": ["double_voting", "lazy_votes"],
+            "attackers": [2, 3],
+            "validators": [10, 7],
+            "weight_percent": [20.0, 300 / 7],
+            "lost_percent": [70.0, 0.0],
+            "blocks_per_s": [17.0, 4.5],
+            "gap_ns": [65 * 10**6, 400 * 10**6],
+        }
+    ).with_columns(seed=1, served_percent=None, lower_bounds=None)
+    pace, _, cost = experiments.plot_attacks(table).axes
     labels = words(pace.get_yticklabels())
     burned = dict(zip(labels, (bar.get_width() for bar in cost.patches), strict=True))
     assert burned["lazy votes\n3 of 7 validators, 42.9 % of the weight"] == 0
@@ -104,7 +112,7 @@ def test_attacks_are_measured_only_where_there_is_one() -> None:
 
 @pytest.mark.integration
 def test_the_capacity_has_a_tick_at_each_trial_and_forecasts_in_per_cent() -> None:
-    found = open_capacity(experiments.example("capacity"))
+    found = open_capacity(EARLIER_RESULTS / "capacity")
     axis = Figure().subplots()
     assert found.plot(ax=axis) is axis.figure
     ticks = sorted([*axis.get_xticks(), *axis.get_xticks(minor=True)])
@@ -117,18 +125,20 @@ def test_the_capacity_has_a_tick_at_each_trial_and_forecasts_in_per_cent() -> No
     assert "3.82x passes, 4.2x fails" in repr(found)
 
 
+@pytest.mark.integration
 def test_depths_have_error_bars_and_a_legend_outside() -> None:
-    figure = experiments.plot_dht("depth", stored("dht_depth"))
+    depths = experiments.measure_dht("depth", nodes=1024, lookups=200, replicates=2)
+    figure = experiments.plot_dht("depth", depths)
     assert [axis.get_legend() for axis in figure.axes] == [None, None]
     assert len(figure.axes[1].containers) == len(figure.legends[0].texts) == 5
 
 
 @pytest.mark.integration
 def test_protocols_have_their_own_markers_and_plain_numbers() -> None:
-    figure = experiments.plot_protocols(stored("baselines"))
+    figure = experiments.plot_protocols(experiments.measure_protocols([4, 7]))
     figure.draw_without_rendering()
     assert len({line.get_marker() for line in figure.axes[1].lines}) == 6
-    assert {"60", "100", "200"} <= set(words(figure.axes[0].get_yticklabels()))
+    assert {"100", "200"} <= set(words(figure.axes[0].get_yticklabels()))
 
 
 def test_hotstuff_keeps_its_colour_and_no_point_is_shifted() -> None:

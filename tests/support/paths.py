@@ -4,6 +4,8 @@ import os
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
+EARLIER_RESULTS = ROOT / "tests" / "compatibility" / "notebook_data"
+"""Runs and searches that earlier releases stored."""
 REPAIRED = ROOT / "tests" / "support" / "repaired.yaml"
 """A design with the mitigations of attacks, for tests that scale it down."""
 

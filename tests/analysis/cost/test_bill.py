@@ -24,7 +24,7 @@ from sim.readers.table.files import TableErrors
 from sim.scenario.sizing import Growth
 from sim.world.cloud.machines import machine_types
 from sim.world.network.regions import known_regions
-from tests.support.paths import ROOT
+from tests.support.paths import EARLIER_RESULTS, ROOT
 
 GOV, OHIO, AZURE = "aws:us-gov-west-1", "aws:us-east-2", "az:eastus"
 GIB, MONTH_S = 2**30, 730 * 3600
@@ -455,7 +455,7 @@ def test_the_machines_of_a_region_are_listed_with_their_prices() -> None:
 
 
 def test_a_bill_needs_no_table_that_only_judges_the_load() -> None:
-    without_setbacks = sim.open_run(sim.experiments.example("first_run"))
+    without_setbacks = sim.open_run(EARLIER_RESULTS / "first_run")
     assert without_setbacks.cost().total_usd > 0
 
 

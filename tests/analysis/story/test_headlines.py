@@ -24,7 +24,7 @@ from sim.record.metrics.unfinished import ended_ns
 from sim.settings.quantities import AtLeast
 from tests.engine.worlds import AGENTS, SECOND, WEST, Ran, on_disk, scenario
 from tests.record.metrics.test_summary import small_run
-from tests.support.paths import ROOT
+from tests.support.paths import EARLIER_RESULTS, ROOT
 
 STORED = ROOT / "tests/release/stored"
 
@@ -115,7 +115,7 @@ def test_what_an_earlier_release_called_a_halt_is_shown_as_a_stall(tmp_path: Pat
 
 
 def test_traffic_stored_before_an_outcome_was_added_is_read_and_verified() -> None:
-    run = open_run(STORED.parents[2] / "notebooks" / "data" / "earlier" / "first_run")
+    run = open_run(EARLIER_RESULTS / "first_run")
     file = run.folder(0, 0) / "traffic.parquet"
     assert run.table("traffic").collect()["outcome"].cast(str).to_list() == (
         pl.read_parquet(file)["outcome"].cast(str).to_list()

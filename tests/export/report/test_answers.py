@@ -10,11 +10,11 @@ from typer.testing import CliRunner
 import sim
 from sim.analysis.story.answer import answer
 from sim.cli.main import app
-from tests.support.paths import ROOT
+from tests.support.paths import EARLIER_RESULTS
 
 pytestmark = pytest.mark.integration
 
-CAPACITY = ROOT / "notebooks/data/earlier/capacity"
+CAPACITY = EARLIER_RESULTS / "capacity"
 NETWORK = {"title": "Four <b>validators</b>", "duration": "6 s", "validators": {"count": 4}}
 
 

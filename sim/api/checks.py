@@ -110,7 +110,7 @@ class Verified(Answer):
         lines += [f"runs differ: {each}" for each in found.different]
         if self.exit_code == INCONCLUSIVE:
             lines += [
-                "digests are only guaranteed to match for equal versions; see sim/docs/upgrading.md"
+                "digests are only guaranteed to match for equal versions; see sim/docs/stability.md"
             ]
         elif self.exit_code == MET:
             lines += [f"rerunning in a fresh process gave the same digest, {self.run.digest}"]

@@ -1,4 +1,4 @@
-"""What `sim` offers, and what notebooks and READMEs import from here, as facts."""
+"""What `sim` offers, and what the manual and the notebooks import from it, as facts."""
 
 from __future__ import annotations
 
@@ -20,10 +20,11 @@ _BLOCK = re.compile(r"^```python\n(.*?)^```", re.MULTILINE | re.DOTALL)
 
 
 def imported(root: Path) -> list[str]:
-    """List what notebooks and READMEs import from here, and what `sim` offers."""
+    """List what the manual and the notebooks import from here, and what `sim` offers."""
     texts = [text for path in sorted((root / "notebooks").glob("*.ipynb")) for text in _code(path)]
-    for folder in ("", "sim", "scenarios", "notebooks", "results"):
+    for folder in ("", "sim/docs", "scenarios", "notebooks", "results"):
         pages = (root / folder).rglob("*.md") if folder else root.glob("*.md")
+        pages = (page for page in pages if page.parent.name != "contributing")
         texts += [b for page in sorted(pages) for b in _BLOCK.findall(page.read_text("utf-8"))]
     names = {f"sim.{name}" for name in sim.__all__}
     # The reference also shows signatures as Python blocks; those do not parse.

@@ -5,7 +5,8 @@ a corrected model, a new column, a changed shipped scenario. A faster engine or 
 give equal digests. Without names, only scenarios that have no facts yet get theirs.
 
 The names `commands`, `keys` and `names` stand for the interface (`interface.py`). Renewing these
-adds what is new, a default for what was required included, and never removes a promise.
+replaces the stored facts with today's. Do it for a release, or after a removal that the changelog
+explains.
 """
 
 from __future__ import annotations
@@ -14,8 +15,8 @@ import sys
 import tempfile
 from pathlib import Path
 
-from tests.release.facts import STORED, facts_of, read, write
-from tests.release.interface import INTERFACE, STORED_INTERFACE, promised
+from tests.release.facts import STORED, facts_of, write
+from tests.release.interface import INTERFACE, STORED_INTERFACE
 from tests.release.worlds import WORLDS
 
 
@@ -23,9 +24,7 @@ def renew(names: list[str]) -> None:
     """Run worlds, look at interfaces, and store their facts."""
     for name in names or [name for name in WORLDS if not (STORED / f"{name}.json").exists()]:
         if name in INTERFACE:
-            path = STORED_INTERFACE / f"{name}.json"
-            offered = INTERFACE[name](read(path))
-            write(path, offered | promised(name, offered))
+            write(STORED_INTERFACE / f"{name}.json", INTERFACE[name](()))
             continue
         with tempfile.TemporaryDirectory() as out:
             found, missing = facts_of(WORLDS[name], Path(out))

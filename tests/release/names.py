@@ -1,4 +1,4 @@
-"""What `sim` offers, and what the manual and the notebooks import from it, as facts."""
+"""What `sim` offers, and what the manual, the notebooks and the examples import, as facts."""
 
 from __future__ import annotations
 
@@ -20,12 +20,13 @@ _BLOCK = re.compile(r"^```python\n(.*?)^```", re.MULTILINE | re.DOTALL)
 
 
 def imported(root: Path) -> list[str]:
-    """List what the manual and the notebooks import from here, and what `sim` offers."""
+    """List what the manual, the notebooks and the examples import, and what `sim` offers."""
     texts = [text for path in sorted((root / "notebooks").glob("*.ipynb")) for text in _code(path)]
     for folder in ("", "sim/docs", "scenarios", "notebooks", "results"):
         pages = (root / folder).rglob("*.md") if folder else root.glob("*.md")
         pages = (page for page in pages if page.parent.name != "contributing")
         texts += [b for page in sorted(pages) for b in _BLOCK.findall(page.read_text("utf-8"))]
+    texts += [path.read_text("utf-8") for path in sorted((root / "scenarios").rglob("*.py"))]
     names = {f"sim.{name}" for name in sim.__all__}
     # The reference also shows signatures as Python blocks; those do not parse.
     for text in (text for text in texts if "from sim" in text):

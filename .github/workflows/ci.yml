@@ -30,8 +30,6 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          # tests/compatibility takes the earlier releases from the history.
-          fetch-depth: 0
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - if: env.FULL_RUN == 'false'

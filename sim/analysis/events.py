@@ -10,7 +10,6 @@ import polars as pl
 
 from sim.analysis.frames import in_real_units
 from sim.analysis.replicate import RunData
-from sim.record.folder.runs import RunError
 
 FORK_LABELS = {
     "view_change": "block skipped",
@@ -66,10 +65,7 @@ def disturbances(data: RunData) -> Iterator[EventLane]:
 
     A bare index would read as a validator, so titles give a scenario path, and only where needed.
     """
-    try:
-        rows = data.table("faults").sort("time_ns", "source", "index").collect()
-    except RunError:  # A run that was copied without this table can still be plotted.
-        return
+    rows = data.table("faults").sort("time_ns", "source", "index").collect()
     for (source, index), rows_of_one in rows.group_by(["source", "index"], maintain_order=True):
         nature = "fault" if source == "fault" else "attack"
         if spans := active_spans(rows_of_one, data.scenario.duration_ns):

@@ -25,6 +25,7 @@ from sim.analysis.results import (
     shown_name,
     variant_names,
 )
+from sim.record.folder.errors import NotRecorded
 from sim.record.folder.runs import Run, RunError
 from sim.record.metrics.asked import find_metric
 from sim.record.metrics.catalogue import METRICS
@@ -186,7 +187,7 @@ def runs_frame(run: Run, metrics: Sequence[str] = ()) -> pl.DataFrame:
         names += fractional
         names += sorted(filter(find_metric, set(measured) - set(names)))
     states = dict.fromkeys(results.damaged, "incomplete")
-    with suppress(RunError):
+    with suppress(NotRecorded):
         listed = run.table("runs").select("point", "replicate", "state").collect()
         states |= {(p, r): state for p, r, state in listed.rows() if state != "complete"}
     rows = [

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
@@ -14,7 +13,7 @@ from sim.analysis.frames import check_place
 from sim.analysis.results import stored_scenario
 from sim.analysis.stats.intervals import F64
 from sim.protocol.units import SECOND_NS
-from sim.record.folder.runs import Run, RunError, read_result
+from sim.record.folder.runs import Run
 from sim.scenario.model import Scenario
 from sim.settings.quantities import DURATION
 
@@ -47,10 +46,9 @@ class RunData:
             return run
         check_place(run, point, replicate)
         scenario = stored_scenario(run).points()[point].scenario
-        with suppress(RunError):
-            stored = read_result(run.folder(point, replicate))
-            if stored is not None and 0 < stored.result.simulated_ns < scenario.duration_ns:
-                scenario = replace(scenario, duration_ns=stored.result.simulated_ns)
+        stored = run.stored_result(point, replicate)
+        if stored is not None and 0 < stored.result.simulated_ns < scenario.duration_ns:
+            scenario = replace(scenario, duration_ns=stored.result.simulated_ns)
         return cls(run, scenario, point, replicate)
 
     def table(self, name: str) -> pl.LazyFrame:

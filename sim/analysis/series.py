@@ -7,7 +7,6 @@ those of honest users, and the requests that attacks sent have columns or rows o
 from __future__ import annotations
 
 from collections.abc import Iterable
-from contextlib import suppress
 from functools import lru_cache
 
 import numpy as np
@@ -21,7 +20,7 @@ from sim.analysis.stats.intervals import F64
 from sim.analysis.utilisation import per_server, station_loads
 from sim.engine.validators.servers import Servers
 from sim.protocol.units import PPM, SECOND_NS
-from sim.record.folder.runs import NotRecorded, RunError, read_result
+from sim.record.folder.runs import NotRecorded
 from sim.record.metrics.asked import metric_named
 from sim.record.metrics.histogram import LatencyHistogram, quantile_ns
 from sim.record.metrics.latencies import latencies_of_kind
@@ -175,12 +174,10 @@ def _cumulative(latencies: LatencyHistogram) -> pl.DataFrame:
 
 def has_open_waits(data: RunData) -> bool:
     """Return True if a latency metric is a lower bound, because waits outlasted the run."""
-    with suppress(RunError):
-        stored = read_result(data.run.folder(data.point, data.replicate))
-        metrics = {} if stored is None else stored.result.metrics
-        bounds = (metric_named(name) for name in metrics if isinstance(metrics[name], AtLeast))
-        return any(each.traits.is_timed and each.traits.is_wait for each in filter(None, bounds))
-    return False
+    stored = data.run.stored_result(data.point, data.replicate)
+    metrics = {} if stored is None else stored.result.metrics
+    bounds = (metric_named(name) for name in metrics if isinstance(metrics[name], AtLeast))
+    return any(each.traits.is_timed and each.traits.is_wait for each in filter(None, bounds))
 
 
 @lru_cache(maxsize=1)
@@ -214,10 +211,8 @@ def voting_weights(data: RunData) -> pl.DataFrame:
     """
     if not data.has("validators"):
         return pl.DataFrame()
-    attackers = []
-    with suppress(RunError):
-        rows = data.table("faults").filter(source="adversary").collect()
-        attackers = rows["node"].unique().to_list()
+    rows = data.table("faults").filter(source="adversary").collect()
+    attackers = rows["node"].unique().to_list()
     epoch = pl.col("epoch")
     weight = pl.col("weight")
     return (

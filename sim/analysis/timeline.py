@@ -15,12 +15,13 @@ from sim.analysis.alert_credit import AlertCredit
 from sim.analysis.diagnosis import Cause
 from sim.analysis.diagnosis.recorded import shortest_pause_ns
 from sim.analysis.events import active_spans
-from sim.analysis.results import stored_result, stored_scenario
+from sim.analysis.results import stored_scenario
 from sim.analysis.story.victims import may_have_unserved_victims
 from sim.faults.effects import FaultEffect
 from sim.record.folder.runs import Run, RunError
 from sim.record.metrics.fault_effects import RecordedEffects
 from sim.record.metrics.measures import SharedMetricData
+from sim.record.metrics.outcomes import known_rows
 from sim.record.metrics.recovery import (
     observed_outages,
     possible_outages,
@@ -164,8 +165,8 @@ def _timelines(
     rows = {name: table(name).to_dicts() for name in ("levels", "epochs", "validators")}
     rows["alerts"] = _seen_by_operators(table("alerts"), scenario)
     commits = sorted(table("blocks").filter(status="committed")["committed_ns"])
-    waits = CommitWaits.of(commits, table("idle").lazy()).until(end_ns)
     tables = partial(run.table, point=point, replicate=replicate)
+    waits = CommitWaits.of(commits, known_rows(tables, "idle")).until(end_ns)
     effects = RecordedEffects(tables)
     parties = _parties(faults, effects, scenario, end_ns)
     of_offences = {rule.name for rule in scenario.alert_rules() if rule.metric in _OF_OFFENCES}
@@ -174,7 +175,7 @@ def _timelines(
     usual_ns = _usual_gap_ns(commits, waits, parties[0].begin_ns)
     stall_ns = pause_ns if usual_ns is None else STALL * usual_ns
     names = Names(scenario)
-    stored = stored_result(run, point, replicate)
+    stored = run.stored_result(point, replicate)
     metrics = {} if stored is None else stored.result.metrics
     shared = SharedMetricData(tables, metrics.get("halted_since_ns"), scenario.deadline_ns)
     outages = user_outages(shared)

@@ -19,7 +19,6 @@ import numpy as np
 import polars as pl
 
 from sim.engine.judging import token_buckets
-from sim.engine.judging.machine_use import WARM_UP_SHARE as WARM_UP_SHARE
 from sim.engine.judging.machine_use import MachineAccount, ResourceUse
 from sim.engine.validators.servers import LEADER, WHOLE, Servers
 from sim.protocol.units import PPM, SECOND_NS

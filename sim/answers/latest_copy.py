@@ -16,13 +16,14 @@ from sim.answers import stored
 from sim.record.folder.errors import RunError
 from sim.record.folder.naming import fresh_folder
 from sim.record.folder.store import whole_file, write_json
+from sim.record.migrations.searches import files_of_own_answer
 
 
 def copy_to_parent(folder: Path, search: dict[str, Any]) -> None:
     """Copy the `search.json` of a folder, and the files that it lists, to the parent folder.
 
-    Only earlier copies are replaced. Any other file that is in the way, such as an answer that an
-    earlier release stored there, is first saved in a new folder called `earlier`.
+    Only earlier copies are replaced. Any other file that is in the way is first saved in a new
+    folder called `earlier`.
     """
     parent = folder.parent
     names = search.get("files", [])
@@ -30,11 +31,10 @@ def copy_to_parent(folder: Path, search: dict[str, Any]) -> None:
     with suppress(RunError):
         before = stored.read_search(parent) or {}
     copies = before.get("copies", {})
-    if "folder" in before:
+    if (own := files_of_own_answer(before)) is None:
         _save(parent, (name for name in names if name not in copies))
     else:
-        inputs = before.get("request", {}).get("files", ())
-        _save(parent, (stored.NAME, *names, *before.get("files", ()), *inputs))
+        _save(parent, (stored.NAME, *names, *own))
         copies = dict.fromkeys((Path(name).name for name in before.get("files", ())), "earlier")
     # The remaining files of a replaced answer would look as if they belonged to the new one.
     replaced = {copies.get(name, folder.name) for name in names}

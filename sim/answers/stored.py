@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import hashlib
 import json
-import re
 from base64 import b64encode
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
@@ -17,8 +16,9 @@ from typing import TYPE_CHECKING, Any
 import polars as pl
 
 from sim.analysis.card import Card, TextTable
-from sim.answers.answer import FAILED, INCONCLUSIVE, MET, Answer
+from sim.answers.answer import INCONCLUSIVE, Answer
 from sim.record.folder.runs import RunError
+from sim.record.migrations.searches import search_without_file
 from sim.settings.quantities import Share
 
 if TYPE_CHECKING:
@@ -135,8 +135,8 @@ def has_work_left(found: Answer, budget: str | None) -> bool:
 
 def open_stored(folder: Path) -> StoredAnswer | None:
     """Return the answer in the folder of a search or an experiment, or None for another folder."""
-    if (stored := read_search(folder)) is None:
-        return _of_a_release(folder)
+    if (stored := read_search(folder) or search_without_file(folder)) is None:
+        return None
     kind = stored["kind"]
     is_complete = stored["state"] == "complete"
     if "card" not in stored:
@@ -155,54 +155,3 @@ def open_stored(folder: Path) -> StoredAnswer | None:
         return StoredAnswer(folder, kind, is_complete, card, stored["exit_code"], values, files)
     except (AttributeError, KeyError, TypeError, ValueError) as error:
         raise RunError(f"{folder / NAME}: this file is corrupt: {error}") from None
-
-
-_RELEASED = {
-    "worst": "answer.txt",
-    "curve": "curve.csv",
-    "fit": "fit.csv",
-    "dht": "dht_*.parquet",
-    "flaws": "[fm]*ed.parquet",
-    **{kind: f"{kind}*.parquet" for kind in ("baselines", "phase", "recovery", "targets")},
-    **{kind: f"{kind}*.parquet" for kind in ("resilience", "published", "live")},
-}
-"""The file by which the folders of the releases, which have no `search.json`, are recognised."""
-_SHOWN_ROWS = 40
-_SHOWN_COLUMNS = 8
-
-
-def _of_a_release(folder: Path) -> StoredAnswer | None:
-    """Return the text, frames and picture that a release stored for a search or an experiment."""
-    kind = next((kind for kind, name in _RELEASED.items() if any(folder.glob(name))), None)
-    if (folder / "manifest.json").exists():
-        return None
-    if kind is None:
-        return _counterexamples(folder)
-    files = tuple(sorted(folder.glob("[!.]*")))
-    frame = StoredAnswer(folder, kind, True, Card(title=""), MET, {}, files).frame()
-    shown = frame[:_SHOWN_ROWS, :_SHOWN_COLUMNS]
-    rows = [["" if cell is None else str(cell) for cell in row] for row in shown.rows()]
-    note = f"The frame has {frame.height} rows and {frame.width} columns; --csv prints them all."
-    card = Card(title=f"{kind}: {folder.name}", table=TextTable(shown.columns, rows, 1, [note]))
-    if kind != "worst":
-        return StoredAnswer(folder, kind, True, card, MET, {}, files)
-    title, *lines = (folder / "answer.txt").read_text(encoding="utf-8").splitlines()
-    is_complete = not any(line.startswith("  unfinished") for line in lines)
-    code = MET if is_complete else INCONCLUSIVE
-    if (folder / "attack.yaml").exists():
-        code = FAILED
-    card = Card(title=title, lines=[("", "\n".join(line[2:] for line in lines))])
-    return StoredAnswer(folder, kind, is_complete, card, code, {}, files)
-
-
-def _counterexamples(folder: Path) -> StoredAnswer | None:
-    """Return the comments that open the scenarios which `fuzz` or `explore` wrote to a folder."""
-    kind = ""
-    lines = []
-    for file in sorted(folder.glob("[!.]*.yaml")):
-        text = file.read_text(encoding="utf-8", errors="replace")
-        if found := re.match(r"# creto-sim (fuzz|explore).*(\n#.*)*", text):
-            kind = found[1]
-            lines.append((file.name, re.sub(r"(?m)^# ?", "", found[0])))
-    card = Card(title=f"{kind}: {folder.name}", lines=lines)
-    return StoredAnswer(folder, kind, True, card, FAILED, {}, ()) if lines else None

@@ -35,7 +35,6 @@ from sim.plots import catalogue
 from sim.plots.simple import note
 from sim.record.folder import runs
 from sim.record.folder.runs import ReplicateResult, Run, RunError
-from sim.record.metrics.service_tables import stored_service_table
 from sim.scenario.names import Names
 from sim.settings.quantities import DURATION
 from sim.settings.values import plain_arguments
@@ -148,9 +147,6 @@ class Result(Answer, Run):
     def state(self) -> str:
         """`complete`, `interrupted`, `paused`, `failed`, `running` or `died`."""
         return self._fresh.state if self._fresh else super().state
-
-    def _derive(self, name: str, point: int, replicate: int) -> pl.DataFrame:
-        return stored_service_table(self, name, point, replicate)
 
     @property
     def results(self) -> Sequence[ReplicateResult]:

@@ -27,7 +27,7 @@ from sim.live.plan import LiveError, LivePlan, obstacles
 from sim.live.process import PACE_NS, ProcessReport
 from sim.protocol.types import QC, Block, BlockId
 from sim.protocol.units import SECOND_NS
-from sim.record.metrics.summary import METRICS, RunMetric
+from sim.record.metrics.catalogue import METRICS, RunMetric
 from sim.record.tables.definitions import table_of
 from sim.record.tables.recorder import NullRecorder
 from sim.scenario.model import Scenario

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -14,7 +13,7 @@ from sim.analysis.formatting import number_text
 from sim.analysis.replicate import RunData
 from sim.plots.style import COLOURS, FAINT, HATCHED, INK, PALETTE, literal, new_figure, style
 from sim.protocol.units import PPM
-from sim.record.folder.runs import Run, RunError, restored_metrics
+from sim.record.folder.runs import Run, restored_metrics
 from sim.settings.quantities import AtLeast
 
 if TYPE_CHECKING:
@@ -127,9 +126,8 @@ def owned_share(data: RunData | Run) -> pl.DataFrame:
     share_ppm = theirs.sum() * PPM // weight.sum()
     seated = (theirs > 0).sum().cast(pl.Int64)
     rows = data.table("validators").group_by("epoch").agg(share_ppm=share_ppm, seated=seated)
-    with suppress(RunError):  # A copy of a run may lack this table.
-        spare = (pl.col("total_weight") - pl.col("quorum")) * PPM // pl.col("total_weight")
-        rows = rows.join(data.table("epochs").select("epoch", limit_ppm=spare), on="epoch")
+    spare = (pl.col("total_weight") - pl.col("quorum")) * PPM // pl.col("total_weight")
+    rows = rows.join(data.table("epochs").select("epoch", limit_ppm=spare), on="epoch")
     return rows.select(pl.exclude("seated"), "seated").sort("epoch").collect()
 
 

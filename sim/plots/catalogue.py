@@ -26,6 +26,7 @@ from sim.plots.attacks import block_frame, block_tree
 from sim.plots.over_time import events
 from sim.plots.registry import registry
 from sim.plots.style import save_figure
+from sim.record.folder.errors import NotRecorded
 from sim.record.folder.runs import Run, RunError
 from sim.record.metrics.catalogue import METRICS
 from sim.record.metrics.derived import DERIVED
@@ -89,7 +90,7 @@ class Plot(NamedTuple):
         """Draw the plot. Raises RunError if the run has nothing to draw."""
         figure = self.kind.draw(*self.subject, ax=ax)
         if figure is None:
-            raise RunError(f"nothing to draw: the {self.name!r} plot needs {self.kind.needs}")
+            raise NotRecorded(f"nothing to draw: the {self.name!r} plot needs {self.kind.needs}")
         return figure
 
     def frame(self) -> pl.DataFrame:
@@ -171,7 +172,7 @@ def _candidates(run: Run) -> Iterator[Plot]:
 def drawn_plots(run: Run) -> Iterator[tuple[Plot, Figure]]:
     """Yield each plot for which a run or a study has data, with its figure."""
     for plot in _candidates(run):
-        with suppress(RunError):
+        with suppress(NotRecorded):
             yield plot, plot.figure()
 
 

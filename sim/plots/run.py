@@ -223,7 +223,7 @@ def weights(data: RunData, ax: Axes | None = None) -> Figure | None:
 
 
 def _batches_note(data: RunData, is_recorded: bool) -> str:
-    """Return a note for a title if the run has transactions but is too old to record batches."""
+    """Return a note for a title if the run has transactions but did not record their batches."""
     agents = data.scenario.agents
     has_batches = agents is not None and agents.workload.transactions is not None
     return " (transaction batches not recorded)" if has_batches and not is_recorded else ""

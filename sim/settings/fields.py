@@ -608,24 +608,24 @@ class Derived(tuple[Any, ...]):
     __slots__ = ()
 
 
-def to_plain(value: Any, annotation: Any = None) -> Any:
+def to_plain(value: Any, annotation: Any = None, *, nulls: bool = False) -> Any:
     """Return the YAML values of settings, without the optional parts that are absent.
 
     Values are str, int, bool, Decimal, list and dict. `annotation` is that of the field that holds
     `value`. Settings leave out their `computed_keys`, whose values are read from a file. They
-    state their `null_keys`, which are dotted paths, as None.
+    state their `null_keys`, which are dotted paths, as None; with `nulls`, also every absent part.
     """
     marker = marker_of(annotation, Marker)
-    if marker is not None:
+    if marker is not None and value is not None:
         return marker.plain(value)
     if is_settings(type(value)):
         kind: Any = type(value)
         found = {yaml_key(item.name): getattr(value, item.name) for item in fields(kind)}
         computed = getattr(value, "computed_keys", ())
         plain = {
-            key: to_plain(found[key], members_of(kind)[key])
+            key: to_plain(found[key], members_of(kind)[key], nulls=nulls)
             for key in sorted(found, key=lambda key: key != "kind")
-            if found[key] is not None and key not in computed
+            if (nulls or found[key] is not None) and key not in computed
         }
         for path in getattr(value, "null_keys", ()):
             *outer, last = path.split(".")
@@ -634,7 +634,7 @@ def to_plain(value: Any, annotation: Any = None) -> Any:
     if isinstance(value, Derived):
         return []
     if isinstance(value, tuple):
-        return [to_plain(item, item_of(annotation, index)) for index, item in enumerate(value)]
+        return [to_plain(e, item_of(annotation, at), nulls=nulls) for at, e in enumerate(value)]
     if isinstance(value, dict):
-        return {key: to_plain(item, item_of(annotation, key)) for key, item in value.items()}
+        return {k: to_plain(e, item_of(annotation, k), nulls=nulls) for k, e in value.items()}
     return value

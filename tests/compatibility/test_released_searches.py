@@ -1,28 +1,23 @@
-"""The folders of searches and experiments that the releases stored open whole.
-
-`searches_COMMIT.tar.xz` holds the folder `results` of that release after one small command of
-each kind, whose request is in its `search.json`. All pictures but one are left out to save space.
-`answers.json` in the archive holds what those commands printed for `--json`, except for the cards.
-`small_quorum.py` is the protocol that `explore` searched.
-"""
+"""The folders of searches and experiments that the releases stored open whole."""
 
 from __future__ import annotations
 
 import json
-import tarfile
 from pathlib import Path
 
 import pytest
 
 import sim
-from tests.compatibility.test_released_data import assert_files_are_read, printed
+from tests.compatibility.samples import assert_files_are_read, printed, unpacked
 
 pytestmark = pytest.mark.integration
 
-RUNS_INSIDE = {"fcdf6e9e": 15, "96e2b87a": 13, "c250e0f8": 12}
+RUNS_INSIDE = {"fcdf6e9e": 15, "96e2b87a": 13, "c250e0f8": 12, "d34be446": 13}
 """The number of runs in the archive of each release."""
 SEARCHES = ("capacity", "curve", "explore", "fit", "fuzz", "plan", "worst", "unfinished")
 EXPERIMENTS = ("baselines", "dht", "phase", "published", "recovery", "resilience")
+FOLDERS = [(commit, name) for commit in RUNS_INSIDE for name in (*SEARCHES, *EXPERIMENTS)]
+FOLDERS += [("d34be446", "flaws"), ("d34be446", "targets")]
 
 
 @pytest.fixture(params=RUNS_INSIDE)
@@ -34,16 +29,12 @@ def commit(request):
 @pytest.fixture
 def answers(commit, tmp_path, monkeypatch):
     """Unpack an archive, change into its folder, and return what the release printed."""
-    with tarfile.open(Path(__file__).with_name(f"searches_{commit}.tar.xz")) as archive:
-        # The first versions of Python 3.11 have no filters, and later ones warn without one.
-        archive.extraction_filter = getattr(tarfile, "data_filter", None)
-        archive.extractall(tmp_path)
-    monkeypatch.chdir(tmp_path)
+    monkeypatch.chdir(unpacked(f"searches_{commit}", tmp_path))
     return json.loads(Path("answers.json").read_text("utf-8"))
 
 
-@pytest.mark.parametrize("name", [*SEARCHES, *EXPERIMENTS])
-def test_a_folder_opens_with_the_values_and_frames_that_were_printed(answers, name):
+@pytest.mark.parametrize(("commit", "name"), FOLDERS)
+def test_a_folder_opens_with_the_values_and_frames_that_were_printed(answers, commit, name):
     then = answers[name]
     found = sim.open(then["path"])
     now = json.loads(found.to_json())

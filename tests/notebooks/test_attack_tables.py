@@ -11,7 +11,7 @@ import sim
 from sim.engine.compliance.staff import PLAYBOOKS
 from sim.export.report.page import content
 from sim.record.folder.runs import restored_metrics
-from sim.record.metrics.summary import CONTAINED_CAUSES
+from sim.record.metrics.measures import CONTAINED_CAUSES
 from sim.record.metrics.unfinished import longest_wait_ns
 from sim.settings.quantities import AtLeast
 from tests.notebooks.cells import run_cells

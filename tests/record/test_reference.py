@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from sim.record.metrics.summary import METRICS
+from sim.record.metrics.catalogue import METRICS
 from sim.record.tables.definitions import DETAILS, TABLES, TableDefinition
 
 

@@ -12,7 +12,7 @@ import polars as pl
 from sim.analysis.card import Card, Displayed, TextTable, title_of
 from sim.analysis.cost import lines as items
 from sim.analysis.cost.disk import DiskUse, disk_use
-from sim.analysis.cost.lines import EGRESS, ITEMS, MONTH_S, TRAFFIC, BillLine
+from sim.analysis.cost.lines import EGRESS, ITEMS, MONTH_S, BillLine
 from sim.analysis.cost.prices import COLUMNS, HOURS_PER_MONTH, Prices, price_table, unknown_names
 from sim.analysis.cost.prices import PriceSource as PriceSource
 from sim.analysis.cost.usage import Usage, complete_replicates, usage_of, with_replication
@@ -308,13 +308,6 @@ def price_usage(scenario: Scenario, usage: Usage, prices: PriceSource = None) ->
         warnings.append(
             "A region had almost no load in this run, so its traffic cannot be scaled to a month "
             "and the estimate may be far too low. Simulate a busier part of the load profile."
-        )
-    if usage.estimated:
-        warnings.append(
-            "This run is from an earlier release that did not record inter-gateway traffic, so "
-            f"{' and '.join(TRAFFIC[lane].split(' and')[0] for lane in usage.estimated)} are "
-            "estimated from commits and deliveries, and directory and service traffic is excluded. "
-            "Rerun the scenario for measured values."
         )
     found = scenario, usage, tuple(groups), tuple(lines), disk, tuple(warnings)
     return MonthlyCosts(*found, table.account)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import astuple, dataclass, field, replace
 from typing import Any, TypeAlias, TypeVar
@@ -14,8 +14,8 @@ from sim.analysis.cost.window import billed_window
 from sim.analysis.replicate import RunData
 from sim.analysis.results import results_of
 from sim.engine.judging.machine_use import MachineAccount
-from sim.protocol.units import PPM, SECOND_NS
-from sim.record.folder.runs import Run, RunError
+from sim.protocol.units import SECOND_NS
+from sim.record.folder.runs import NotRecorded, Run, RunError
 from sim.record.metrics.outcomes import Outcomes
 from sim.scenario.demand import peak_factor
 from sim.scenario.model import Scenario
@@ -35,10 +35,7 @@ REPLICATION = "replication"
 
 @dataclass(frozen=True, slots=True)
 class Usage:
-    """The rates of a run after its warm-up, scaled to the mean of a load that changes with time.
-
-    `estimated` names the lanes that the run did not record.
-    """
+    """The rates of a run after its warm-up, scaled to the mean of a load that changes with time."""
 
     bytes_per_s: Flows
     transactions_per_s: float
@@ -47,7 +44,6 @@ class Usage:
     """Requests to key services, by region."""
     busy_cores: Mapping[int, float] = field(default_factory=dict)
     """The cores that consensus and the gateway's servers keep busy, by validator."""
-    estimated: tuple[str, ...] = ()
     is_too_quiet: bool = False
     """Whether the run had too little of its mean load to be scaled to it."""
     peak_factor: float = 1.0
@@ -89,6 +85,11 @@ def usage_of(run: Run, point: int = 0, replicate: int | None = None) -> Usage:
             f"{run.path}: this run was collected from real validators, which do not record their "
             "inter-region traffic; simulate its scenario.yaml and price that run"
         )
+    if "machines" not in run.tables():
+        raise NotRecorded(
+            f"{run.path}: this run did not record the load on its machines and links, which a bill "
+            "needs; simulate its scenario.yaml and price that run"
+        )
     numbers = complete_replicates(run, point) if replicate is None else [replicate]
     each = [_of_replicate(RunData.of(run, point, number)) for number in numbers]
     growth = zip(*(astuple(usage.growth) for usage in each), strict=True)
@@ -98,7 +99,6 @@ def usage_of(run: Run, point: int = 0, replicate: int | None = None) -> Usage:
         Growth(*(sum(values) / len(each) for values in growth)),
         _mean([usage.signatures_per_s for usage in each]),
         _mean([usage.busy_cores for usage in each]),
-        tuple(dict.fromkeys(lane for usage in each for lane in usage.estimated)),
         any(usage.is_too_quiet for usage in each),
         each[0].peak_factor,
         {at: max(usage.connections[at] for usage in each) for at in each[0].connections},
@@ -136,11 +136,8 @@ def _of_replicate(data: RunData) -> Usage:
     offered = _offered_rates(data.scenario, traffic, first, end_ns)
     load = MeanLoad(data.scenario, _sustained_rates(data, offered, first, end_ns))
     count, size, payload, transactions = _commit_rates(data, first * SECOND_NS, end_ns)
-    lacking = _estimate_batches(data, traffic, payload, seconds)
     flows = _flows(data.scenario, traffic, seconds, load)
     more = load.factor("batches")
-    for (lane, source, target), rate in lacking.items():
-        flows[lane, source, target] = rate * load.factor(lane if lane == "batches" else "message")
     clients = data.scenario.clients
     if clients is not None and clients.batches is None:
         size -= payload  # The proposals carry these transactions themselves.
@@ -158,7 +155,6 @@ def _of_replicate(data: RunData) -> Usage:
         Growth(count, size, payload * more),
         signatures,
         {node: use.cores for node, use in machines.items()},
-        tuple(dict.fromkeys(lane for lane, _, _ in lacking)),
         load.is_too_quiet,
         peak_factor(data.scenario, data.scenario),
         {account.regions[node]: machines[node].connections for node in by_connections},
@@ -241,35 +237,3 @@ def _commit_rates(data: RunData, first_ns: int, end_ns: int) -> list[float]:
         span_ns = max(1, between_ns, span_ns - first_ns - ends_ns)
     totals = blocks.select(pl.len(), pl.sum("size_bytes", "payload_bytes", "transactions"))
     return [total * SECOND_NS / span_ns for total in totals.row(0)]
-
-
-def _estimate_batches(
-    data: RunData, traffic: pl.LazyFrame, payload: float, seconds: float
-) -> dict[tuple[str, str, str], float]:
-    """Estimate the batches between validators, for a run of a release that did not record them.
-
-    Each committed transaction goes from its gateway to every other validator, and each delivered
-    message from the sender's region to the receiver's.
-    """
-    agents = data.scenario.agents
-    clients = data.scenario.clients
-    lanes = data.table("traffic").select(pl.col("lane").unique()).collect()["lane"]
-    if "batches" in lanes or "gateways" in lanes:
-        return {}
-    validators = Counter(data.scenario.validators.regions())
-    flows = {}
-    if payload and (agents is not None or (clients is not None and clients.batches)):
-        submitted = traffic.filter(lane=TO_AGENTS, kind="transaction", outcome="offered")
-        by_region = _sums(submitted, "bytes", seconds, "source_region")
-        senders = {r: rate for r, rate in by_region.items() if r in validators} or validators
-        for source, weight in senders.items():
-            for region, count in validators.items():
-                share = weight / sum(senders.values())
-                flows["batches", source, region] = payload * share * (count - (region == source))
-    if agents is not None:
-        messages = traffic.filter(lane=TO_AGENTS, kind="message", outcome="delivered")
-        pairs = _sums(messages, "bytes", seconds, "source_region", "destination_region")
-        for (source, region), rate in pairs.items():
-            if source in validators and region in validators:
-                flows["gateways", source, region] = rate * agents.compression.messages_ppm / PPM
-    return flows

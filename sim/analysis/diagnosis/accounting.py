@@ -116,10 +116,10 @@ def _slow_view(course: RunCourse, period: Period) -> SlowView | None:
 
 
 def _has_views(course: RunCourse) -> bool:
-    """Return whether the table `rounds` was recorded. In PBFT, its first view has no row."""
+    """Return whether the replicate has views. In PBFT, its first view has no row."""
     has_rows = course.views["entered"].is_not_null().any()
     is_pbft = isinstance(course.scenario.protocol, protocols.PbftSettings)
-    return has_rows or (is_pbft and "rounds" not in course.recorded.damaged)
+    return has_rows or is_pbft
 
 
 def _join_adjacent(periods: Sequence[Period]) -> list[Period]:

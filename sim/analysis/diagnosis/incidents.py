@@ -22,7 +22,7 @@ from sim.analysis.replicate import RunData
 from sim.analysis.story.agent_outages import has_stranded, stranded_text
 from sim.escapes import command_line
 from sim.protocol.units import PPM
-from sim.record.folder.runs import ReplicateResult, Run, RunError, read_result
+from sim.record.folder.runs import ReplicateResult, Run, RunError
 from sim.record.metrics.outcomes import few
 from sim.scenario.model import Scenario
 from sim.settings.quantities import SHARE
@@ -59,7 +59,7 @@ def diagnose(
     Raises RunError if the run has no such replicate, or if that has not ended.
     """
     data = RunData.of(run, point, replicate)
-    stored = read_result(run.folder(point, replicate))
+    stored = run.stored_result(point, replicate)
     if stored is None:
         raise RunError(
             f"{run.path.name}: replicate {replicate} of point {point} has not ended, the run "

@@ -28,7 +28,7 @@ from sim.analysis.utilisation import (
 from sim.engine.judging.machine_use import MachineAccount, MachineOverload, MachineUse
 from sim.engine.validators.servers import LEADER, WHOLE, Servers
 from sim.protocol.units import PPM, SECOND_NS
-from sim.record.folder.runs import ReplicateResult, Run, RunError
+from sim.record.folder.runs import ReplicateResult, Run
 from sim.scenario.model import Scenario
 from sim.scenario.names import place_text
 from sim.settings.quantities import BANDWIDTH, SHARE, SIZE
@@ -67,18 +67,9 @@ class RunLimits:
         return cls(MachineAccount(scenario, tables, result.simulated_ns))
 
     @cached_property
-    def _is_readable(self) -> bool:
-        """Whether the replicate has simulated anything, and its tables are there."""
-        try:
-            _ = self.account.rows, self.account.tables("blocks"), self.account.tables("traffic")
-        except RunError:
-            return False
-        return self.account.ended_ns > 0
-
-    @cached_property
     def loads(self) -> list[ClassLoad]:
         """The load of every kind of resource, space in blocks included, the busiest first."""
-        if not self._is_readable:
+        if not self.account.ended_ns:
             return []
         found = machine_loads(self.account, self.first, self._end)
         found += block_loads(self.account, self.first) + mempool_loads(self.account, self.first)
@@ -90,8 +81,8 @@ class RunLimits:
     def busiest(self) -> ClassLoad | None:
         """The resource that is nearest to its limit, or None if the run does not record which.
 
-        Older runs lack the stations of transaction batches, which may have been busier than any
-        other: they name a resource only if it is saturated.
+        A run without the stations of transaction batches, which may have been busier than any
+        other, names a resource only if it is saturated.
         """
         first = next(iter(self._ranking), None)
         is_saturated = first is not None and first.sustained_ppm >= SATURATED_PPM
@@ -203,7 +194,7 @@ class RunLimits:
         if end <= first:
             first = from_ns // SECOND_NS
             end = -(-to_ns // SECOND_NS)
-        loads = machine_loads(self.account, first, end) if self._is_readable else []
+        loads = machine_loads(self.account, first, end) if self.account.ended_ns else []
         return [load for load in loads if load.sustained_ppm >= SATURATED_PPM]
 
     def series(self, most: int) -> list[tuple[str, list[float]]]:
@@ -212,7 +203,7 @@ class RunLimits:
         A step lasts `account.step_s` seconds, and has the value of the validator that is busiest
         in it.
         """
-        loads = machine_loads(self.account, 0) if self._is_readable else []
+        loads = machine_loads(self.account, 0) if self.account.ended_ns else []
         loads = [load for load in loads if load.has_series]
         found = []
         for load in sorted(loads, key=lambda load: -load.peak_ppm - load.sustained_ppm)[:most]:
@@ -223,7 +214,7 @@ class RunLimits:
     @property
     def overloads(self) -> Sequence[MachineOverload]:
         """The times at which a machine was asked for more than it has; none if not recorded."""
-        return self.account.overloads if self._is_readable else ()
+        return self.account.overloads if self.account.ended_ns else ()
 
     @cached_property
     def overload(self) -> str:
@@ -265,7 +256,7 @@ class RunLimits:
 
         `needs` has the cores, the disk and the connections of a machine.
         """
-        if not self._is_readable:
+        if not self.account.ended_ns:
             return []
         rate = self.account.between_clouds_bits_per_s(self.first)
         if rate < NOTABLE_LINK_BITS_PER_S:
@@ -275,7 +266,7 @@ class RunLimits:
     @cached_property
     def needed(self) -> MachineUse | None:
         """The most that any validator uses of each part of its machine; None if not recorded."""
-        uses = self.account.machines(self.first).values() if self._is_readable else ()
+        uses = self.account.machines(self.first).values() if self.account.ended_ns else ()
         if not any(use.sent_bits_per_s for use in uses):
             return None
         return MachineUse._make(map(max, zip(*uses, strict=True)))

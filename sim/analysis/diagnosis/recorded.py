@@ -1,4 +1,4 @@
-"""The tables of one replicate, read so that a missing or damaged one is only an empty one."""
+"""The tables of one replicate, with what every part of a diagnosis derives from them."""
 
 from __future__ import annotations
 
@@ -15,10 +15,8 @@ from sim.analysis.replicate import RunData
 from sim.analysis.stated_quorum import StatedQuorum
 from sim.engine.recording.pauses import PAUSE_TIMERS
 from sim.protocol.policies import Member, WeightRule
-from sim.record.folder.runs import NotRecorded, RunError
-from sim.record.metrics.outcomes import few
+from sim.record.metrics.outcomes import few, known_rows
 from sim.record.metrics.unfinished import CommitWaits
-from sim.record.tables.definitions import table_of
 from sim.scenario.model import Scenario
 from sim.scenario.names import Names
 from sim.scenario.notes.stake_notes import knows_weights
@@ -35,14 +33,13 @@ def shortest_pause_ns(timer_ns: int, usual_gap_ns: float) -> float:
 def stop_of(metrics: Mapping[str, int | None]) -> tuple[Literal["halt", "stall"], int | None]:
     """Return how a chain has stopped and the time of its last commit, or None if commits go on."""
     halted_ns = metrics.get("halted_since_ns")
-    if "stalled_since_ns" not in metrics:
-        # Earlier releases inferred `halted_since_ns` from gaps, which only show a stall.
-        return "stall", halted_ns
-    return ("stall", metrics["stalled_since_ns"]) if halted_ns is None else ("halt", halted_ns)
+    if halted_ns is None:
+        return "stall", metrics.get("stalled_since_ns")
+    return "halt", halted_ns
 
 
 class Recorded:
-    """One replicate. `damaged` collects the tables that it should have, but that cannot be read."""
+    """One replicate of a stored run."""
 
     def __init__(self, data: RunData) -> None:
         self.data = data
@@ -50,16 +47,10 @@ class Recorded:
         self.names = Names(data.scenario)
         self.end_ns = data.scenario.duration_ns
         self.timer_ns = data.scenario.consensus.timer_base_ns
-        self.damaged: dict[str, None] = {}
 
     def table(self, name: str) -> pl.LazyFrame:
-        """Return the rows of a table. It is empty if it was not recorded, or is damaged."""
-        try:
-            return self.data.table(name)
-        except RunError as error:
-            if not isinstance(error, NotRecorded):
-                self.damaged[name] = None
-            return pl.LazyFrame(schema=table_of(name).schema)
+        """Return the `known_rows` of a table. Raises DamagedRun if its file is unreadable."""
+        return known_rows(self.data.table, name)
 
     @cached_property
     def epochs(self) -> pl.DataFrame:
@@ -117,12 +108,7 @@ class Recorded:
     @property
     def fork_ns(self) -> int | None:
         """When honest validators first committed conflicting blocks; None if they never did."""
-        if "agreement" in self.violations:
-            return self.violations["agreement"][0]
-        if "violations" not in self.damaged:
-            return None
-        rivals = self.committed.filter(~pl.col("height").is_first_distinct())
-        return min(rivals["committed_ns"], default=None)
+        return self.violations["agreement"][0] if "agreement" in self.violations else None
 
 
 class _RecordedWeights(WeightRule):

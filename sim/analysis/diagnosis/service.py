@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -14,7 +13,8 @@ from sim.analysis.load.judgement import LoadFinding, LoadJudgement
 from sim.analysis.load.requests import LOST
 from sim.analysis.utilisation import SATURATED_PPM
 from sim.protocol.units import PPM, SECOND_NS
-from sim.record.folder.runs import ReplicateResult, Run, RunError
+from sim.record.folder.errors import NotRecorded
+from sim.record.folder.runs import ReplicateResult, Run
 from sim.record.metrics.outcomes import Outcomes, RequestCounts, has_attack_traffic
 from sim.settings.quantities import SHARE, AtLeast
 from sim.world.agents.kinds import GROUPS
@@ -30,19 +30,17 @@ _LATENCIES = ("commit", "delivery", "lookup", "registration")
 Metrics = Mapping[str, int | None]
 
 
-def honest_outcomes(run: Run, result: ReplicateResult) -> tuple[Outcomes | None, str]:
+def honest_outcomes(run: Run, result: ReplicateResult) -> tuple[Outcomes, str]:
     """Return the outcomes of honest users' requests, and the words that qualify these requests.
 
-    The words are empty if no attack sent any. Earlier releases did not record those apart.
-    The outcomes are None if the traffic cannot be read.
+    The words are empty if no attack sent any.
     """
     tables = partial(run.table, point=result.point, replicate=result.replicate)
-    with suppress(RunError):
+    try:
         whose = " from honest users" if has_attack_traffic(tables) else ""
-        return Outcomes(tables, honest=True), whose
-    with suppress(RunError):
+    except NotRecorded:
         return Outcomes(tables), " (including the attackers')"
-    return None, ""
+    return Outcomes(tables, honest=True), whose
 
 
 def may_be_overloaded(metrics: Metrics) -> bool:
@@ -72,8 +70,8 @@ class ServiceEvidence:
 
     def unserved_text(self) -> str:
         """Return a line if transactions pile up at absent validators, or while all is idle."""
-        requests = self._outcomes and self._outcomes.of(*GROUPS["transactions"])
-        if not requests or stop_of(self._metrics)[1] is not None:
+        requests = self._outcomes.of(*GROUPS["transactions"])
+        if stop_of(self._metrics)[1] is not None:
             return ""
         limits = self._limits
         overdue = requests.older_than(limits.account.scenario.deadline_ns) if requests.stuck else 0
@@ -96,11 +94,11 @@ class ServiceEvidence:
         for group, kinds in GROUPS.items():
             for backlog in load.findings:
                 is_ours = (backlog.reason, backlog.requests) == ("backlog", group)
-                if is_ours and self._outcomes and self._is_due_to_load(backlog):
+                if is_ours and self._is_due_to_load(backlog):
                     text = _backlog_text(backlog.from_ns, self._outcomes.of(*kinds), group + whose)
                     lines.append(join(text, self._limits.summary, by="; "))
             lines += [_refusals_text(e, whose) for e in load.refusals if e.requests == group]
-        # Earlier releases lack the metric, and their tables may still show an overloaded machine.
+        # If the metric was not recorded, the tables may still show an overloaded machine.
         if self._metrics.get(_MACHINE_OVERLOADED, 0) is not None:
             lines += filter(None, [self._limits.overload])
         return ";\n".join(lines)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import suppress
 from typing import TypeAlias
 
 from sim.analysis.diagnosis.causes import Cause, entries_of
@@ -16,7 +15,6 @@ from sim.analysis.diagnosis.unserved import absence_text, absent_at_the_end, wor
 from sim.analysis.diagnosis.wording import Incident
 from sim.analysis.formatting import capitalise, in_words, plural
 from sim.analysis.replicate import RunData
-from sim.record.folder.runs import RunError, read_result
 from sim.scenario.sections.checks import Check, LivenessCheck, MetricCheck, Safety
 
 Conclude: TypeAlias = Callable[[Effect, Sequence[Cause]], Conclusion]
@@ -95,13 +93,11 @@ def _failed_lines(data: RunData, incidents: Sequence[Incident]) -> list[tuple[st
             return has_waited
         return has_forked and (isinstance(check, Safety) or expectation in _OF_FORKS)
 
-    with suppress(RunError):
-        stored = read_result(data.run.folder(data.point, data.replicate))
-        lines = () if stored is None else stored.lines
-        checks = dict(enumerate(data.scenario.expect))
-        return [
-            line
-            for index, line in enumerate(lines)
-            if line[1] in FAILED and not is_restated(line[0], checks.get(index))
-        ]
-    return []
+    stored = data.run.stored_result(data.point, data.replicate)
+    lines = () if stored is None else stored.lines
+    checks = dict(enumerate(data.scenario.expect))
+    return [
+        line
+        for index, line in enumerate(lines)
+        if line[1] in FAILED and not is_restated(line[0], checks.get(index))
+    ]

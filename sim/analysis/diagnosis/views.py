@@ -13,7 +13,7 @@ import polars as pl
 
 from sim.analysis.diagnosis.recorded import Recorded
 from sim.engine.resolved import baseline_schedule
-from sim.protocol.pacemaker import leader, shared_seed, vrf_output
+from sim.protocol.pacemaker import leader, shared_seed
 from sim.protocol.types import EpochParameters, WeightTable
 from sim.record.metrics.outcomes import few
 from sim.scenario.sections.protocols import Creto
@@ -23,9 +23,6 @@ KEY = ("epoch", "view")
 """The columns that identify a view. Some baselines count heights in the first."""
 ViewKey: TypeAlias = tuple[int, int]
 _Schedule: TypeAlias = Callable[[int, int], int]
-_SHARED_SEED_SINCE = (0, 6)
-"""In earlier versions, the VRF was that of the last proposer, and leaders were drawn by the weights
-of their own epoch."""
 _CHECKED_VIEWS = 200
 """A schedule is compared with about this many recorded proposers."""
 
@@ -167,11 +164,6 @@ def _draw_of(recorded: Recorded, epoch: int, weights: dict[int, WeightTable]) ->
     # The genesis block seeds the first epoch itself.
     if recorded.scenario.consensus.leader_seed == "vrf" and epoch > min(roots):
         genesis = bytes.fromhex(roots[min(roots)])
-        if recorded.data.run.version >= _SHARED_SEED_SINCE:
-            seed = shared_seed(genesis, epoch - 1)
-            draw_weights = weights.get(epoch - 1)
-        else:
-            root = recorded.table("blocks").filter(block=roots[epoch]).select("proposer", *KEY)
-            for proposal in root.collect().head(1).iter_rows():
-                seed = vrf_output(genesis, *proposal)
+        seed = shared_seed(genesis, epoch - 1)
+        draw_weights = weights.get(epoch - 1)
     return EpochParameters(epoch, seed, 0, weights[epoch], 0, 0, 0, seed, draw_weights)

@@ -21,7 +21,7 @@ from sim.engine.judging.machine_use import MachineAccount
 from sim.protocol.units import SECOND_NS
 from sim.record.metrics.availability import LEFT_BEHIND
 from sim.record.metrics.histogram import bucket_edges
-from sim.record.metrics.outcomes import Outcomes, few
+from sim.record.metrics.outcomes import Outcomes, few, known_rows
 from sim.record.metrics.service import TOLERATED, recorded_service
 from sim.record.metrics.unfinished import CommitWaits, commits_ns
 from sim.scenario.model import Scenario
@@ -151,7 +151,7 @@ def _is_unserved_throughout(account: MachineAccount) -> bool:
     """
     known_ns = account.ended_ns - account.scenario.deadline_ns
     marks_ns = [known_ns * (_PARTS + part) // (2 * _PARTS) for part in range(_PARTS + 1)]
-    waits = CommitWaits.of(commits_ns(account.tables), account.tables("idle"))
+    waits = CommitWaits.of(commits_ns(account.tables), known_rows(account.tables, "idle"))
     pauses_ns = (b - a for a, b in waits.until(account.ended_ns) if b > marks_ns[0])
     if max(pauses_ns, default=0) > max(marks_ns[1] - marks_ns[0], account.scenario.deadline_ns):
         return False
@@ -247,7 +247,7 @@ def _agents_ns(account: MachineAccount, loss_ns: int) -> int:
     agents = account.scenario.agents
     if agents is None or agents.failover is None:
         return loss_ns
-    counts = account.tables("availability").group_by("time_ns").agg(pl.sum("cut_off"))
+    counts = known_rows(account.tables, "availability").group_by("time_ns").agg(pl.sum("cut_off"))
     steps = few(counts.sort("time_ns")).rows()
     if not steps:
         return loss_ns

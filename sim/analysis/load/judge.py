@@ -22,7 +22,7 @@ from sim.analysis.results import results_of
 from sim.analysis.utilisation import MEMPOOL, NEVER_IDLE_PPM, ClassLoad, never_idle
 from sim.engine.validators.servers import LEADER
 from sim.protocol.units import PPM, SECOND_NS
-from sim.record.folder.runs import NotRecorded, Run, RunError
+from sim.record.folder.runs import NotRecorded, Run
 from sim.record.metrics.outcomes import Outcomes, RequestCounts, has_attack_traffic
 from sim.scenario.demand import closed_loop_kinds
 from sim.scenario.model import Scenario
@@ -51,10 +51,10 @@ def judge_load(
 
 
 def judge_if_readable(limits: RunLimits, *, margin: float = LEAST_MARGIN) -> LoadJudgement:
-    """Judge like `judge_load`, but judge only the machines if a table of the run is missing."""
+    """Judge like `judge_load`, but judge only the machines if a table was not recorded."""
     try:
         return judge_load(limits, margin=margin)
-    except RunError:
+    except NotRecorded:
         doubt = LoadFinding("short", to_ns=limits.account.ended_ns)
         return LoadJudgement(tuple(_overloaded_machines(limits)), (doubt,))
 
@@ -109,7 +109,6 @@ class _LoadJudge:
             self._is_flooded = has_attack_traffic(account.tables)
             self._outcomes = outcomes(account.tables, honest=True)
         except NotRecorded:
-            # Earlier releases did not record the attackers' requests apart.
             self._is_flooded = True
             self._outcomes = outcomes(account.tables)
 

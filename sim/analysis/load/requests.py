@@ -127,7 +127,7 @@ def _to_online_agents(account: MachineAccount, messages: RequestCounts, failed: 
     try:
         rows = few(account.tables("setbacks").filter(kind="message"))
     except NotRecorded:
-        # Earlier releases did not record those apart, so their expected number is taken off.
+        # Their expected number is taken off instead.
         expected = out_of_reach(account.scenario, "messages") * messages.offered
         return np.asarray((failed - np.ceil(expected)).clip(min=0), np.int64)
     unexcused = np.zeros_like(failed)

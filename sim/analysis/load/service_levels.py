@@ -15,7 +15,7 @@ from sim.monitor.verdict import is_too_close, judge
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.metrics.asked import asked_metric, in_region
 from sim.record.metrics.measures import SharedFigure
-from sim.record.metrics.outcomes import Outcomes, Tables
+from sim.record.metrics.outcomes import Outcomes, Tables, known_rows
 from sim.record.metrics.unfinished import CommitWaits, commits_ns
 from sim.scenario.model import Scenario
 from sim.scenario.sections.checks import (
@@ -103,7 +103,7 @@ def measured_from(account: MachineAccount, first: int, check: MetricCheck) -> in
         return utilisation_ppm(account, check, first)
     if check.metric == "longest_commit_gap":
         first_ns = first * SECOND_NS
-        waits = CommitWaits.of(commits_ns(account.tables), account.tables("idle"))
+        waits = CommitWaits.of(commits_ns(account.tables), known_rows(account.tables, "idle"))
         return max(b - max(a, first_ns) for a, b in waits.until(account.ended_ns))
     traits = traits_of(check.metric)
     tables = account.tables if traits.is_final else partial(_later, account, first)

@@ -8,7 +8,8 @@ from functools import partial
 
 from sim.analysis.formatting import DIGITS, join, number_text, plural, time_text
 from sim.protocol.units import PPM, SECOND_NS
-from sim.record.folder.runs import ReplicateResult, Run, RunError
+from sim.record.folder.errors import NotRecorded
+from sim.record.folder.runs import ReplicateResult, Run
 from sim.record.metrics.availability import LEFT_BEHIND, Availability, by_region, overall
 from sim.record.metrics.measures import SharedMetricData
 from sim.record.metrics.outcomes import Tables
@@ -42,7 +43,7 @@ def stranded_text(run: Run, scenario: Scenario, result: ReplicateResult) -> str:
     count = result.metrics.get("agents_stranded") or 0
     since = "at the end"
     where = ""
-    with suppress(RunError):
+    with suppress(NotRecorded):
         tables = _tables(run, result)
         since = f"since {time_text(overall(tables, 'availability').open_since_ns)}"
         regions = by_region(tables, "availability")
@@ -68,7 +69,7 @@ def availability_text(run: Run, scenario: Scenario, result: ReplicateResult) -> 
     if not (minutes := metrics.get("agent_minutes_lost")):
         return ""
     regions: dict[str, Availability] = {}
-    with suppress(RunError):
+    with suppress(NotRecorded):
         tables = _tables(run, result)
         shared = SharedMetricData(tables, metrics.get("halted_since_ns"), scenario.deadline_ns)
         regions = by_region(tables, prospects=shared.prospects)

@@ -6,7 +6,6 @@ Causes and limits are quoted from `sim.analysis.diagnosis`.
 from __future__ import annotations
 
 from collections.abc import Container, Mapping
-from contextlib import suppress
 
 from sim.analysis.diagnosis.account import FailureKind
 from sim.analysis.diagnosis.account_text import views_text
@@ -28,7 +27,7 @@ from sim.analysis.story.requests import (
 from sim.analysis.story.reservations import poorly_served, reservation_of
 from sim.analysis.story.victims import targeted_agents, targeted_validators
 from sim.monitor.verdict import OUTCOMES
-from sim.record.folder.runs import Run, RunError, StoredResult
+from sim.record.folder.runs import Run, StoredResult
 from sim.scenario.model import Scenario
 from sim.scenario.names import Names
 from sim.scenario.sections.checks import LivenessCheck, MetricCheck, summary_name
@@ -274,11 +273,9 @@ def resources(lines: Headlines) -> str:
 def _events(lines: Headlines, stored: StoredResult) -> str:
     """Name the attacks and faults that really began in a replicate, or count them if many."""
     result = stored.result
-    rows: list[tuple[str, str, int]] = []
-    with suppress(RunError):
-        table = lines.run.table("faults", point=result.point, replicate=result.replicate)
-        begun = table.filter(event="begin").sort("time_ns").select("source", "kind", "index")
-        rows = begun.unique(maintain_order=True).collect().rows()
+    table = lines.run.table("faults", point=result.point, replicate=result.replicate)
+    begun = table.filter(event="begin").sort("time_ns").select("source", "kind", "index")
+    rows = begun.unique(maintain_order=True).collect().rows()
     attacks = []
     faults = []
     for source, kind, index in rows:

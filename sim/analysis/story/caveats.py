@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from collections import Counter
-from contextlib import suppress
 
 from sim.analysis.results import results_of
-from sim.record.folder.runs import ReplicateResult, Run, RunError
+from sim.record.folder.runs import ReplicateResult, Run
 
 FORKED = "safety violated"
 _OF_VERDICTS = {"violated": "invariant violated", "missed": "expectation missed"}
@@ -16,10 +15,8 @@ GRAVE = (FORKED, _OF_VERDICTS["violated"], "halted", "stalled")
 
 def forked_runs(run: Run) -> set[tuple[int, int]]:
     """Return the points and replicates in which conflicting blocks were committed."""
-    with suppress(RunError):
-        rows = run.table("violations").filter(monitor="agreement")
-        return set(rows.select("point", "replicate").collect().iter_rows())
-    return set()
+    rows = run.table("violations").filter(monitor="agreement")
+    return set(rows.select("point", "replicate").collect().iter_rows())
 
 
 def point_caveats(run: Run, *, only_grave: bool = False) -> list[str]:

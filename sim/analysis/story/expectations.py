@@ -14,7 +14,8 @@ from sim.analysis.formatting import in_words, join, plural
 from sim.analysis.results import is_single, stored_results
 from sim.analysis.story.requests import Metrics
 from sim.monitor.verdict import VerdictLine
-from sim.record.folder.runs import Run, RunError
+from sim.record.folder.errors import NotRecorded
+from sim.record.folder.runs import Run
 from sim.scenario.sections.checks import HONEST
 
 _MOST_RANGES = 8
@@ -77,7 +78,7 @@ def parse_lines(evidence: Iterable[str]) -> list[VerdictLine]:
 
 def verdict_lines(run: Run) -> list[VerdictLine]:
     """Return the lines of a stored run's verdict, the worst first; none if it has not ended."""
-    with suppress(RunError):
+    with suppress(NotRecorded):
         stored = stored_results(run) if is_single(run) else []
         metrics = stored[0].result.metrics if stored else {}
         return with_remarks(parse_lines(run.summary.get("evidence", ())), metrics)

@@ -1,13 +1,12 @@
 """Summarise a replicate in labelled lines: what went wrong, how users fared, and what limits it.
 
 `show`, cards and the report print these lines, so they always agree.
-A metric that an older run lacks is shown as "not recorded".
+A metric that a run lacks is shown as "not recorded".
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from contextlib import suppress
 from functools import cached_property
 
 from sim.analysis.diagnosis import Diagnosis
@@ -27,7 +26,7 @@ from sim.analysis.story.requests import (
 from sim.analysis.story.troubles import troubles_of
 from sim.analysis.story.victims import targeted_validators
 from sim.protocol.units import SECOND_NS
-from sim.record.folder.runs import ReplicateResult, Run, RunError
+from sim.record.folder.runs import ReplicateResult, Run
 from sim.record.metrics.outcomes import Outcomes
 from sim.scenario.model import Scenario
 from sim.settings.quantities import BANDWIDTH, SIZE, plural
@@ -201,10 +200,8 @@ def _state_sync(metrics: Metrics) -> str:
 
 def _alerts(run: Run, result: ReplicateResult) -> str:
     """Return how many alert rules fired, naming the critical ones; empty if none fired."""
-    fired: list[tuple[str, str]] = []
-    with suppress(RunError):
-        rows = run.table("alerts", point=result.point, replicate=result.replicate)
-        fired = sorted(rows.select("rule", "severity").unique().collect().iter_rows())
+    rows = run.table("alerts", point=result.point, replicate=result.replicate)
+    fired = sorted(rows.select("rule", "severity").unique().collect().iter_rows())
     if not fired:
         return ""
     critical = [rule for rule, severity in fired if severity == "critical"]

@@ -28,7 +28,6 @@ from sim.analysis.results import (
     readable_scenario,
     results_of,
     settings_text,
-    stored_result,
 )
 from sim.analysis.stats.sensitivity import sobol_of
 from sim.analysis.story.answer import answer
@@ -39,6 +38,7 @@ from sim.analysis.story.troubles import TROUBLES, study_troubles
 from sim.analysis.sweep_axes import MOST_METRICS
 from sim.monitor.verdict import tally
 from sim.protocol.units import PPM
+from sim.record.folder.errors import DamagedRun, NotRecorded
 from sim.record.folder.runs import Run, RunError
 from sim.record.metrics.catalogue import RunMetric
 from sim.scenario.names import Names
@@ -58,12 +58,11 @@ _CARD_EVIDENCE = 6
 
 
 def first_headlines(run: Run) -> list[tuple[str, str]]:
-    """Return the headlines of a run's first replicate; none if that cannot be read."""
-    with suppress(RunError):
-        stored = stored_result(run, 0, 0)
-        scenario = readable_scenario(run)
-        if stored is not None and scenario is not None:
-            return headlines(run, scenario.points()[0].scenario, stored.result)
+    """Return the headlines of a run's first replicate, or none if it has no result."""
+    stored = run.stored_result(0, 0)
+    scenario = readable_scenario(run)
+    if stored is not None and scenario is not None:
+        return headlines(run, scenario.points()[0].scenario, stored.result)
     return []
 
 
@@ -203,6 +202,8 @@ def sobol_table(run: Run, metrics: Sequence[str], confidence: float) -> TextTabl
     for metric in map(metric_of, metrics or asked_metrics(run)):
         try:
             found = sobol_of(run, metric.name, confidence)
+        except DamagedRun:
+            raise
         except RunError as error:
             notes.append(f"{metric.title}: {error}")
             continue
@@ -234,7 +235,7 @@ def result_card(run: Run, verdict: str) -> Card:
         lines = [line for line in lines if line[0] not in TROUBLES] + _evidence(run)
         size = [time_text(each["simulated_ns"]) + " simulated" for each in _first_row(run)]
     else:
-        with suppress(RunError):
+        with suppress(NotRecorded):
             warnings += study_troubles(run, scenario) if scenario is not None else []
         table = sobol_table(run, (), 0.95) or point_table(
             run, (), 0.95, _CARD_POINTS, default_metrics
@@ -254,7 +255,7 @@ def result_card(run: Run, verdict: str) -> Card:
 
 
 def _first_row(run: Run) -> list[dict[str, int]]:
-    with suppress(RunError):
+    with suppress(NotRecorded):
         return run.table("runs").head(1).collect().to_dicts()
     return []
 

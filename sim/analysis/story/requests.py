@@ -113,10 +113,7 @@ def group_text(
     metrics: Metrics, group: str, duration_ns: int, requests: RequestCounts | None
 ) -> str:
     """Return the rate and latency of a group, then its outcomes; empty if none was offered."""
-    if f"{group}_served" not in metrics:
-        was_used = metrics.get(f"{group}_offered", metrics.get(f"{group}_committed"))
-        return _of_earlier_release(metrics, group, duration_ns) if was_used else ""
-    if not metrics[f"{group}_offered"]:
+    if not metrics.get(f"{group}_offered", metrics.get(f"{group}_served")):
         return ""
     return "\n".join([_rate_text(metrics, group, duration_ns), *_counts(metrics, group, requests)])
 
@@ -152,7 +149,7 @@ def _rate_text(metrics: Metrics, group: str, duration_ns: int) -> str:
         which = "latency by id" if group == "lookups" else "latency"
         text += f", {which} {latency_text(metrics, latency)}"
     text = join(text, unfinished_text(metrics, group), by="; ")
-    released = metrics["messages_released"] or 0
+    released = metrics.get("messages_released") or 0
     if group == "messages" and released * 100 > (metrics["messages_served"] or 0):
         text += f"\nthe latency includes {released:,} messages that waited for offline agents"
     return text
@@ -172,7 +169,8 @@ def unfinished_text(metrics: Metrics, group: str, of: str = "") -> str:
 
 def _counts(metrics: Metrics, group: str, requests: RequestCounts | None) -> list[str]:
     """Return a line for what was offered and served, and one for each other outcome that occurs."""
-    offered = metrics[f"{group}_offered"] or 0
+    if (offered := metrics.get(f"{group}_offered")) is None:
+        return [f"offered: {UNRECORDED}"]
     served = count_text(metrics[f"{group}_served"] or 0, offered)
     lines = [f"of {offered:,} offered: {served} {SERVED[group][0]}"]
     for outcome in OUTCOMES[1:]:
@@ -197,19 +195,3 @@ def _reason(requests: RequestCounts | None, outcome: str) -> str:
         return ""
     most, reason = counts[-1]
     return f": {reason}" if len(counts) == 1 else f", mostly {reason} ({most:,})"
-
-
-def _of_earlier_release(metrics: Metrics, group: str, duration_ns: int) -> str:
-    """Describe transactions or messages of an older run, which has no separate outcomes."""
-    verb = "committed" if group == "transactions" else "delivered"
-    latency = SERVED[group][1]
-    pace = rate_text(metrics.get(f"{group}_{verb}"), duration_ns)
-    share_ppm = metrics.get(latency.replace("latency", "share_ppm"))
-    share = f"share {UNRECORDED}" if share_ppm is None else share_text(share_ppm)
-    counts = (metrics.get(f"{group}_{state}") for state in ("offered", "pending"))
-    offered, pending = (UNRECORDED if count is None else f"{count:,}" for count in counts)
-    rest = "waiting or held for offline agents" if group == "messages" else "waiting"
-    return (
-        f"{pace} {verb} ({share}), latency {latency_text(metrics, latency)}\n"
-        f"offered: {offered}, {rest} at the end: {pending}"
-    )

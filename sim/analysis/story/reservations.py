@@ -6,13 +6,12 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import suppress
 
 from sim.analysis.diagnosis.recorded import stop_of
 from sim.analysis.results import stored_results
 from sim.analysis.story.requests import Metrics, in_time_shares, share_text
 from sim.protocol.units import PPM
-from sim.record.folder.runs import Run, RunError
+from sim.record.folder.runs import Run
 from sim.settings.quantities import share_at_best
 
 _POOR_PPM = PPM // 2
@@ -57,6 +56,4 @@ def _chain_failures(metrics: Metrics) -> list[str]:
 
 def reservation_of(run: Run) -> str:
     """Return the `reservation` of a stored run or study."""
-    with suppress(RunError):
-        return reservation(run.verdict, [each.result.metrics for each in stored_results(run)])
-    return ""
+    return reservation(run.verdict, [each.result.metrics for each in stored_results(run)])

@@ -47,7 +47,7 @@ def may_have_unserved_victims(attack: object, metrics: Metrics, deadline_ns: int
     if not (has_target or isinstance(attack, Eclipse)):
         return False
     if (share_ppm := metrics.get("victim_served_in_time_ppm")) is None:
-        # Either nobody addressed the victims, or an earlier release did not count their requests.
+        # Either nobody addressed the victims, or the run did not count their requests.
         return metrics.get("victim_requests") is None
     return share_at_best(share_ppm) < PPM
 

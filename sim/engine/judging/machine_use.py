@@ -10,8 +10,7 @@ catch up, or if the work cannot wait. `sim/engine/machines/README.md` describes 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import suppress
-from functools import cached_property
+from functools import cached_property, partial
 from operator import add
 from typing import NamedTuple
 
@@ -22,9 +21,7 @@ from sim.engine.genesis import validator_regions
 from sim.engine.judging.token_buckets import TokenBuckets
 from sim.engine.validators.servers import LEADER, WHOLE, Servers
 from sim.protocol.units import PPM, SECOND_NS
-from sim.record.folder.runs import NotRecorded
-from sim.record.metrics.outcomes import Tables, has_rows, summed
-from sim.record.tables.definitions import table_of
+from sim.record.metrics.outcomes import Tables, has_rows, known_rows, summed
 from sim.scenario.geography import peer_source
 from sim.scenario.model import Scenario
 from sim.scenario.names import Names
@@ -131,12 +128,6 @@ class MachineAccount:
         inside = pl.col("second").is_between(first, (end_ns - 1) // SECOND_NS)
         return inside, max(0, end_ns - first * SECOND_NS)
 
-    def _table(self, name: str) -> pl.LazyFrame:
-        """Return a table, without rows if the run's level of detail or its version lacks it."""
-        with suppress(NotRecorded):
-            return self.tables(name)
-        return pl.LazyFrame(schema=table_of(name).schema)
-
     @property
     def _span_ns(self) -> pl.Expr:
         """The time that a row covers. The last one may be a part of a step."""
@@ -151,7 +142,7 @@ class MachineAccount:
         peers = len(self.regions) - 1
         at_edges = pl.max_horizontal(-(-agents // edges) + 1, edges + peers)
         return (
-            self._table("machines")
+            known_rows(self.tables, "machines")
             .filter(pl.col("link_bytes") > 0)
             .select(
                 *("second", "link_bytes", "to_users_bytes", "from_users_bytes", "agents"),
@@ -201,7 +192,9 @@ class MachineAccount:
         """The growth of the work that waits at each part, as time of the link or of one core."""
         part = pl.col("part").cast(pl.String)
         growth = pl.col("grown") - pl.col("shrunk")
-        rows = self._table("machine_queues").select("second", part, station="node", growth=growth)
+        rows = known_rows(self.tables, "machine_queues").select(
+            "second", part, station="node", growth=growth
+        )
         links = self._machines.select("second", "station", "link_bytes")
         on_link = pl.col("growth") / pl.col("link_bytes") * self._span_ns
         growth_ns = pl.when(part == "cpu").then("growth").otherwise(on_link)
@@ -249,7 +242,7 @@ class MachineAccount:
         An edge that is merely full is left out, because a flood also fills edges that nobody needs.
         """
         edge = ("source", "destination")
-        steps = self._table("edges").group_by("second", *edge).agg(pl.sum("busy_ns"))
+        steps = known_rows(self.tables, "edges").group_by("second", *edge).agg(pl.sum("busy_ns"))
         overfull = steps.filter((pl.col("busy_ns") > self._span_ns).any().over(edge))
         total_ns = pl.sum("busy_ns").over(edge)
         ranked = overfull.with_columns(total_ns=total_ns).sort("total_ns", "destination")
@@ -259,7 +252,7 @@ class MachineAccount:
     @cached_property
     def rows(self) -> pl.LazyFrame:
         """The busy time of every resource in every step, with the columns of `stations`."""
-        leaders = self._table("leaders").rename({"node": "station"})
+        leaders = known_rows(self.tables, "leaders").rename({"node": "station"})
         parts = [self._stations, self._demand_rows()]
         parts.append(_rows(leaders, pl.col("class"), LEADER, pl.col("busy_ns")))
         if (process := self.scenario.validators.process) and process.cores:
@@ -269,7 +262,8 @@ class MachineAccount:
             cores = by_core.agg(pl.col("busy_ns").sum())
             parts.append(_rows(cores, "shared core", "consensus", pl.col("busy_ns")))
         ingress = self._stations.filter(pl.col("class") == "ingress")
-        buckets = TokenBuckets(self.scenario, self._table, ingress, self.regions, self.servers)
+        tables = partial(known_rows, self.tables)
+        buckets = TokenBuckets(self.scenario, tables, ingress, self.regions, self.servers)
         parts += [_rows(rows, name, lane, pl.col("busy_ns")) for name, lane, rows in buckets.work()]
         # An interrupted run may have rows of the second in which it stopped.
         return pl.concat(parts).filter(self._span_ns > 0)
@@ -321,7 +315,7 @@ class MachineAccount:
         return list(found.tolist())
 
     def machines(self, first: int | None = None) -> dict[int, MachineUse]:
-        """Return each machine's resource demand. Runs of earlier releases lack link bytes."""
+        """Return each machine's resource demand."""
         inside, span_ns = self.seconds(first)
         per_s = SECOND_NS / max(1, span_ns)
         users = pl.max_horizontal(pl.sum("to_users_bytes", "from_users_bytes"))

@@ -39,7 +39,6 @@ from sim.analysis.results import (
     mean_of_metric,
     point_label,
     shown_replicate,
-    stored_result,
     stored_scenario,
 )
 from sim.analysis.series import utilisation
@@ -73,6 +72,7 @@ from sim.export.report.study import study_section
 from sim.monitor.verdict import VerdictLine, tally
 from sim.plots.catalogue import REPORT_PLOTS
 from sim.plots.style import can_draw, svg
+from sim.record.folder.errors import NotRecorded
 from sim.record.folder.runs import ReadOnce, Run, RunError, portable, restored_metrics
 from sim.record.folder.store import write_text
 from sim.record.metrics.asked import metric_named
@@ -103,11 +103,6 @@ HEADLINES = (
     "level_max",
 )
 """The metrics of the tiles. Those of requests are the honest users', where the run records them."""
-_EARLIER = {
-    "transactions_served": "transactions_committed",
-    "messages_served": "messages_delivered",
-}
-"""The metrics that take the place of those which runs of the first release lack."""
 FIGURES = tuple(kind.draw for kind in REPORT_PLOTS.values())
 """The figures of a report, in order."""
 _INCIDENTS = ("forked", "halted", "stalled")
@@ -116,20 +111,11 @@ _WITH_CODES = (*GROUPS, "alerts")
 """The headlines that quote recorded names, such as the reason `gateway_down`."""
 
 
-class _Parts:
-    """Makes the parts of a page from one replicate, and notes why any could not be made."""
-
-    def __init__(self, data: RunData) -> None:
-        self.data = data
-        self.damaged: dict[str, None] = {}
-
-    def make(self, part: Callable[[RunData], T], table: str | None = None) -> T | None:
-        """Return a section or a figure; None if its table is empty or damaged."""
-        try:
-            return part(self.data) if table is None or self.data.has(table) else None
-        except RunError as error:
-            self.damaged.setdefault(str(error))
-            return None
+def _if_recorded(part: Callable[[RunData], T], data: RunData, table: str | None = None) -> T | None:
+    """Return a section or a figure; None if its table is empty or was not recorded."""
+    with suppress(NotRecorded):
+        return part(data) if table is None or data.has(table) else None
+    return None
 
 
 def write_report(run: Run, out: Path | None = None) -> Path:
@@ -181,12 +167,11 @@ def content(run: Run) -> dict[str, Any]:
     entry = summary["replicates"][places.index((point, replicate))]
     of_point = f" of point {point} ({point_label(run, point)})" if len(run.settings) > 1 else ""
     data = RunData(run, scenario.points()[point].scenario, point, replicate)
-    parts = _Parts(data)
-    drawn = [parts.make(draw) for draw in FIGURES] if can_draw() else []
-    sections = {name: parts.make(make, table) for name, (table, make) in SECTIONS.items()}
-    story = parts.make(_story)
-    lines = parts.make(lambda _: story.in_full()) if story else None
-    opening = parts.make(lambda _: _opening(story.diagnosis, parts)) if story else None
+    drawn = [_if_recorded(draw, data) for draw in FIGURES] if can_draw() else []
+    sections = {name: _if_recorded(make, data, table) for name, (table, make) in SECTIONS.items()}
+    story = _if_recorded(_story, data)
+    lines = story.in_full() if story else None
+    opening = _opening(story.diagnosis) if story else None
     metrics = restored_metrics(entry)
     but = reservation_of(run)
     return {
@@ -196,7 +181,6 @@ def content(run: Run) -> dict[str, Any]:
         **(opening or {"picture": None, "incidents": []}),
         "outcome_names": OUTCOME_WORDS.values(),
         "outcomes": _outcomes(metrics),
-        "damaged": list(parts.damaged),
         "title": title_of(scenario),
         "heading": f"{join(run.verdict, but, by=', ')}: {title_of(scenario)}",
         "reservation": but,
@@ -218,12 +202,12 @@ def content(run: Run) -> dict[str, Any]:
     }
 
 
-def _opening(diagnosis: Diagnosis, parts: _Parts) -> dict[str, Any]:
-    """Return the picture and the incidents. A damaged table costs the picture only its curve."""
+def _opening(diagnosis: Diagnosis) -> dict[str, Any]:
+    """Return the picture and the incidents."""
     # This replicate ends where the run did, also if that was interrupted.
     lasted = diagnosis.recorded.data
-    blocks = parts.make(lambda _: block_curves(lasted)) or []
-    requests = parts.make(lambda _: request_curves(lasted)) or []
+    blocks = _if_recorded(block_curves, lasted) or []
+    requests = _if_recorded(request_curves, lasted) or []
     return {
         "picture": picture_of(diagnosis, [*blocks, *requests]),
         "incidents": incident_rows(diagnosis),
@@ -342,7 +326,7 @@ def _verdict_rows(lines: Sequence[VerdictLine]) -> list[tuple[str, str, str]]:
 
 def _story(data: RunData) -> Headlines | None:
     """Return the headlines and the diagnosis of a replicate; None if it has no result."""
-    stored = stored_result(data.run, data.point, data.replicate)
+    stored = data.run.stored_result(data.point, data.replicate)
     return None if stored is None else Headlines(data.run, data.scenario, stored.result)
 
 
@@ -352,7 +336,7 @@ def _outcomes(metrics: dict[str, int | None]) -> list[tuple[str, list[str]]]:
     rows = []
     for whose, figures in (("", of_honest_users(metrics)), ("attackers' ", theirs)):
         for group in GROUPS:
-            if f"{group}_served" in figures and (offered := figures[f"{group}_offered"]):
+            if offered := figures.get(f"{group}_offered"):
                 counts = (figures.get(f"{group}_{outcome}") for outcome in OUTCOMES)
                 cells = ["-" if n is None else count_text(n, offered) if n else "0" for n in counts]
                 rows.append((whose + group, [f"{offered:,}", *cells]))
@@ -369,24 +353,14 @@ def _mean_spread(name: str, mean: Interval) -> str:
     return f"mean of {mean.n} replicates{reach}"
 
 
-def _metrics_of(run: Run, entry: dict[str, Any]) -> dict[str, int | None]:
-    """Return the metrics of a replicate in the summary, with all that is known of their ranges."""
-    with suppress(RunError):
-        if "ranges" not in entry and (
-            stored := stored_result(run, entry["point"], entry["replicate"])
-        ):
-            return dict(stored.result.metrics)
-    return restored_metrics(entry)
-
-
 def _tiles(run: Run, entries: Sequence[dict[str, Any]], point: int) -> list[dict[str, str]]:
     """Return the name, value, meaning and uncertainty of each headline metric of a point."""
     of_point = [entry for entry in entries if entry["point"] == point]
-    whole = [_metrics_of(run, entry) for entry in of_point]
+    whole = [restored_metrics(entry) for entry in of_point]
     chosen = [of_honest_users(metrics) for metrics in whole]
     has_attackers = chosen != whole
     tiles = []
-    for name in (each if each in chosen[0] else _EARLIER.get(each, each) for each in HEADLINES):
+    for name in HEADLINES:
         values = [value for m in chosen if (value := m.get(name)) is not None]
         if not values or not (any(values) or name == "served_in_time_ppm"):
             continue

@@ -10,6 +10,7 @@ from sim.analysis.results import PointRow, Settings, point_labels
 from sim.analysis.sweep_axes import Study, against_first, is_sobol
 from sim.plots import study as study_figures
 from sim.plots.style import svg
+from sim.record.folder.errors import DamagedRun
 from sim.record.folder.runs import Run, RunError
 
 if TYPE_CHECKING:
@@ -62,6 +63,8 @@ def _indices(study: Study) -> tuple[list[Figure], str]:
     for metric in study.metrics:
         try:
             drawn.append(study_figures.sensitivity(study, metric))
+        except DamagedRun:
+            raise
         except RunError as error:
             silent.append(f"{metric.title}: {error}")
     return drawn, "; ".join(silent)

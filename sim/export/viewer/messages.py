@@ -10,6 +10,7 @@ import polars as pl
 
 from sim.analysis.events import merge_spans
 from sim.export.viewer.source import ReplicateWindow, columns, seconds
+from sim.record.folder.errors import NotRecorded
 from sim.record.folder.runs import Run, RunError, open_run
 from sim.record.tables.definitions import table_of
 
@@ -27,7 +28,7 @@ def messages_of(source: ReplicateWindow, focus_ns: int) -> dict[str, Any]:
     frames = [pl.LazyFrame(schema=table.schema)]
     periods = list[tuple[int, int]]()
     for run in (data.run, *_replays(source)):
-        with suppress(RunError):
+        with suppress(NotRecorded):
             rows = run.table("messages", point=data.point, replicate=data.replicate)
             window = None if run.detail == "messages" else run.window
             end_ns = source.end_ns if run.replay_of is None else run.replay_of["end_ns"]

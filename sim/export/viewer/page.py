@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import re
 import shlex
-from contextlib import suppress
 from dataclasses import asdict, dataclass
 from html import escape
 from importlib.util import find_spec
@@ -21,7 +20,7 @@ from sim.analysis.diagnosis.service import honest_outcomes
 from sim.analysis.events import lanes, merge_spans
 from sim.analysis.formatting import in_words, join, plural, time_text
 from sim.analysis.replicate import RunData
-from sim.analysis.results import is_single, point_label, shown_replicate, stored_result
+from sim.analysis.results import is_single, point_label, shown_replicate
 from sim.analysis.story.incidents import narrate_incidents
 from sim.analysis.story.reservations import reservation
 from sim.analysis.story.troubles import troubles_of
@@ -120,7 +119,7 @@ def content(source: ReplicateWindow) -> dict[str, Any]:
     """Return the content of the page, by the names that its template uses."""
     data = source.data
     diagnosis = diagnose(data.run, data.point, data.replicate)
-    stored = stored_result(data.run, data.point, data.replicate)
+    stored = data.run.stored_result(data.point, data.replicate)
     assert stored is not None, "`diagnose` refuses a replicate that has not ended"
     found = diagnosis.between(source.from_ns, source.to_ns)
     events = _lanes(source)
@@ -185,8 +184,6 @@ def _plain(text: str) -> str:
 
 def _notes(source: ReplicateWindow, diagnosis: Diagnosis) -> list[str]:
     """Return the sentences about what the page leaves out."""
-    for name in {**source.damaged, **diagnosis.recorded.damaged}:
-        source.note(f"The {name} table is missing or damaged, so this page is incomplete.")
     if omitted := diagnosis.omitted_pauses_text(source.from_ns, source.to_ns):
         source.note(omitted)
     return list(source.notes)
@@ -224,9 +221,7 @@ def _heading(source: ReplicateWindow, stored: StoredResult, standing: Standing) 
 def _lanes(source: ReplicateWindow) -> list[dict[str, Any]]:
     """Return the faults, attacks, reactions and alerts. Spans that lie close together merge."""
     found = []
-    every = []
-    with suppress(RunError):  # `ReplicateWindow.table` notes a missing table when it is read.
-        every = lanes(source.data)
+    every = lanes(source.data)
     for lane in every:
         spans = [(a, b) for a, b in lane.spans if b >= source.from_ns and a <= source.to_ns]
         if len(spans) > _MOST_SPANS:

@@ -56,7 +56,7 @@ def compare_digests(left: Run, right: Run) -> list[TableDifference]:
     """Return the tables that differ, by point, replicate and name; empty for equal runs.
 
     Runs of different detail differ in the tables that one of them does not keep. A supplementary
-    table is compared only if both runs have it, since an earlier version may have made one of them.
+    table is compared only if both runs have it, as in the digest of their replicates.
     """
     ours = left.digests()
     theirs = right.digests()

@@ -9,48 +9,41 @@
         DONE               written last; holds the state and the digest
 
 If the manifest says `running` and no process holds RUNNING, the process died. Directories are never
-overwritten, and nothing in them contains an absolute path.
+overwritten, and nothing in them contains an absolute path. `sim.record.migrations` turns the files
+of other formats into this one as they are read.
 """
 
 from __future__ import annotations
 
 import json
 import re
-from collections.abc import Mapping, Sequence, Set
+from collections.abc import Callable, Mapping, Sequence, Set
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 import polars as pl
 
 from sim.paths import user_path
-from sim.protocol.units import PPM
 from sim.record import machine
+from sim.record.folder.errors import DamagedRun
 from sim.record.folder.errors import NotRecorded as NotRecorded
 from sim.record.folder.errors import RunError as RunError
 from sim.record.folder.locks import lock_is_held
 from sim.record.folder.store import write_json
 from sim.record.folder.table_files import check_not_swapped, scan_table, short_name
 from sim.record.forked_process import refuse_broken_fork
-from sim.record.metrics.histogram import from_upper_edge
-from sim.record.tables.definitions import DERIVED, DERIVED_FROM, TABLES, TableDefinition, table_of
+from sim.record.migrations.runs import FIRST_SCHEMA, current_manifest, current_result
+from sim.record.migrations.tables import estimate_of, with_current_enums
+from sim.record.tables.definitions import DERIVED, DERIVED_FROM, TABLES, table_of
 from sim.record.tables.digests import SMALL_ROWS, TableDigest, canonical, replicate_digest
 from sim.record.tables.pieces import PIECE_ROWS
 from sim.record.tables.recorder import PARTS, Window
 from sim.scenario.loading.run_folders import resolve_latest
-from sim.scenario.sections.checks import is_part_of_whole
 from sim.settings.quantities import Approximate, AtLeast, Between
 
-SCHEMA = "creto-sim-run/1"
-_LATER = ("ending", "slashes")
-"""Tables added after the first release. Every later run lists `ending` in its manifest."""
-_FIRST_VERSIONS = {
-    **dict.fromkeys(("votes", "failed_views", "invalid_signatures"), (0, 6)),
-    **dict.fromkeys(("receipts", "peer_rejections"), (0, 7)),
-}
-"""Tables that a manifest lists only if they have rows, with the version that first had them."""
-_DERIVES_SINCE = (0, 6)
-"""The first version whose runs have the request outcomes that the `DERIVED` tables need."""
+SCHEMA = "creto-sim-run/2"
 _ABSOLUTE = re.compile(r"(?<![\w.:/])(?:[A-Za-z]:)?[/\\](?:[^\s/\\'\"=:,]+[/\\])+")
 
 
@@ -69,10 +62,13 @@ class ReplicateResult:
     wall_ns: int = 0
     cpu_ns: int = 0
     peak_memory_bytes: int = 0
+    also_digested: Sequence[str] = field(default=(), repr=False)
+    """The supplementary tables that enter this replicate's digest."""
 
     @property
     def digest(self) -> str:
-        return replicate_digest({name: table.digest for name, table in self.tables.items()})
+        digests = {name: table.digest for name, table in self.tables.items()}
+        return replicate_digest(digests, self.also_digested)
 
 
 def portable(text: str) -> str:
@@ -91,8 +87,7 @@ _GROWS_AFTER = {
     "mean_honest_wait_ns": ("halted_since_ns", "stalled_since_ns", "overloaded_since_ns"),
 }
 """The waits that are unfinished if one of these other metrics has a value."""
-_PERCENTILE = re.compile(r"_latency_p[0-9]")
-"""Finds the percentiles among the names of the metrics that earlier releases stored."""
+_Migration = Callable[[dict[str, Any]], dict[str, Any]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,8 +103,6 @@ class StoredResult:
     identity: str
     remarked: tuple[int, ...] = ()
     """The positions of the lines with a remark that some part of the scenario went untested."""
-    has_ranges: bool = True
-    """False if the release that stored it did not note the errors of its estimates."""
 
 
 def write_result(
@@ -150,26 +143,13 @@ def stored_metrics(metrics: Mapping[str, int | None]) -> dict[str, Any]:
 
 
 def restored_metrics(value: Mapping[str, Any]) -> dict[str, int | None]:
-    """Return the metrics of an entry in `result.json` or `summary.json`.
-
-    Lower bounds are returned as `AtLeast`. Runs stored by earlier releases may not mark any.
-    """
-    open_ended = {name: AtLeast(value["metrics"][name]) for name in value.get("at_least", ())}
-    # Earlier releases left out the upper end of a share if it was 100 %.
-    upper_ends = {name: PPM for name in open_ended if is_part_of_whole(name)}
-    upper_ends |= value.get("at_most", {})
-    ranges = {name: Between(open_ended[name], most) for name, most in upper_ends.items()}
-    return with_open_waits({**value["metrics"], **_estimates(value), **open_ended, **ranges})
-
-
-def _estimates(value: Mapping[str, Any]) -> dict[str, int]:
-    """Return the metrics of a stored entry that come from a histogram, with their ranges."""
+    """Return the metrics of an entry in `result.json` or `summary.json`, with their ranges."""
     metrics = value["metrics"]
-    if "ranges" in value:
-        return {name: Approximate(metrics[name], *ends) for name, ends in value["ranges"].items()}
-    # Releases that stored no ranges gave a percentile as the upper edge of its bucket.
-    percentiles = (name for name in metrics if _PERCENTILE.search(name) and metrics[name])
-    return {name: from_upper_edge(metrics[name]) for name in percentiles}
+    estimates = {name: Approximate(metrics[name], *ends) for name, ends in value["ranges"].items()}
+    open_ended = {name: AtLeast(metrics[name]) for name in value["at_least"]}
+    upper_ends = value.get("at_most", {})
+    ranges = {name: Between(open_ended[name], most) for name, most in upper_ends.items()}
+    return with_open_waits({**metrics, **estimates, **open_ended, **ranges})
 
 
 def with_open_waits(metrics: dict[str, int | None]) -> dict[str, int | None]:
@@ -182,10 +162,10 @@ def with_open_waits(metrics: dict[str, int | None]) -> dict[str, int | None]:
     return metrics | bounds
 
 
-def read_result(folder: Path) -> StoredResult | None:
+def read_result(folder: Path, migrate: _Migration = dict) -> StoredResult | None:
     """Return the result of the replicate in `folder`, or None if the replicate is not complete.
 
-    Raises RunError if another version wrote it, or if its digest does not match its tables.
+    Raises DamagedRun if it is not a result, or if its digest does not match its tables.
     """
     path = folder / RESULT
     name = "/".join(path.parts[-3:])
@@ -195,8 +175,9 @@ def read_result(folder: Path) -> StoredResult | None:
         return None
     schema = value.get("schema") if isinstance(value, dict) else None
     if schema != _RESULT_SCHEMA:
-        raise RunError(f"{name}: has schema {schema!r}; this version reads {_RESULT_SCHEMA!r}")
+        raise DamagedRun(f"{name}: has schema {schema!r}; this version reads {_RESULT_SCHEMA!r}")
     try:
+        value = migrate(value)
         fields: dict[str, Any] = {key: int(value[key]) for key in _FIGURES}
         fields |= {key: str(value[key]) for key in _TEXT_COLUMNS}
         result = ReplicateResult(
@@ -204,29 +185,24 @@ def read_result(folder: Path) -> StoredResult | None:
             metrics=restored_metrics(value),
             evidence=tuple(value["evidence"]),
             tables={key: TableDigest(**table) for key, table in value["tables"].items()},
+            also_digested=value.get("also_digested", ()),
         )
         lines = tuple((str(a), str(b), str(c)) for a, b, c in value["lines"])
-        remarked = tuple(map(int, value["remarked"])) if "remarked" in value else _remarks_in(lines)
+        remarked = tuple(map(int, value["remarked"]))
         identity = str(value["identity"])
         digest = value["digest"]
     except (KeyError, TypeError, ValueError, AttributeError) as error:
-        raise RunError(f"{name}: corrupt: {type(error).__name__}: {error}") from None
+        raise DamagedRun(f"{name}: corrupt: {type(error).__name__}: {error}") from None
     if digest != result.digest:
-        raise RunError(f"{name}: corrupt: its digest does not match its table digests")
-    return StoredResult(result, lines, identity, remarked, has_ranges="ranges" in value)
+        raise DamagedRun(f"{name}: corrupt: its digest does not match its table digests")
+    return StoredResult(result, lines, identity, remarked)
 
 
 def _read_json(file: Path) -> Any:
     try:
         return json.loads(file.read_bytes())
     except ValueError as error:
-        raise RunError(f"{short_name(file)}: not valid JSON: {error}") from None
-
-
-def _remarks_in(lines: Sequence[tuple[str, str, str]]) -> tuple[int, ...]:
-    """Find the remarks in the wording of the releases that did not store their positions."""
-    texts = enumerate(found for *_, found in lines)
-    return tuple(at for at, found in texts if "not tested" in found or "never applied" in found)
+        raise DamagedRun(f"{short_name(file)}: not valid JSON: {error}") from None
 
 
 def replicate_folder(point: int | None, replicate: int) -> Path:
@@ -283,21 +259,10 @@ class Run:
         stated = self.manifest.get("window")
         return None if stated is None else Window(**stated)
 
-    def _keeps(self, table: TableDefinition) -> bool:
-        return table.kept_at(self.detail, self.window and self.window.detail)
-
     @property
     def version(self) -> tuple[int, ...]:
         """The version of creto-sim that made this run, such as (0, 6, 0)."""
         return tuple(map(int, re.findall(r"\d+", self.manifest["versions"]["creto-sim"])))
-
-    def _predates(self, name: str) -> bool:
-        """Return True if the version that made this run did not have the table yet."""
-        if name in _FIRST_VERSIONS:
-            return self.version < _FIRST_VERSIONS[name]
-        listed = (entry["tables"] for entry in self.manifest.get("digests", ()))
-        # One version makes all replicates of a run, so the first that has tables decides.
-        return name in _LATER and next(("ending" not in t for t in listed if "blocks" in t), False)
 
     @property
     def replay_of(self) -> Mapping[str, Any] | None:
@@ -334,7 +299,6 @@ class Run:
     def verdict(self) -> str:
         """The verdict of the worst point: met, violated, missed, not tested or inconclusive."""
         stated = str(self.manifest.get("verdict", "inconclusive"))
-        # Earlier releases stored `met` for a study that was interrupted between two replicates.
         return "inconclusive" if stated == "met" and self.state != "complete" else stated
 
     @property
@@ -347,16 +311,21 @@ class Run:
         """The content of summary.json. Raises RunError before the run has ended."""
         value = _read_json(self._final_file("summary.json"))
         if not isinstance(value, dict) or not isinstance(value.get("replicates"), list):
-            raise RunError(f"{self.path.name}/summary.json: not a run summary")
-        return value
+            raise DamagedRun(f"{self.path.name}/summary.json: not a run summary")
+        return value | {"replicates": [self._migrated(each) for each in value["replicates"]]}
+
+    def _migrated(self, result: dict[str, Any]) -> dict[str, Any]:
+        from sim.record.migrations.shares import with_share_ranges  # It reads this run's tables.
+
+        return with_share_ranges(self, result)
 
     def _final_file(self, name: str) -> Path:
         """Return a file that is written when the run ends. Raises RunError if it is not there."""
         if (file := self.path / name).is_file():
             return file
         if self.state == "complete" or not self.path.is_dir():
-            raise RunError(f"{file}: this file is missing; the run has been moved or damaged")
-        raise RunError(f"{self.path.name}: there is no {name} yet; the run {self.standing}")
+            raise DamagedRun(f"{file}: this file is missing; the run has been moved or damaged")
+        raise NotRecorded(f"{self.path.name}: there is no {name} yet; the run {self.standing}")
 
     def replicates(self) -> tuple[tuple[int, int], ...]:
         """Return the sorted (point, replicate) pairs. A run without a sweep has only point 0.
@@ -372,7 +341,9 @@ class Run:
         places = set(self._listed)
         if self.state != "complete":
             if not self.path.is_dir():
-                raise RunError(f"{self.path}: no such directory; the run has been moved or deleted")
+                raise DamagedRun(
+                    f"{self.path}: no such directory; the run has been moved or deleted"
+                )
             for p in range(len(self.settings)) if point is None else [point]:
                 folders = self.folder(p, 0).parent.glob("replicate=*")
                 names = (re.fullmatch("replicate=([0-9]{3,})", each.name) for each in folders)
@@ -384,26 +355,29 @@ class Run:
 
         Raises RunError if its `result.json` is missing, damaged or from another replicate.
         """
+        return self._result(point, replicate, self._migrated)
+
+    def _result(self, point: int, replicate: int, migrate: _Migration) -> StoredResult | None:
         file = self.folder(point, replicate) / RESULT
-        stored = read_result(file.parent)
+        stored = read_result(file.parent, migrate)
         listed = self._listed.get((point, replicate))
         if stored is None and listed is not None:
             missing = next((each for each in file.parents[1::-1] if not each.is_dir()), file)
-            raise RunError(f"{short_name(missing)} is missing; copy the run again, or rerun it")
+            raise DamagedRun(f"{short_name(missing)} is missing; copy the run again, or rerun it")
         if stored is None:
             return None
         is_other = (stored.result.point, stored.result.replicate) != (point, replicate)
         if is_other or (
             self.state == "complete" and stored.result.digest != (listed or {}).get("digest")
         ):
-            raise RunError(f"{short_name(file)}: this file belongs to another replicate or run")
+            raise DamagedRun(f"{short_name(file)}: this file belongs to another replicate or run")
         return stored
 
     def _row_counts(self, point: int, replicate: int) -> dict[str, int] | None:
         """Return the recorded rows of each table of a replicate, or None if it has not ended."""
         place = point, replicate
         if place not in self._confirmed and (self.folder(*place) / RESULT).exists():
-            stored = self.stored_result(*place)
+            stored = self._result(*place, partial(current_result, self.manifest))
             if stored and self.state != "complete":
                 return {name: each.rows for name, each in stored.result.tables.items()}
             self._confirmed.add(place)
@@ -420,11 +394,7 @@ class Run:
 
     def tables(self) -> tuple[str, ...]:
         """Return the names of the run's tables, including those recorded only in its window."""
-        return tuple(
-            name
-            for name, table in TABLES.items()
-            if self._keeps(table) and not self._predates(name)
-        )
+        return tuple(self.manifest["tables"])
 
     def table(
         self, name: str, *, point: int | None = None, replicate: int | None = None
@@ -437,15 +407,8 @@ class Run:
         """
         refuse_broken_fork()
         table = table_of(name)
-        if not self._keeps(table):
-            raise NotRecorded(
-                f"table {name!r} requires detail {table.detail!r} or higher, but this run was "
-                f"recorded with {self.detail!r}: rerun it with --detail {table.detail}"
-            )
-        if self._predates(name):
-            raise NotRecorded(
-                f"table {name!r} was not recorded: this run is from an older version; rerun it"
-            )
+        if name not in self.manifest["tables"]:
+            raise self._not_recorded(name, point, replicate)
         if name == "runs":
             return self._runs(point, replicate)
         schema = {"point": pl.Int64, "replicate": pl.Int64, **table.schema}
@@ -454,15 +417,29 @@ class Run:
             rows = self._rows(name, p, r)
             if rows is not None:
                 place = [pl.lit(p, pl.Int64).alias("point"), pl.lit(r, pl.Int64).alias("replicate")]
-                frames.append(_with_current_enums(rows, table).select(*place, *table.names))
+                frames.append(with_current_enums(rows, table).select(*place, *table.names))
         return pl.concat(frames)
 
+    def _not_recorded(self, name: str, point: int | None, replicate: int | None) -> NotRecorded:
+        table = table_of(name)
+        error = NotRecorded(
+            f"table {name!r} was not recorded in this run; run its scenario again to get it"
+            if table.kept_at(self.detail, self.window and self.window.detail)
+            else f"table {name!r} requires detail {table.detail!r} or higher, but this run was "
+            f"recorded with {self.detail!r}: rerun it with --detail {table.detail}"
+        )
+        tables = partial(self.table, point=point, replicate=replicate)
+        error.estimate = partial(estimate_of, name, tables)
+        return error
+
     def _derived_rows(self, name: str, point: int, replicate: int) -> pl.LazyFrame | None:
-        """Return a `DERIVED` table that an earlier version did not store, if it had its sources."""
+        """Return a `DERIVED` table that was not stored, as when a run has died, if it has rows."""
+        from sim.record.metrics.service_tables import stored_service_table
+
         sources = (self._rows(each, point, replicate) for each in DERIVED_FROM)
-        if self.version < _DERIVES_SINCE or all(each is None for each in sources):
+        if not {*DERIVED_FROM} <= {*self.tables()} or all(each is None for each in sources):
             return None
-        return self._derive(name, point, replicate).lazy()
+        return stored_service_table(self, name, point, replicate).lazy()
 
     def _runs(self, point: int | None, replicate: int | None) -> pl.LazyFrame:
         count = len(self._listed) if self.state == "complete" else None
@@ -481,7 +458,7 @@ class Run:
         if counts is not None:
             rows = scan_table(whole, table.names, counts[name]) if counts.get(name) else None
             if rows is not None and (others := self._lookalikes(name, point, replicate)):
-                check_not_swapped(whole, table, _with_current_enums(rows, table), others)
+                check_not_swapped(whole, table, with_current_enums(rows, table), others)
             return rows
         if whole.exists():
             return scan_table(whole, table.names, None)
@@ -499,12 +476,6 @@ class Run:
             for (*_, table), (rows, digest) in self.digests().items():
                 self._digests_by_size.setdefault((table, rows), set()).add(digest)
         return self._digests_by_size[name, own["rows"]] - {own["digest"]}
-
-    def _derive(self, name: str, point: int, replicate: int) -> pl.DataFrame:
-        """Return a derived table that was not stored. Only the API's subclass can compute it."""
-        raise NotRecorded(
-            f"table {name!r} was not stored with this run; open it with `sim.open_run` to derive it"
-        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -545,18 +516,10 @@ def check_resumable(run: Run) -> None:
         )
 
 
-def _with_current_enums(rows: pl.LazyFrame, table: TableDefinition) -> pl.LazyFrame:
-    """Return stored rows with the current enum types, which may have gained values since."""
-    enums = [column for column in table.columns if column.values]
-    stored = rows.collect_schema() if enums else pl.Schema()
-    older = [column for column in enums if stored[column.name] != column.storage]
-    return rows.with_columns(pl.col(c.name).cast(pl.String).cast(c.storage) for c in older)
-
-
 def open_run(path: str | Path) -> Run:
     """Open a run directory (or a `latest` link to one) for reading.
 
-    Raises RunError if there is none, or if another program or version wrote it.
+    Raises RunError if there is none, or if another program or a later version wrote it.
     """
     folder = resolve_latest(user_path(path))
     file = folder / "manifest.json"
@@ -570,6 +533,8 @@ def open_run(path: str | Path) -> Run:
         raise RunError(f"{folder}: not a run directory (no manifest.json){hint}")
     manifest = _read_json(file)
     schema = manifest.get("schema") if isinstance(manifest, dict) else None
+    if schema == FIRST_SCHEMA:
+        return Run(folder, current_manifest(folder, manifest))
     if schema != SCHEMA:
-        raise RunError(f"{file}: has schema {schema!r}; this version reads {SCHEMA!r}")
+        raise RunError(f"{file}: has schema {schema!r}; this version reads up to {SCHEMA!r}")
     return Run(folder, manifest)

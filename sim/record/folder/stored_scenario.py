@@ -10,13 +10,16 @@ from functools import lru_cache
 from pathlib import Path
 
 from sim.escapes import printable
+from sim.record.folder.errors import DamagedRun
 from sim.record.folder.own_files import damaged_copies, is_made_here
 from sim.record.folder.runs import Run, RunError
 from sim.record.folder.signatures import is_own_checkpoint
+from sim.record.migrations.scenarios import digest_as_written
 from sim.scenario.loading.inputs import input_files
 from sim.scenario.loading.load import load_scenario
 from sim.scenario.loading.own import own_parts
 from sim.scenario.model import Scenario
+from sim.settings.errors import ScenarioErrors
 from sim.settings.input_files import has_digest
 from sim.settings.user_code.own import COPIES, OwnKind
 
@@ -29,22 +32,28 @@ def recorded_scenario(run: Run) -> Scenario:
     Raises RunError if the scenario or a copy of an input is not what the manifest states.
     """
     if damaged := "; ".join(damaged_copies(run.path, run.manifest)):
-        raise RunError(f"{damaged}: get an intact copy of the run, or run the scenario again")
+        raise DamagedRun(f"{damaged}: get an intact copy of the run, or run the scenario again")
     _check_digest(run, scenario := checked_scenario(run))
     return scenario
 
 
 def checked_scenario(run: Run, *, cached: bool = False) -> Scenario:
-    """Return the scenario in a run's folder. Raises RunError if its file has been changed.
+    """Return the scenario in a run's folder. Raises DamagedRun if its file has been changed.
 
-    Runs of earlier releases have no digest of that file, and are not checked. With `cached`, a
-    file that has been loaded lately is not loaded again, and neither are the inputs that it names.
+    With `cached`, a file that has been loaded lately is not loaded again, and neither are the
+    inputs that it names.
     """
     if not (file := run.path / "scenario.yaml").is_file():
-        raise RunError(f"{file}: this file is missing; the run has been moved or damaged")
+        raise DamagedRun(f"{file}: this file is missing; the run has been moved or damaged")
     load = _load if cached else _load.__wrapped__
-    scenario = load(file, run.path.resolve(), file.read_bytes())
-    if (stated := run.manifest.get("scenario_sha256")) and not has_digest(file, stated):
+    is_intact = has_digest(file, run.manifest.get("scenario_sha256", ""))
+    try:
+        scenario = load(file, run.path.resolve(), file.read_bytes())
+    except ScenarioErrors:
+        if not is_intact:
+            _check_digest(run, None)
+        raise
+    if not is_intact:
         _check_digest(run, scenario)
     return scenario
 
@@ -55,9 +64,11 @@ def _load(file: Path, _folder: Path, _content: bytes) -> Scenario:
     return load_scenario(file, run_code=False)
 
 
-def _check_digest(run: Run, scenario: Scenario) -> None:
-    if scenario.digest != run.manifest["scenario"]["digest"]:
-        raise RunError(f"{run.path.name}: scenario.yaml does not match the manifest")
+def _check_digest(run: Run, scenario: Scenario | None) -> None:
+    stated = run.manifest["scenario"]["digest"]
+    is_same = scenario is not None and scenario.digest == stated
+    if not is_same and digest_as_written(run.path / "scenario.yaml") != stated:
+        raise DamagedRun(f"{run.path.name}: scenario.yaml does not match the manifest")
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import polars as pl
 
-from sim.record.folder.errors import RunError
+from sim.record.folder.errors import DamagedRun
 from sim.record.tables.definitions import TableDefinition
 from sim.record.tables.digests import digest_sorted
 
@@ -38,7 +38,7 @@ def scan_table(path: Path, columns: Sequence[str], rows: int | None) -> pl.LazyF
     """Return the table in a Parquet file, or in a folder of numbered part files, lazily.
 
     Files with other names, such as the copies that macOS and sync tools leave, are ignored. Raises
-    RunError if a file is missing or damaged, or if the table does not have `rows` rows.
+    DamagedRun if a file is missing or damaged, or if the table does not have `rows` rows.
     """
     files = _part_files(path) if path.is_dir() else [path]
     found = sum(_row_count(file, columns) for file in files)
@@ -48,7 +48,7 @@ def scan_table(path: Path, columns: Sequence[str], rows: int | None) -> pl.LazyF
             cause = f"{_part_name(path, len(files))} is missing, or a part file has been replaced"
         elif path.is_dir():
             cause = f"{files[-1].name} is a duplicate, or a part file has been replaced"
-        raise RunError(
+        raise DamagedRun(
             f"{short_name(path)}: has {found:,} rows, but the run recorded {rows:,}; {cause}. "
             + _ADVICE
         )
@@ -58,9 +58,9 @@ def scan_table(path: Path, columns: Sequence[str], rows: int | None) -> pl.LazyF
 def check_not_swapped(
     path: Path, table: TableDefinition, rows: pl.LazyFrame, others: Container[str]
 ) -> None:
-    """Raise RunError if a table has one of the digests of other replicates."""
+    """Raise DamagedRun if a table has one of the digests of other replicates."""
     if digest_sorted(table, rows.collect()).digest in others:
-        raise RunError(f"{short_name(path)}: this file belongs to another replicate. {_ADVICE}")
+        raise DamagedRun(f"{short_name(path)}: this file belongs to another replicate. {_ADVICE}")
 
 
 def _part_name(folder: Path, number: int) -> str:
@@ -68,12 +68,10 @@ def _part_name(folder: Path, number: int) -> str:
 
 
 def _part_files(folder: Path) -> list[Path]:
-    """Return the part files in order. Those of early releases have only a number as their name."""
-    names = sorted(os.listdir(folder))
-    for prefix in (re.escape(f"{folder.stem}."), ""):
-        matches = (re.fullmatch(prefix + r"([0-9]{6})\.parquet", name) for name in names)
-        if numbered := {int(each[1]): folder / each[0] for each in matches if each}:
-            break
+    """Return the part files in order. A name is a number, which the table's name may precede."""
+    pattern = rf"(?:{re.escape(folder.stem)}\.)?([0-9]{{6}})\.parquet"
+    matches = (re.fullmatch(pattern, name) for name in sorted(os.listdir(folder)))
+    numbered = {int(each[1]): folder / each[0] for each in matches if each}
     return [numbered.get(n, folder / _part_name(folder, n)) for n in range(len(numbered) or 1)]
 
 
@@ -82,11 +80,11 @@ def _row_count(file: Path, columns: Sequence[str]) -> int:
         status = file.stat()
         rows, names = _footer(os.path.abspath(file), status.st_size, status.st_ctime_ns)
     except FileNotFoundError:
-        raise RunError(f"{short_name(file)}: this file is missing. {_ADVICE}") from None
+        raise DamagedRun(f"{short_name(file)}: this file is missing. {_ADVICE}") from None
     except pl.exceptions.PolarsError:
-        raise RunError(f"{short_name(file)}: not a complete Parquet file. {_ADVICE}") from None
+        raise DamagedRun(f"{short_name(file)}: not a complete Parquet file. {_ADVICE}") from None
     if not names.issuperset(columns):
-        raise RunError(f"{short_name(file)}: this file contains a different table. {_ADVICE}")
+        raise DamagedRun(f"{short_name(file)}: this file contains a different table. {_ADVICE}")
     return rows
 
 

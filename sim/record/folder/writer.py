@@ -28,7 +28,7 @@ from sim.record.folder.runs import (
 )
 from sim.record.folder.store import write_frame, write_json, write_text
 from sim.record.tables.columns import frame_of
-from sim.record.tables.definitions import DETAILS, TABLES
+from sim.record.tables.definitions import DETAILS, TABLES, tables_kept
 from sim.record.tables.digests import run_digest
 from sim.record.tables.recorder import Window
 from sim.scenario.loading.run_folders import LATEST
@@ -71,6 +71,7 @@ class RunWriter:
         points: int | None = None,
         replicates: int = 1,
         settings: Sequence[Sequence[tuple[str, str]]] = (),
+        implied: Sequence[Mapping[str, Any]] = (),
         window: Window | None = None,
         replay: Mapping[str, Any] | None = None,
         own: Mapping[str, tuple[Path, bytes]] | None = None,
@@ -79,6 +80,7 @@ class RunWriter:
 
         - `points` is the number of points of a sweep, or None without a sweep.
         - `settings` holds the (path, value) pairs that each point sets.
+        - `implied` holds the other values in which each point differs from the scenario, by path.
         - `window` is the part of the run that is recorded in more detail.
         - `replay` says which time window of which run this run repeats.
 
@@ -102,6 +104,7 @@ class RunWriter:
             "scenario_sha256": hashlib.sha256(scenario_text.encode()).hexdigest(),
             "seed": seed,
             "detail": detail,
+            "tables": tables_kept(detail, window and window.detail),
             "points": points,
             "replicates": replicates,
             "settings": [[[path, portable(text)] for path, text in point] for point in settings],
@@ -110,6 +113,8 @@ class RunWriter:
             "versions": machine.versions(),
             "platform": machine.platform_facts(),
         }
+        if any(implied):
+            manifest["implied"] = list(implied)
         if window is not None:
             manifest["window"] = window._asdict()
         if replay is not None:

@@ -1,9 +1,8 @@
 """Measure how many agents were not served, or had no gateway at all, and for how long.
 
 Service is measured from the outcomes of requests, which `service.py` reads. The table
-`availability` counts the agents without a gateway. Runs of earlier releases lack those outcomes,
-and are measured by their tables `service` and `service_waits`. `sim/docs/model/agents.md` defines
-the metrics.
+`availability` counts the agents without a gateway. A run without those outcomes is measured by
+its tables `service` and `service_waits`. `sim/docs/model/agents.md` defines the metrics.
 """
 
 from __future__ import annotations
@@ -19,7 +18,7 @@ import polars as pl
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.metrics.in_time import share_between
 from sim.record.metrics.measures import Measure, SharedFigure, SharedMetricData
-from sim.record.metrics.outcomes import Tables, ended_ns, few
+from sim.record.metrics.outcomes import Tables, ended_ns, few, known_rows
 from sim.record.metrics.service import Prospects, RegionService, recorded_service
 from sim.settings.quantities import AtLeast, Between, estimated, range_of
 
@@ -128,15 +127,15 @@ def _counted_by_region(tables: Tables, table: str) -> list[tuple[str, Availabili
 
 
 def _rows(tables: Tables, table: str) -> pl.DataFrame:
-    """Return a table with the columns of `availability`, which is all that older runs have."""
-    if table == "service" and len(rows := few(tables("service"))):
+    """Return a table with the columns of `availability`, which stands in for `service`."""
+    if table == "service" and len(rows := few(known_rows(tables, "service"))):
         return rows.rename({"unserved": "cut_off"})
     return few(tables("availability"))
 
 
 def _waits(tables: Tables, table: str) -> pl.DataFrame | None:
-    """Return the waits that belong to `service`, or None for another table or an older run."""
-    if table == "service" and len(waits := few(tables("service_waits"))):
+    """Return the waits that belong to `service`, or None for another table or no waits."""
+    if table == "service" and len(waits := few(known_rows(tables, "service_waits"))):
         return waits
     return None
 

@@ -13,7 +13,7 @@ from pathlib import Path
 import polars as pl
 
 from sim.protocol.units import SECOND_NS
-from sim.record.folder.runs import ReplicateResult, Run, RunError, open_run
+from sim.record.folder.runs import NotRecorded, ReplicateResult, Run, open_run
 from sim.record.metrics.catalogue import METRICS, RunMetric
 from sim.record.metrics.measures import (
     SharedFigure,
@@ -82,7 +82,7 @@ def derived_values(
             try:
                 halted_ns = stored.get("halted_since_ns")
                 value = _from_tables(*place, name, halted_ns) if stored[basis] else None
-            except RunError:
+            except NotRecorded:
                 continue  # The run lacks a table, so the metric shows as not recorded.
             is_open = name in _MEANS and isinstance(stored[basis], AtLeast)
             found[name] = AtLeast(int(range_of(value)[0])) if value and is_open else value

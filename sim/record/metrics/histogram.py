@@ -184,12 +184,6 @@ def quantile_ns(counts: Mapping[int, int], ppm: int) -> int | None:
     return LatencyHistogram.of_buckets(counts).quantile_ns(ppm)
 
 
-def from_upper_edge(value_ns: int) -> int:
-    """Return a quantile that an earlier release stored, with its range if it is a bucket's edge."""
-    least_ns, most_ns = bucket_edges(bucket_of(value_ns))
-    return estimated(value_ns, least_ns, most_ns) if value_ns == most_ns else value_ns
-
-
 def _ascending(counts: Mapping[int, int]) -> tuple[I64, I64]:
     """Return the keys whose count is not 0 in ascending order, and their counts."""
     keys = sorted(key for key, count in counts.items() if count)

@@ -224,7 +224,7 @@ class Waits:
         return count * PPM >= _MANY_PPM * self.requests.count("offered")
 
     def timeliness_by_traffic(self, blame: BlameSums, deadline_ns: int) -> Timeliness:
-        """Judge requests that `setbacks` does not cover: of clients, or of earlier releases."""
+        """Judge requests that `setbacks` does not cover, such as those of clients."""
         requests = self.requests
         overdue = requests.older_than(deadline_ns)
         lost = sum(int(n.sum()) for why, n in requests.dropped.items() if why not in _USERS_OWN)

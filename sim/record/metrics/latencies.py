@@ -1,8 +1,8 @@
 """Read a replicate's latencies as finely as it has recorded them.
 
-The table `fine_latency` repeats the latencies of the histogram tables. Runs of earlier releases
-lack it, and in large runs it has no seconds and no regions. It therefore stands in for a selection
-of a histogram table only if the same selection of it counts as many latencies.
+The table `fine_latency` repeats the latencies of the histogram tables. In large runs it has no
+seconds and no regions. It therefore stands in for a selection of a histogram table only if the same
+selection of it counts as many latencies.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from __future__ import annotations
 import polars as pl
 
 from sim.record.metrics.histogram import LatencyHistogram, edges_of, share_within
-from sim.record.metrics.outcomes import Tables, few
+from sim.record.metrics.outcomes import Tables, few, known_rows
 from sim.record.metrics.unfinished import block_latencies
 
 _RANGE = ("least_ns", "most_ns")
@@ -66,7 +66,7 @@ def _finest_rows(
 def _fine_rows(
     tables: Tables, table: str, conditions: tuple[pl.Expr, ...], *keys: str
 ) -> pl.DataFrame:
-    rows = tables("fine_latency").filter(*conditions, histogram=table)
+    rows = known_rows(tables, "fine_latency").filter(*conditions, histogram=table)
     return few(rows.group_by(*keys, *_RANGE).agg(pl.sum("count")).sort("least_ns", *keys))
 
 

@@ -29,6 +29,7 @@ from sim.record.metrics.outcomes import (
     flows,
     has_rows,
     honest_tables,
+    known_rows,
     summed,
 )
 from sim.record.metrics.service import Prospects, RegionService, recorded_service
@@ -172,7 +173,9 @@ class SharedMetricData:
 
     @cached_property
     def _blame(self) -> pl.DataFrame:
-        return few(self.tables("blame").group_by("kind").agg(pl.col(BlameSums._fields).sum()))
+        return few(
+            known_rows(self.tables, "blame").group_by("kind").agg(pl.col(BlameSums._fields).sum())
+        )
 
     def _waits_of(self, kinds: tuple[str, ...]) -> Waits:
         if kinds not in self._waits:

@@ -10,7 +10,6 @@ from __future__ import annotations
 from bisect import insort
 from collections import Counter
 from collections.abc import Callable, Mapping
-from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import cached_property, partial
 from itertools import pairwise
@@ -65,12 +64,21 @@ def summed(tables: Tables, query: pl.LazyFrame) -> pl.DataFrame:
     return few(query) if is_small else query.collect(engine="streaming")
 
 
+def known_rows(tables: Tables, name: str) -> pl.LazyFrame:
+    """Return a table; if it was not recorded, the rows that others imply, which are often none.
+
+    This is for tables that only refine an answer, since no rows do not mean that nothing happened.
+    """
+    try:
+        return tables(name)
+    except NotRecorded as lacking:
+        rows = lacking.estimate() if lacking.estimate else None
+        return pl.LazyFrame(schema=table_of(name).schema) if rows is None else rows
+
+
 def ended_ns(tables: Tables) -> int | None:
     """Return when the run ended; None where that is not recorded."""
-    try:
-        return max(few(tables("ending"))["time_ns"].to_list(), default=None)
-    except NotRecorded:
-        return None
+    return max(few(known_rows(tables, "ending"))["time_ns"].to_list(), default=None)
 
 
 def flows(tables: Tables) -> pl.LazyFrame:
@@ -81,16 +89,13 @@ def flows(tables: Tables) -> pl.LazyFrame:
 def has_attack_traffic(tables: Tables) -> bool:
     """Return whether attacks sent requests of their own.
 
-    Raises NotRecorded if they did in a run of a version that did not count those requests apart.
+    Raises NotRecorded if they did, but the run has no table of those requests.
     """
     if has_rows(tables, "attack_traffic"):
         return True
-    # A version that counts them apart also records `machines` for every run with agents.
-    if has_rows(tables, "machines") or not has_rows(tables, "faults", kind=FLOODS):
-        return False
-    raise NotRecorded(
-        "attack requests were not recorded separately: this run is from an older version; rerun it"
-    )
+    if has_rows(tables, "faults", kind=FLOODS):
+        tables("attack_traffic")  # It is empty only if it was recorded.
+    return False
 
 
 def has_rows(tables: Tables, name: str, **among: tuple[str, ...]) -> bool:
@@ -169,7 +174,7 @@ class RequestCounts:
     def backlog(self) -> list[int]:
         """The number of requests that were waiting in the network at the end of each second."""
         waiting = self.entered["waiting"].cumsum()[: self.end_ns // SECOND_NS]
-        # Runs of earlier releases lack the rows `released`: without them the sum is too low.
+        # Without rows for `released` messages, the sum is too low.
         return list(waiting.clip(min=0).tolist())
 
     @property
@@ -209,7 +214,7 @@ class RequestCounts:
     @cached_property
     def waiting_ages_ns(self) -> Mapping[int, int]:
         """The number of waiting requests by age."""
-        # Earlier releases recorded no age for transactions that were committed but not answered.
+        # Requests without a recorded age are taken to be the newest possible ones.
         none = [0] * len(self.offered)
         recorded = Counter(self.recorded_ages)
         everyone, newer = (self._newest(n, none) for n in (self.count("waiting"), recorded.total()))
@@ -218,7 +223,7 @@ class RequestCounts:
     def unanswered_ages_ns(self, failed_at_least_ns: int = 0) -> dict[int, int]:
         """Count the admitted requests that are waiting or have failed, by age.
 
-        Those that are not `stuck` have their ages in whole seconds, which all releases record.
+        Those that are not `stuck` have their ages in whole seconds, as `traffic` gives them.
         Failed ones count as at least `failed_at_least_ns` old, such as the longest latency.
         """
         waiting = self.count("waiting") - self.stuck.total()
@@ -326,9 +331,7 @@ class Outcomes:
         self._seconds = max(seconds, self._end_ns // SECOND_NS)
         self._rows = rows.partition_by(keys, as_dict=True)
         self._requests: dict[tuple[str, ...], RequestCounts] = {}
-        self._ages: list[tuple[str, int, int]] = []
-        with suppress(NotRecorded):
-            self._ages = few(tables("waiting").select("kind", "age_ns", "count")).rows()
+        self._ages = few(known_rows(tables, "waiting").select("kind", "age_ns", "count")).rows()
 
     def of(self, *kinds: str) -> RequestCounts:
         """Return the requests of these kinds together."""

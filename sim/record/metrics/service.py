@@ -246,7 +246,7 @@ def service_by_region(
     """Return the service of each region whose agents sent a request that can be judged.
 
     Without `prospects`, all requests that wait at the end fare like earlier ones.
-    Raises NotRecorded for a run of a release that did not record the outcomes by time step.
+    Raises NotRecorded for a run that did not record the outcomes by time step.
     """
     demand = few(tables("demand").select("source_region", "time_ns", "online", "requests"))
     if demand.is_empty():
@@ -276,7 +276,7 @@ def _setbacks(tables: Tables) -> pl.DataFrame:
 def recorded_service(
     tables: Tables, prospects: Prospects | None = None
 ) -> dict[str, RegionService] | None:
-    """Return the service of each region, or None for a run of a release that lacks the outcomes."""
+    """Return the service of each region, or None for a run that did not record the outcomes."""
     try:
         return service_by_region(tables, prospects)
     except NotRecorded:

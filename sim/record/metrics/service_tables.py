@@ -15,7 +15,7 @@ import numpy as np
 import polars as pl
 from numpy.typing import NDArray
 
-from sim.record.folder.runs import Run, read_result
+from sim.record.folder.runs import Run
 from sim.record.folder.stored_scenario import recorded_scenario
 from sim.record.metrics.measures import SharedMetricData
 from sim.record.metrics.outcomes import few
@@ -69,7 +69,7 @@ def service_tables(shared: SharedMetricData) -> dict[str, pl.DataFrame]:
 
 def stored_service_table(run: Run, name: str, point: int, replicate: int) -> pl.DataFrame:
     """Derive one of the tables for a replicate that was stored without them."""
-    stored = read_result(run.folder(point, replicate))
+    stored = run.stored_result(point, replicate)
     shared = SharedMetricData(
         partial(run.table, point=point, replicate=replicate),
         None if stored is None else stored.result.metrics.get("halted_since_ns"),

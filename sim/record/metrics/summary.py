@@ -1,7 +1,6 @@
 """Measure all metrics of a replicate, with as few queries as possible.
 
-`catalogue` lists the metrics, and `measures` has the ways to measure one. Their released names can
-also be imported from here.
+`catalogue` lists the metrics, and `measures` has the ways to measure one.
 """
 
 from __future__ import annotations
@@ -15,34 +14,17 @@ import polars as pl
 
 from sim.record.folder.runs import with_open_waits
 from sim.record.metrics import availability
-from sim.record.metrics.catalogue import METRICS, RunMetric
+from sim.record.metrics.catalogue import METRICS
 from sim.record.metrics.measures import (
-    CONTAINED_CAUSES,
     Measure,
     SharedFigure,
     SharedMetricData,
     TableFigure,
-    latency_measure,
     row_count,
 )
 from sim.record.metrics.outcomes import Tables, few, summed
 from sim.record.tables.closed import ClosedTables
 from sim.scenario.sections.checks import DEADLINE_NS
-
-__all__ = [
-    "CONTAINED_CAUSES",
-    "METRICS",
-    "ChainState",
-    "Measure",
-    "Metrics",
-    "RunMetric",
-    "SharedFigure",
-    "SharedMetricData",
-    "TableFigure",
-    "epoch_levels",
-    "latency_measure",
-    "metrics_of",
-]
 
 T = TypeVar("T")
 Metrics: TypeAlias = dict[str, int | None]

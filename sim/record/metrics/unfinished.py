@@ -15,10 +15,9 @@ import polars as pl
 
 from sim.faults.effects import FaultEffect
 from sim.record.metrics.fault_effects import RecordedEffects
-from sim.record.metrics.outcomes import Outcomes, few, has_rows
+from sim.record.metrics.outcomes import Outcomes, few, has_rows, known_rows
 from sim.record.metrics.outcomes import Tables as Tables
 from sim.record.metrics.outcomes import ended_ns as ended_ns
-from sim.record.metrics.outcomes import flows as flows
 from sim.settings.quantities import AtLeast
 
 _USUAL_GAPS = 10
@@ -63,7 +62,7 @@ def longest_gap_ns(tables: Tables) -> int | None:
     times = commits_ns(tables)
     if end_ns is None:
         return max((b - a for a, b in pairwise(times)), default=None)
-    waits = CommitWaits.of(times, tables("idle"))
+    waits = CommitWaits.of(times, known_rows(tables, "idle"))
     return longest_of(max(waits.lengths_ns(), default=0), end_ns - waits.open_from_ns)
 
 
@@ -111,7 +110,7 @@ def _waiting_since_ns(tables: Tables, usual_gaps: int, onset_ns: int) -> int | N
         return None
     times = commits_ns(tables)
     last_ns = max(times, default=0)
-    waits = CommitWaits.of(times, tables("idle"))
+    waits = CommitWaits.of(times, known_rows(tables, "idle"))
     open_ns = end_ns - waits.open_from_ns
     gaps = waits.lengths_ns()
     if not gaps:
@@ -146,7 +145,7 @@ def owed_ns(tables: Tables, since_ns: int, share_ppm: int) -> int:
     before it stops.
     """
     end_ns = ended_ns(tables) or 0
-    before = CommitWaits.of(commits_ns(tables), tables("idle"))
+    before = CommitWaits.of(commits_ns(tables), known_rows(tables, "idle"))
     gaps = before.lengths_ns() or [0]
     long_ns = _USUAL_GAPS * gaps[len(gaps) // 2]
     open_ns = end_ns - max(since_ns, before.open_from_ns)

@@ -14,7 +14,7 @@ DETAILS: tuple[str, ...] = ("rounds", "blocks", "messages")
 """The levels of detail, in ascending order. Each includes the tables of those before it."""
 
 DERIVED = ("service", "service_waits")
-"""The tables that are computed from the others when a run ends. Version 0.5 recorded them."""
+"""The tables that are computed from the others when a run ends."""
 DERIVED_FROM = ("demand", "availability")
 """A run has the `DERIVED` tables if one of these has rows."""
 
@@ -122,6 +122,11 @@ def _read() -> dict[str, TableDefinition]:
 
 TABLES = _read()
 """All tables by name, in the order of the dictionary."""
+
+
+def tables_kept(detail: str, window_detail: str | None) -> list[str]:
+    """Return the names of the tables that a run records at a level of detail, or in its window."""
+    return [name for name, table in TABLES.items() if table.kept_at(detail, window_detail)]
 
 
 def table_of(name: str) -> TableDefinition:

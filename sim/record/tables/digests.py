@@ -11,7 +11,7 @@ from __future__ import annotations
 import hashlib
 import struct
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import cache, lru_cache
 from itertools import groupby
 from operator import add, call, itemgetter
@@ -22,7 +22,7 @@ import polars as pl
 from numpy.typing import NDArray
 
 from sim.protocol.types import digest
-from sim.record.tables.definitions import DERIVED, TABLES, Column, TableDefinition, table_of
+from sim.record.tables.definitions import TABLES, Column, TableDefinition, table_of
 
 SMALL_ROWS = 4096
 """Up to this many rows, calling Polars takes longer than the work that it does on them."""
@@ -203,12 +203,13 @@ def digest_of_nothing(name: str) -> TableDigest:
     return TableHash(table_of(name)).result()
 
 
-def replicate_digest(tables: Mapping[str, str]) -> str:
-    """Return a replicate's digest from the digests of its tables, given by name."""
+def replicate_digest(tables: Mapping[str, str], also: Collection[str] = ()) -> str:
+    """Return a replicate's digest from the digests of its tables, given by name.
+
+    Supplementary tables are left out, unless `also` names them.
+    """
     left_out = {name for name in tables if name in TABLES and TABLES[name].supplementary}
-    if "demand" not in tables:
-        left_out -= {*DERIVED}  # Releases that recorded these tables had them in this digest.
-    names = sorted(tables.keys() - left_out)
+    names = sorted(tables.keys() - left_out.difference(also))
     return digest("replicate", tuple((name, tables[name]) for name in names)).hex()
 
 

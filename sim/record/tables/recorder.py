@@ -22,8 +22,15 @@ import polars as pl
 from sim.record.folder.store import whole_file, write_frame, write_small_frames
 from sim.record.metrics.histogram import bucket_of
 from sim.record.tables.closed import ClosedTables
-from sim.record.tables.columns import CheckedColumn, Chunk, Vocabularies, chunk_of, frame_of, stack
-from sim.record.tables.columns import RecordError as RecordError
+from sim.record.tables.columns import (
+    CheckedColumn,
+    Chunk,
+    RecordError,
+    Vocabularies,
+    chunk_of,
+    frame_of,
+    stack,
+)
 from sim.record.tables.definitions import DETAILS, TABLES, TableDefinition, table_of
 from sim.record.tables.digests import (
     SMALL_ROWS,

@@ -164,7 +164,7 @@ def _from_run(text: str, run: Path, listed: Mapping[str, Any], *, is_code: bool)
     else:
         name = copy_name(text)
         expected = [each for each in listed if each == name or each.startswith(f"{name}/")]
-        if not expected:  # Runs of the first two releases have no copies of data files.
+        if not expected:  # The run has no copy of this file.
             return InputPath.read(text, Path(text))
         found = InputPath.read(text, run / COPIES / name)
         found.content = found.content and original(name, found.content)

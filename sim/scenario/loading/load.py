@@ -13,6 +13,7 @@ from pathlib import Path as FilePath
 from typing import Any, TypeAlias
 
 from sim.faults.base import OwnFault
+from sim.record.migrations.scenarios import migrate_scenario
 from sim.scenario.files.placing import complete_validators
 from sim.scenario.formats.filling import is_switch
 from sim.scenario.loading import library, own
@@ -226,6 +227,8 @@ def _read(file: str, children: tuple[str, ...], errors: list[ScenarioError]) -> 
     if not isinstance(root.content, dict):
         errors.append(root.place.error("expected a map of settings"))
         return None
+    if FilePath(file).name == "scenario.yaml":  # The name in the folders of runs and searches.
+        migrate_scenario(root)
     return _apply_extends(root, file, children, errors)
 
 

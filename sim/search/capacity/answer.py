@@ -187,7 +187,7 @@ class Capacity(SearchResult, Answer):
         return f"{load.description} on average, and {load.peak_ppm / 1e4:.1f} % at its peak"
 
     def _beyond_limits(self) -> str:
-        """Return the limits that the capacity exceeds. Earlier releases let such a trial hold."""
+        """Return the provider limits that the trial at the capacity exceeds, if any."""
         trial = self.trial(self.bracket.held)
         return trial.beyond_limits if trial else ""
 

@@ -162,7 +162,7 @@ def at_peaks(scenario: Scenario) -> list[Scenario]:
 
 def peaks_text(peaks: tuple[str, ...]) -> str:
     """Name the busiest times that a search has tested a changing load at."""
-    return "; ".join(peaks) or "not tested: an earlier release simulated only the start of the load"
+    return "; ".join(peaks) or "not tested: only the start of the load was simulated"
 
 
 def with_load_of(scenario: Scenario, held: Scenario) -> Scenario:

@@ -22,11 +22,11 @@ from typing import Any
 
 import polars as pl
 
-from sim.analysis.load.judgement import LoadReason
 from sim.analysis.utilisation import ClassLoad
 from sim.paths import user_path
 from sim.record.folder.runs import RunError
 from sim.record.folder.store import write_frame, write_json, write_text
+from sim.record.migrations.searches import current_capacity, current_trials
 from sim.scenario.loading.load import load_scenario
 from sim.search.capacity import resources
 from sim.search.capacity.answer import Capacity
@@ -37,14 +37,6 @@ from sim.search.capacity.result import CapacityRequest, Forecast, Relieved
 from sim.search.capacity.trials import LATENCIES, Trial, TrialRun
 
 SCHEMA = "creto-sim-capacity/1"
-_RELEASED_REASONS: dict[str, LoadReason] = {
-    "an overloaded machine": "machine",
-    "a limit on what can be bought": "provider",
-    "a growing backlog": "backlog",
-    "refusals at a limit": "refusals",
-    "failed requests": "failures",
-    "a full resource": "full",
-}
 
 
 def write_request(path: Path, plan: CapacityRequest) -> None:
@@ -83,19 +75,15 @@ def is_capacity(path: str | Path) -> bool:
 def _read(where: Path) -> Capacity:
     summary = json.loads((where / "summary.json").read_text(encoding="utf-8"))
     asked = json.loads((where / "plan.json").read_text(encoding="utf-8"))
-    asked.setdefault("recover_from", "")
-    plan = CapacityRequest(**{name: asked[name] for name in CapacityRequest.__dataclass_fields__})
+    stored = current_capacity(asked, summary)
+    plan = CapacityRequest(**{name: stored[name] for name in CapacityRequest.__dataclass_fields__})
     scenario = load_scenario(where / "scenario.yaml", run_code=False)
     edge = Bracket(summary["held"], summary["failed"], summary["why"])
     found = Capacity(where, scenario, plan, edge, tuple(_trials_of(where)))
-    rows = summary.get("reliefs")
-    if rows is None:
-        # Older searches relieved only the busiest resource.
-        rows = [summary["bottleneck"] | summary["relief"]] if summary["relief"] else []
     return replace(
         found,
-        reliefs=tuple(_relieved_of(row, found) for row in rows),
-        peaks=tuple(summary.get("peaks", ())),
+        reliefs=tuple(_relieved_of(row, found) for row in stored["reliefs"]),
+        peaks=tuple(stored["peaks"]),
         recovery=_recovery_of(where) if plan.recover_from and edge.held else None,
     )
 
@@ -115,24 +103,17 @@ def _recovery_of(where: Path) -> RecoveryBracket:
 def _relieved_of(row: dict[str, Any], found: Capacity) -> Relieved:
     assert found.bracket.failed is not None
     suspects = {(load.station, load.lane): load for load in reversed(found.suspects)}
-    places = [(row["station"], row["lane"]), *map(tuple, row.get("others", ()))]
+    places = [(row["station"], row["lane"]), *map(tuple, row["others"])]
     load, *others = (suspects[place] for place in places)
     failing = resources.with_amount(found.scenario, found.plan.of, found.bracket.failed)
     doubled = joint_upgrade(failing, [load, *others])
     upgrade = replace(doubled, setting=row["setting"], before=row["from"], after=row["to"])
-    bracket = Bracket(row["held"], row["failed"], row.get("why", ""))
+    bracket = Bracket(row["held"], row["failed"], row["why"])
     return Relieved(upgrade, bracket, load, bracket.held != found.bracket.held, tuple(others))
 
 
-def _reason_of(row: dict[str, Any]) -> LoadReason | None:
-    """Return why a trial's load was not carried. Earlier releases stored that only in words."""
-    if "reason" in row:
-        return row["reason"] or None
-    return _RELEASED_REASONS.get(row["missed"].partition(":")[0])
-
-
 def _trials_of(path: Path) -> Iterator[Trial]:
-    runs = pl.read_parquet(path / "trials.parquet", glob=False)
+    runs = current_trials(pl.read_parquet(path / "trials.parquet", glob=False))
     stations = pl.read_parquet(path / "stations.parquet", glob=False)
     for (setting, amount), rows in runs.group_by(["setting", "amount"], maintain_order=True):
         here = stations.filter(setting=setting, amount=amount).drop("setting", "amount")
@@ -154,7 +135,7 @@ def _trials_of(path: Path) -> Iterator[Trial]:
             replicates,
             tuple(loads),
             first["folder"],
-            _reason_of(first),
+            first["reason"] or None,
         )
 
 

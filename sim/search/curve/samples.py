@@ -19,9 +19,9 @@ from sim.answers.errors import Unworkable
 from sim.engine.judging.machine_use import MachineAccount
 from sim.engine.probe import Probe
 from sim.protocol.units import PPM, SECOND_NS
-from sim.record.metrics.histogram import SUB_BUCKETS
 from sim.record.metrics.latencies import latency_histogram
 from sim.record.metrics.outcomes import Tables
+from sim.record.migrations.searches import current_sample
 from sim.scenario.demand import WHOLE, closed_loop_kinds, scale_rates
 from sim.scenario.model import Scenario
 from sim.scenario.notes.offered import offered_requests
@@ -74,13 +74,7 @@ class Sample:
     def read(cls, suspects: Sequence[dict[str, Any]] = (), **fields: Any) -> Sample:
         """Return a sample from its fields as JSON has them."""
         loads = tuple(replace(ClassLoad(**each), by_region=()) for each in suspects)
-        # Earlier releases stored no ranges. Their latencies are off by less than a bucket.
-        ranges = {
-            name: (value - value / SUB_BUCKETS, value + value / SUB_BUCKETS)
-            for name, value in fields["latency_ms"].items()
-        }
-        ranges |= {name: tuple(ends) for name, ends in fields.pop("latency_range_ms", {}).items()}
-        return cls(**fields, suspects=loads, latency_range_ms=ranges)
+        return cls(**current_sample(fields), suspects=loads)
 
 
 def significant(value: float, digits: int = 3) -> str:

@@ -8,7 +8,6 @@ from sim.analysis.formatting import time_text
 from sim.scenario.model import Scenario
 from sim.scenario.notes.estimate import usual_view_s
 from sim.scenario.sizing import disk_bytes, fleet, volume_gib
-from sim.scenario.spikes import spiked_kinds
 from sim.search.plan import pauses, tolerance
 from sim.search.plan.records import DemandPlan, Option, PlanRequest, TestedLoad
 from sim.search.plan.search import scenarios_for
@@ -59,11 +58,7 @@ def cautions(scenario: Scenario, request: PlanRequest, plan: DemandPlan) -> Iter
         yield from _of_agents(made, losses)
     else:
         yield "The plan does not cover a zone, region or provider outage."
-    if spiked_kinds(scenario) and not plan.holds_spikes:
-        yield (
-            "This plan is from an earlier release, which priced spikes as if they recurred in "
-            "every run-length interval and may have omitted them from utilisations. Regenerate it."
-        )
+    yield from plan.caveats
     yield from too_late(made)
     yield from _unchecked_needs(made, best)
     if (larger := volume_gib(made)) > (billed := disk_bytes(usual, fleet(usual)) // GIB):
@@ -158,11 +153,6 @@ def _may_leave_government(scenario: Scenario) -> bool:
 
 def _unchecked_needs(made: Scenario, best: Option) -> Iterator[str]:
     """Name the needs that grow with the agents, and that the plan has not checked."""
-    if not best.cost.history:
-        yield (
-            "This plan is from an earlier release, which ignored provider limits on connections, "
-            "disks and tunnels, and priced less than `export` deploys. Regenerate it."
-        )
     connected = max(test.metrics.get("connections", 0) for test in best.evidence)
     if connected >= _MANY_CONNECTIONS and not made.validators.max_connections:
         yield (

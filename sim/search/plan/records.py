@@ -40,7 +40,7 @@ class PlanRequest:
     recover_from: str = ""
     """A spike or an outage from which the deployment must recover, or "" if none is asked about."""
     runners_up: bool = False
-    """Whether the second and third best deployments are rehearsed. Earlier releases always did."""
+    """Whether the second and third best deployments are rehearsed."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -99,7 +99,7 @@ class BindingTest:
     reliefs: tuple[UpgradeTest, ...] = ()
     why: str = ""
     has_held: bool | None = None
-    """Whether the rehearsal with `agents` held. Earlier releases did not store that."""
+    """Whether the rehearsal with `agents` held, or None if that is not known."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -169,7 +169,7 @@ class Cost:
     per_million_transactions_usd: float | None
     remarks: tuple[str, ...]
     history: str = ""
-    """How much of the chain the disks keep. The plans of earlier releases do not say."""
+    """How much of the chain the disks keep."""
     usd_per_further_day: float | None = None
     ranges: tuple[tuple[str, float, float], ...] = ()
     """The lowest and highest bill with all assumptions varied, and then with each of them."""
@@ -185,7 +185,7 @@ class Option:
     cost: Cost
     evidence: tuple[TestedLoad, ...]
     binding_test: BindingTest | None = None
-    """Only the best deployment has one, and none has in the plans of earlier releases."""
+    """Only the best deployment has one."""
 
     @property
     def reason(self) -> str:
@@ -239,13 +239,15 @@ class DemandPlan:
     peaks: tuple[str, ...] = ()
     """The busiest times at which a load that changes with time was tested, in words."""
     holds_spikes: bool = False
-    """Whether spikes were tested as a lasting load. Earlier releases billed them as one instead."""
+    """Whether spikes were tested as a lasting load."""
     sized_headroom_ppm: int | None = None
     """The headroom that it took to recover from `PlanRequest.recover_from`, if that was asked."""
     nearest: Option | None = None
     """The deployment that comes nearest to the demand, if there is no `best`."""
     obstacle: str = ""
     """The key of the scenario that then stands in the way."""
+    caveats: tuple[str, ...] = ()
+    """What the planner that made a stored plan left out."""
 
     def sized_for(self, request: PlanRequest) -> PlanRequest:
         """Return a request with the headroom for which this plan was made."""

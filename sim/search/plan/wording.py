@@ -274,8 +274,8 @@ class Wording:
 
     def _binding_test(self, best: Option) -> tuple[str, str]:
         """Describe whether doubling the bottleneck resource raised the capacity."""
-        if (test := best.binding_test) is None:
-            return "limit untested", "an earlier release inferred it from utilisations alone"
+        test = best.binding_test
+        assert test is not None
         if not test.reliefs:
             return "limit unconfirmed" if test.agents else "limit untested", test.why
         text = f"a rehearsal with {test.agents:,} agents fails, and {tests_text(test.reliefs)}"

@@ -186,7 +186,9 @@ def test_open_run_says_what_is_wrong(tmp_path: Path) -> None:
     with pytest.raises(RunError, match="not valid JSON"):
         open_run(writer.path)
     (writer.path / "manifest.json").write_text(json.dumps({"schema": "other/9"}))
-    with pytest.raises(RunError, match=r"schema 'other/9'; this version reads 'creto-sim-run/1'"):
+    with pytest.raises(
+        RunError, match=r"schema 'other/9'; this version reads up to 'creto-sim-run/2'"
+    ):
         open_run(writer.path)
 
 

@@ -12,8 +12,9 @@ import pytest
 from sim.record.folder.compare import check_digests, compare_digests
 from sim.record.folder.runs import ReplicateResult, Run, open_run
 from sim.record.folder.writer import RunWriter
+from sim.record.metrics.catalogue import METRICS
 from sim.record.metrics.histogram import bucket_of
-from sim.record.metrics.summary import METRICS, ChainState, epoch_levels, metrics_of
+from sim.record.metrics.summary import ChainState, epoch_levels, metrics_of
 from sim.record.tables.definitions import TABLES
 from sim.record.tables.recorder import Recorder
 from sim.scenario.sections.checks import COUNT_METRICS, DURATION_METRICS, needing

@@ -12,9 +12,10 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from sim.record.tables.columns import RecordError
 from sim.record.tables.definitions import DETAILS, TABLES, TableDefinition
 from sim.record.tables.digests import digest_rows
-from sim.record.tables.recorder import PARTS, NullRecorder, Recorder, RecordError
+from sim.record.tables.recorder import PARTS, NullRecorder, Recorder
 
 VOCABULARIES = {"region": ["here", "there"], "kind": ["message", "transaction"], "reason": [""]}
 

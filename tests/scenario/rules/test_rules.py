@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 import pytest
 
-from sim.record.metrics.summary import METRICS as MEASURED
+from sim.record.metrics.catalogue import METRICS as MEASURED
 from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
 from sim.scenario.notes.exposure import liveness_limit_ppm, safety_limit_ppm

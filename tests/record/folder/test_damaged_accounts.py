@@ -1,0 +1,61 @@
+"""A command gives the same account of a damaged run as of the intact one, or names the file."""
+
+import shutil
+from pathlib import Path
+
+import pytest
+from typer.testing import CliRunner
+
+import sim
+from sim.cli.main import app
+
+pytestmark = pytest.mark.integration
+
+STALL = {
+    "name": "stall",
+    "duration": "6 s",
+    "validators": {"count": 4},
+    "consensus": {"timer_base": "300 ms", "min_block_interval": "100 ms"},
+    "clients": {"rate": "50 /s"},
+    "faults": [{"kind": "crash", "at": "1 s", "until": "4 s", "nodes": {"ids": [0, 1]}}],
+}
+
+
+@pytest.fixture(scope="module")
+def intact(tmp_path_factory):
+    return sim.run(STALL, tmp_path_factory.mktemp("runs"), progress=False).path
+
+
+def remove(file):
+    file.unlink()
+
+
+def truncate(file):
+    file.write_bytes(file.read_bytes()[: file.stat().st_size // 2])
+
+
+@pytest.mark.parametrize("damage", [remove, truncate])
+def test_show_is_right_or_names_the_file(intact, damage, tmp_path):
+    copy = shutil.copytree(intact, tmp_path / "run")
+    expected = CliRunner().invoke(app, ["show", str(copy), "--all"]).output
+    refused = set()
+    for file in sorted([*copy.glob("[rs]*.*"), *copy.glob("*/*.*")]):
+        content = file.read_bytes()
+        damage(file)
+        ended = CliRunner().invoke(app, ["show", str(copy), "--all"])
+        file.write_bytes(content)
+        if (ended.exit_code, ended.output) != (0, expected):
+            assert ended.exit_code == 2, (file.name, ended.output)
+            assert file.name in "".join(ended.output.split())
+            refused.add(file.stem)
+    assert {"blocks", "faults", "scenario", "result"} <= refused
+
+
+@pytest.mark.parametrize("table", ["blocks", "faults"])
+@pytest.mark.parametrize("reader", ["card", "report", "view", "diagnosis", "timeline"])
+def test_an_account_fails_without_a_table_that_it_needs(intact, reader, table, tmp_path):
+    copy = Path(shutil.copytree(intact, tmp_path / "run"))
+    truncate(copy / f"replicate=000/{table}.parquet")
+    with pytest.raises(sim.RunError, match=rf"{table}\.parquet"):
+        str(getattr(sim.open_run(copy), reader)())
+    assert not list(copy.glob("*.html"))

@@ -7,17 +7,22 @@ question: 'Sybil validators skip their turns as leader until the quorum rises to
   voting, so the verdict is "not tested".'
 seed: 2026
 replicates: 1
+until: null
 duration: 130 s
+shortened_from: null
 record:
   detail: rounds
   sample: 0.1 %
   batches: false
+  window: null
+  step: null
 network:
   bandwidth: 10 Gbit/s
   flow_limit: 5 Gbit/s
   consensus_share: 60 %
   dissemination_share: 50 %
   lanes: isolated
+  sending: null
   loss: 10 ppm
   connections:
     retransmission:
@@ -27,12 +32,24 @@ network:
     reconnect:
       give_up_after: 30 s
       every: 1 s
+    slow_start: null
+    congestion_control: null
   rules: []
   regions: {}
   delays:
     kind: regional
     edition: 2025
 validators:
+  file: null
+  columns: null
+  units: null
+  where: null
+  totals: null
+  partial: null
+  sheet: null
+  decimal: null
+  encoding: null
+  unplaced: null
   count: 150
   placement:
     - aws:us-gov-west-1
@@ -44,22 +61,39 @@ validators:
     kind: lognormal
     median: 1000000
     sigma: 0.5
+    maximum: null
   initial_reputation: 50 %
   initial_uptime: 100 %
   workers:
     consensus: 8
     agents: 8
+  process: null
+  candidates: null
+  changes: null
+  machine: null
+  machine_types: null
   disk:
+    size: null
     retention: 1 d
     payload: true
+    write_per_second: null
+  max_connections: null
+  hardware_factors: null
 consensus:
   timer_base: 2 s
   timer_backoff: 1.5
+  timer_max: null
   min_block_interval: 0 ms
   epoch_blocks: 14
   leader: weighted
+  first_leader: null
+  leader_reputation: null
+  leader_seed: null
+  stable_from: null
+  ask_to_return: null
   late_vote_leaders: 3
   max_block_transactions: 100000
+  max_block_size: null
   max_block_refs: 2000
   max_block_operations: 64
   max_block_evidence: 16
@@ -68,9 +102,15 @@ consensus:
   mempool_operations: 1024
   sync_blocks: 64
   store_blocks: 100000
+  state_sync: null
+  peer_share: null
+  fair_queueing: null
+  shut_out: null
   dissemination:
     kind: star
   on_safety_violation: halt
+  fork_margin: null
+  fork_choice: null
 protocol:
   kind: creto
 weights:
@@ -79,7 +119,13 @@ weights:
   uptime: 20 %
   cap: 15 %
   combine: additive
+  min_uptime: null
+  one_vote_each: null
+  rule: null
 quorum:
+  levels: null
+  rule: null
+  adaptive: null
   initial_level: 0
   window_epochs: 2
   cooldown_epochs: 2
@@ -94,9 +140,19 @@ quorum:
     - 20 %
   liveness_guard: false
   guard_margin: 2 %
+  window: null
+  cooldown: null
+  distinct_offenders: null
+  stability: null
+  direct_fall: null
 ledger:
   min_stake: 100000
+  max_stake: null
+  block_time: null
+  max_seats: null
+  max_join: null
   unbonding_epochs: 4
+  unbonding: null
   jail_epochs: 2
   slash:
     double_vote: 5 %
@@ -107,6 +163,8 @@ ledger:
   correlation_multiplier: 3
   correlation_epochs: 4
   min_signed: 0 %
+  downtime_epochs: null
+  max_downtime_loss: null
   tombstone:
     - double_vote
     - double_proposal
@@ -120,11 +178,18 @@ ledger:
     absence_loss: 4 %
     proposal_gain: 0.1 %
     offence_loss: 50 %
+    vote_gain: null
+    penalties: null
+    half_life: null
 operations: []
 crypto:
   signatures: modelled
   suite: pycryptodome
   costs: pycryptodome
+signatures: null
+clients: null
+agents: null
+request_deadline: null
 clouds:
   networks: {}
   allow:
@@ -139,6 +204,7 @@ clouds:
     agents: 443
     metrics: 9464
     administration: 22
+  tunnels: null
   keys:
     rotation: 365 d
   custody: {}
@@ -171,6 +237,7 @@ clouds:
     survives: region
     stream: 1250 Mbit/s
     records: []
+    fail_back: null
   replicas: {}
 faults: []
 adversaries:
@@ -178,20 +245,35 @@ adversaries:
     nodes:
       identities: 62
       stake: 3.56 %
+      regions: null
+      seated: null
+      name: null
     start: 0 ms
+    end: null
     when:
       level:
         at_least: 0
         at_most: 1
+    coalition: null
   - kind: silent
     nodes:
       identities: 62
       stake: 3.56 %
+      regions: null
+      seated: null
+      name: null
     start: 0 ms
+    end: null
     when:
       level:
         at_least: 2
         at_most: 2
+    coalition: null
+monitors: null
+lockstep: null
+alerts: null
+storage: null
+start_from: null
 compliance:
   audit:
     keeper: 0
@@ -199,8 +281,13 @@ compliance:
       random: 3
     gossip: true
     inspect_every: 10 s
+    capacity: null
     on_failure: stop
+    rotate_at: null
+    retention: null
   access:
+    policies: null
+    schema_file: null
     cache: 2 s
     session: 8 h
     idle: 900 s
@@ -211,42 +298,49 @@ compliance:
     - name: operator
       roles:
         - operator
+      region: null
       clearance: 2
       rate: 0 /s
       mistakes: 0 %
     - name: auditor
       roles:
         - auditor
+      region: null
       clearance: 2
       rate: 0 /s
       mistakes: 0 %
     - name: deployer
       roles:
         - deployer
+      region: null
       clearance: 2
       rate: 0 /s
       mistakes: 0 %
     - name: security-officer
       roles:
         - security_officer
+      region: null
       clearance: 2
       rate: 0 /s
       mistakes: 0 %
     - name: records-officer
       roles:
         - records_officer
+      region: null
       clearance: 2
       rate: 0 /s
       mistakes: 0 %
     - name: data-officer
       roles:
         - data_officer
+      region: null
       clearance: 2
       rate: 0 /s
       mistakes: 0 %
     - name: legal
       roles:
         - legal
+      region: null
       clearance: 2
       rate: 0 /s
       mistakes: 0 %
@@ -279,15 +373,20 @@ compliance:
     propagation: 2 s
     retry: 500 ms
     inspect_every: 5 s
+    backups: null
+    retention: null
   transit:
     handshake: 1 ms
     per_kib: 500 ns
+  response: null
   events: []
   insiders: []
 expect:
   - safety: held
   - metric: attacker_stake_slashed
+    at_least: null
     at_most: 0
+    region: null
 sweep:
   zip:
     quorum.adaptive:
@@ -315,6 +414,7 @@ sweep:
       - 20 %
       - 20 %
       - 0 %
+  names: null
 defaulted:
   - network.delays.edition
   - network.connections.retransmission

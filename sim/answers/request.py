@@ -15,20 +15,23 @@ from typing import Any
 from sim.answers.stored import read_search
 from sim.record.folder.own_files import keep
 from sim.record.folder.runs import RunError
-from sim.record.folder.signatures import is_own_checkpoint, is_signed, signature
 from sim.record.folder.store import write_text
-from sim.record.folder.stored_scenario import RunCode, code_actions
 from sim.scenario.loading.inputs import input_files
-from sim.scenario.loading.load import load_scenario
+from sim.scenario.loading.load import load_stored
+from sim.scenario.loading.received import code_actions, is_own_search, signed_part_of_search
 from sim.scenario.model import Scenario
 from sim.settings.input_files import InputPath, frame_input, has_digest
 from sim.settings.quantities import Share
 from sim.settings.user_code.own import COPIES
+from sim.settings.user_code.signatures import is_own_checkpoint, signature
+from sim.settings.user_code.trust import RunCode
 
 _SCENARIO = "stored scenario"
 _FILE = "stored file"
 _SCENARIO_ARGUMENTS = ("scenario", "protocol", "topology")
 """As text, these arguments could name a file outside the folder, whose code would be executed."""
+_CODE_IN_TEXT = re.compile(r"[\w./-]+(?:\.py:\w+|:[A-Z]\w*)|\bcommand\b.{0,80}")
+"""A class or a command in another argument, such as an override."""
 
 
 def write_request(folder: Path, given: Sequence[Any], named: Mapping[str, Any]) -> dict[str, Any]:
@@ -69,7 +72,7 @@ def write_request(folder: Path, given: Sequence[Any], named: Mapping[str, Any]) 
 
     request = {"scenarios": plain(given), "arguments": plain(named), "files": files}
     stored: dict[str, Any] = json.loads(json.dumps(request, default=str))
-    return stored | {"signature": signature(_signed_bytes(stored))}
+    return stored | {"signature": signature(signed_part_of_search(stored))}
 
 
 def _is_free(folder: Path, text: str) -> bool:
@@ -78,11 +81,6 @@ def _is_free(folder: Path, text: str) -> bool:
         return True
     written = (read_search(folder) or {}).get("request", {}).get("files", {})
     return has_digest(file, written.get(file.name))
-
-
-def _signed_bytes(request: Mapping[str, Any]) -> bytes:
-    parts = [request[key] for key in ("scenarios", "arguments", "files")]
-    return json.dumps(parts, sort_keys=True).encode()
 
 
 def read_request(folder: Path, request: Mapping[str, Any]) -> tuple[list[Any], dict[str, Any]]:
@@ -100,7 +98,7 @@ def read_request(folder: Path, request: Mapping[str, Any]) -> tuple[list[Any], d
         if not isinstance(plain, dict):
             return plain
         if _SCENARIO in plain:
-            return load_scenario(verified_file(plain[_SCENARIO]), run_code=False)
+            return load_stored(verified_file(plain[_SCENARIO]))
         if _FILE in plain:
             return verified_file(plain[_FILE])
         return {key: value(each) for key, each in plain.items()}
@@ -123,9 +121,9 @@ def code_of_request(folder: Path, request: Mapping[str, Any]) -> RunCode:
     given, named = read_request(folder, request)
     scenarios = [each for each in (*given, *named.values()) if isinstance(each, Scenario)]
     actions = [action for each in scenarios for action in code_actions(each)]
-    classes = re.findall(r"[\w./-]+:[A-Z]\w*", json.dumps(named, default=str))
-    actions += [f"load the class {name}" for name in classes]
-    is_own = not actions or is_signed(_signed_bytes(request), request.get("signature"))
+    others = json.dumps(named, default=lambda _: None)
+    actions += [f"execute `{text}`" for text in _CODE_IN_TEXT.findall(others)]
+    is_own = not actions or is_own_search(request)
     for file in sorted(folder.glob("**/checkpoints/*/world")):
         actions.append(f"unpickle {file.relative_to(folder).as_posix()}")
         is_own = is_own and is_own_checkpoint(file)

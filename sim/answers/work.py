@@ -33,6 +33,7 @@ from sim.paths import relative_paths, user_path
 from sim.record.folder.naming import folder_name, point_latest
 from sim.record.folder.runs import Run, RunError, open_run
 from sim.record.folder.store import write_frame, write_json
+from sim.record.folder.stored_scenario import code_of
 from sim.record.machine import versions
 from sim.scenario.libraries import require_libraries
 from sim.scenario.loading.inputs import input_files
@@ -500,6 +501,8 @@ def stored_study(
             is_same = is_same and _digests(run) == _digests(scenario)
             if run.state != "complete" and run.manifest["platform"]["core"] != core():
                 continue  # Compiled validators cannot read the checkpoints of interpreted ones.
+            if is_same and run.state != "complete":
+                is_same = code_of(run, scenario, checkpoints=True).is_allowed
             if is_same and run.state != "running" and accepts(run.path):
                 return run
     return None

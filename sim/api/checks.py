@@ -28,6 +28,7 @@ from sim.record.folder.store import write_frame
 from sim.record.folder.stored_scenario import check_simulated
 from sim.record.machine import changed_versions
 from sim.settings.quantities import DURATION, QuantityError
+from sim.settings.user_code.trust import trusting
 from sim.settings.values import plain_arguments
 from sim.study import replay as replaying
 from sim.study import verify as verifying
@@ -118,7 +119,9 @@ class Verified(Answer):
         return Card(title=f"verify {self.run.path}", verdict=verdict, footer="\n".join(lines))
 
 
-def verify(result: ResultLike, *, confirm: Callable[[], None] | None = None) -> Verified:
+def verify(
+    result: ResultLike, *, confirm: Callable[[], None] | None = None, trust: bool = False
+) -> Verified:
     """Check a completed run's files, repeat it in a fresh process and compare every digest.
 
     This executes any custom classes stored with the run.
@@ -127,12 +130,15 @@ def verify(result: ResultLike, *, confirm: Callable[[], None] | None = None) -> 
         result: The result of a run or a study, or its folder.
         confirm: Called after the files are checked and before any code is executed. Raise an
             exception from it to abort.
+        trust: Whether to execute the code in a result that somebody else made. Without it, such
+            a result raises a RunError that lists the code.
 
     Raises:
         RunError: If the run is incomplete or is a replay, or if one of its input files has changed.
     """
     run = open_run(result)
-    return Verified(run, verifying.verify(run, lambda _: confirm() if confirm else None))
+    with trusting(trust):
+        return Verified(run, verifying.verify(run, lambda _: confirm() if confirm else None))
 
 
 @dataclass(frozen=True, repr=False)
@@ -263,6 +269,7 @@ def replay(
     progress: SearchProgress = True,
     confirm: Callable[[], None] | None = None,
     command: Sequence[str] = (),
+    trust: bool = False,
 ) -> Replayed:
     """Replay a time window of a run exactly, record its messages and compare with the original.
 
@@ -283,6 +290,8 @@ def replay(
         progress: Set to False to hide progress output.
         confirm: Called before any code is executed. Raise an exception from it to abort.
         command: The command line to record in the new run's manifest.
+        trust: Whether to execute the code in a result that somebody else made. Without it, such
+            a result raises a RunError that lists the code.
 
     Raises:
         ValueError: If an argument is invalid, or no window is given and the run has no violation.
@@ -299,7 +308,7 @@ def replay(
     def show(now: Progress) -> None:
         work.status(f"simulating {now.simulated_ns / 1e9:.1f} of {now.duration_ns / 1e9:g} s")
 
-    with work:
+    with trusting(trust), work:
         options: dict[str, Any] = {"detail": detail, "out": out, "command": command}
         outcome = replaying.replay(run, stretch, progress=show, **options)
     if outcome.state != "complete":

@@ -43,12 +43,13 @@ from sim.live.plan import LiveHost, LivePlan, read_machines, without_simulated_d
 from sim.paths import user_path
 from sim.record.folder.naming import fresh_folder
 from sim.record.folder.runs import Run, open_run
-from sim.record.folder.stored_scenario import recorded_scenario
+from sim.record.folder.stored_scenario import allowed_scenario
 from sim.scenario.loading.own import seen_from
 from sim.scenario.model import Scenario
 from sim.settings import spellings
 from sim.settings.document import yaml_text
 from sim.settings.fields import to_plain
+from sim.settings.user_code.trust import trusting
 from sim.settings.values import plain_arguments
 from sim.study.runner import WorkerPool
 
@@ -225,6 +226,7 @@ def targets(
     out: str | os.PathLike[str] = "results",
     workers: Workers = None,
     progress: SearchProgress = None,
+    trust: bool = False,
 ) -> Answer:
     """Check a network against the Phase 7 design targets or your own limits.
 
@@ -242,6 +244,8 @@ def targets(
         out: The folder for the runs. The result and its report go in the `targets` subfolder.
         workers: The worker processes that execute the runs in parallel.
         progress: False for no output, or a callback that receives each line.
+        trust: Whether to execute the code in a result that somebody else made. Without it, such
+            a result raises a RunError that lists the code.
     """
     chosen = limits_of(limits)
     given = [_run_or_scenario(each) for each in (agents, dht)]
@@ -249,7 +253,8 @@ def targets(
     if topology is not None or RESUMED.get():
         lost = _scenario(topology)
     elif sources:
-        lost = recorded_scenario(sources[0]) if isinstance(sources[0], Run) else sources[0]
+        with trusting(trust):
+            lost = allowed_scenario(sources[0]) if isinstance(sources[0], Run) else sources[0]
     else:
         lost = load_scenario(TOPOLOGY)
     with ExperimentWork(workers, progress) as work:

@@ -28,6 +28,7 @@ from sim.live.deployed import only_simulated
 from sim.paths import user_path
 from sim.plots.simple import bars
 from sim.record.folder.stored_scenario import check_simulated
+from sim.settings.user_code.trust import trusting
 from sim.settings.values import plain_arguments
 from sim.study.progress import RunStatus
 from sim.world.cloud.deployment import CloudDeployment
@@ -76,6 +77,7 @@ def export_metrics(
     point: int = 0,
     replicate: int = 0,
     progress: SearchProgress = None,
+    trust: bool = False,
 ) -> Answer:
     """Export the per-second metrics behind a run's alert rules as OpenMetrics.
 
@@ -87,11 +89,13 @@ def export_metrics(
         point: The point of a sweep.
         replicate: The replicate of that point.
         progress: Set to False to hide progress output.
+        trust: Whether to execute the code in a result that somebody else made. Without it, such
+            a result raises a RunError that lists the code.
     """
     run = open_run(result)
     status = RunStatus()
     check_simulated(run)
-    with Work(0, progress) as work:
+    with trusting(trust), Work(0, progress) as work:
         found = openmetrics.figures(
             run, point=point, number=replicate, phase=status.phase, progress=work.following(status)
         )

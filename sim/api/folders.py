@@ -27,8 +27,11 @@ from sim.paths import user_path
 from sim.plots.style import save_figure
 from sim.record.folder.runs import Run, RunError
 from sim.record.folder.store import write_text
+from sim.scenario.loading.received import admit
+from sim.scenario.model import Scenario
 from sim.search.capacity.store import is_capacity, open_capacity
 from sim.search.plan.result import is_plan, open_plan
+from sim.settings.user_code.trust import require_trust, trusting
 from sim.settings.values import plain_arguments
 
 log = logging.getLogger("creto-sim")
@@ -73,37 +76,51 @@ def resume(
     budget: str | None = None,
     workers: Workers = None,
     progress: SearchProgress = True,
+    trust: bool = False,
 ) -> Answer:
     """Continue any run, study, search or experiment, and return its answer.
 
     A completed result is returned unchanged, although a new `budget` lets `explore` and `fuzz`
-    sample further. Resuming executes the Python files and checkpoints in the folder, so resume only
-    folders that you trust.
+    sample further. Resuming executes the Python files and checkpoints in the folder.
 
     Args:
         path: The folder that a command printed, or an answer.
         budget: Additional time for a search, such as "10 min". The default is its original budget.
         workers: The number of worker processes, or a `WorkerPool`.
         progress: Whether to show progress, or a callback that receives a search's progress lines.
+        trust: Whether to execute the code in a result that somebody else made. Without it, such
+            a result raises a RunError that lists the code.
 
     Raises:
         RunError: The folder holds no result, is damaged, or cannot be resumed by this version.
     """
     found = open(path.path if isinstance(path, Answer) and path.path else path)
     if isinstance(found, Result) and found.state != "complete":
-        return resume_study(found, workers=workers, progress=None if progress else False)
+        shown = None if progress else False
+        return resume_study(found, workers=workers, progress=shown, trust=trust)
     if not isinstance(found, StoredAnswer) or not has_work_left(found, budget):
         if budget is not None:
             log.warning("ignoring the budget: this result is final, so nothing is left to run")
         return found
+    with trusting(trust):
+        return _resume_search(found, budget, workers, progress)
+
+
+def _resume_search(
+    found: StoredAnswer, budget: str | None, workers: Workers, progress: SearchProgress
+) -> Answer:
     if (stored := read_search(found.path)) is None or found.kind not in _RESUMABLE:
         raise RunError(f"{found.path}: this search cannot be resumed; repeat its command")
     function = getattr(sys.modules["sim"], _RESUMABLE[found.kind])
     scenarios, named = read_request(found.path, stored["request"])
-    if not (code := code_of_request(found.path, stored["request"])).is_own:
+    require_trust(found.path, code := code_of_request(found.path, stored["request"]))
+    if not code.is_own:
         log.warning("search %s (not signed by you): about to %s", found.path.name, code)
+    for each in (*scenarios, *named.values()):
+        if isinstance(each, Scenario):
+            admit(each)
     more: dict[str, Any] = {"budget": budget or stored.get("budget"), "workers": workers}
-    more |= {"progress": progress, "out": found.path.parent}
+    more |= {"progress": progress, "out": found.path.parent, "trust": False}
     accepted = inspect.signature(function).parameters
     named |= {key: value for key, value in more.items() if key in accepted and value is not None}
     token = RESUMED.set(found.path)

@@ -37,6 +37,7 @@ from sim.record.folder import runs
 from sim.record.folder.runs import ReplicateResult, Run, RunError
 from sim.scenario.names import Names
 from sim.settings.quantities import DURATION
+from sim.settings.user_code.trust import trusting
 from sim.settings.values import plain_arguments
 
 if TYPE_CHECKING:
@@ -133,7 +134,10 @@ class Result(Answer, Run):
 
     @cached_property
     def scenario(self) -> Scenario:
-        """The scenario that was run. Reading it does not execute any custom code."""
+        """The scenario that was run. Reading it does not execute any custom code.
+
+        To run the code of somebody else's run, pass it to `load_scenario` with `trust=True`.
+        """
         return load_scenario(stored_scenario(self))
 
     @property
@@ -368,6 +372,7 @@ class Result(Answer, Run):
         *,
         test: bool | None = None,
         progress: Callable[[str], object] | None = None,
+        trust: bool = False,
     ) -> Diagnosis:
         """Return why a replicate stalled, halted or forked (`incidents`), and its `limits`.
 
@@ -381,8 +386,10 @@ class Result(Answer, Run):
                 executes no third-party code. True always tests them and executes the run's code,
                 like `creto-sim show RUN --causes`. False only reads stored findings.
             progress: Called with a line of text after each repetition.
+            trust: Whether `test=True` may execute the code in a run that somebody else made.
         """
-        return diagnose(self, point, replicate, test=test, progress=progress)
+        with trusting(trust):
+            return diagnose(self, point, replicate, test=test, progress=progress)
 
     def compare(
         self, *others: ResultLike, metrics: Sequence[str] = (), confidence: float = 0.95

@@ -16,6 +16,7 @@ from sim.engine.run import Detail, Progress, RunOutcome
 from sim.record.folder.runs import Run
 from sim.scenario.model import Scenario
 from sim.scenario.notes.estimate import compile_advice
+from sim.settings.user_code.trust import trusting
 from sim.settings.values import plain_arguments
 from sim.study import runner
 from sim.study.display import display_status, ipython_shell
@@ -199,6 +200,7 @@ def resume_study(
     workers: WorkerPool | int | None = None,
     progress: Callable[[StudyProgress], None] | bool | None = None,
     started: Callable[[Path], None] | None = None,
+    trust: bool = False,
 ) -> Result:
     """Resume a run or study that was interrupted, paused, failed or killed.
 
@@ -209,6 +211,8 @@ def resume_study(
         workers: As for `sweep`.
         progress: As for `sweep`.
         started: Called with the folder before the first replicate starts.
+        trust: Whether to execute the code in a result that somebody else made. Without it, such
+            a result raises a RunError that lists the code.
 
     Raises:
         Interrupted: As for `run_study`.
@@ -216,7 +220,7 @@ def resume_study(
     """
     folder = path.path if isinstance(path, Run) else Path(path)
     pool = runner.pool_of(workers)
-    with display_status(StudyStatus(), progress) as report:
+    with trusting(trust), display_status(StudyStatus(), progress) as report:
         outcome = runner.resume_study(folder, workers=pool, progress=report, started=started)
     return _study_result(outcome)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterable, Mapping, Sequence
+from copy import deepcopy
 from dataclasses import fields
 from pathlib import Path
 from typing import Any, Literal
@@ -14,7 +15,7 @@ from sim.faults.kinds import AnyFault
 from sim.paths import user_path
 from sim.scenario import model
 from sim.scenario.formats.filling import leave_out_defaults
-from sim.scenario.loading import load, removal
+from sim.scenario.loading import load, received, removal
 from sim.scenario.loading.own import seen_from
 from sim.scenario.notes.outline import outline, size_of
 from sim.scenario.notes.warnings import warnings_of
@@ -182,6 +183,7 @@ def load_scenario(
     replicates: int | None = None,
     *,
     run_code: bool = True,
+    trust: bool = False,
 ) -> Scenario:
     """Load and validate a scenario from a file, a shipped name or a dict.
 
@@ -194,11 +196,17 @@ def load_scenario(
         seed: Overrides the scenario's seed.
         replicates: Overrides the scenario's number of replicates.
         run_code: Whether to validate the scenario's custom classes, which executes their files.
+        trust: Whether the code that comes from somebody else's result may run. Without it, running
+            such a scenario, or one derived from it, raises a RunError that lists the code.
 
     Raises:
         ScenarioErrors: A ValueError that lists every problem in the scenario.
         FileNotFoundError: If there is no such file or name.
     """
+    if trust:
+        loaded = deepcopy(load_scenario(path, overrides, seed, replicates, run_code=run_code))
+        received.mark(loaded, None)
+        return loaded
     if isinstance(path, model.Scenario):
         if not overrides and seed is None and replicates is None:
             return _public(path)

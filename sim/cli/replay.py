@@ -10,7 +10,7 @@ import typer
 
 import sim
 from sim.cli.answers import answer
-from sim.cli.consent import NoCode, ask_for_consent
+from sim.cli.consent import NoCode, Trust, with_consent
 from sim.cli.exit_codes import invocation, with_exit_code
 from sim.cli.options import Csv, Json, RunFolder
 
@@ -53,6 +53,7 @@ def replay(
             "--out", "-o", metavar="DIR", help="Folder for the replay. Default: next to the run."
         ),
     ] = None,
+    trust: Trust = False,
     no_code: NoCode = False,
     csv: Csv = False,
     json: Json = False,
@@ -65,5 +66,5 @@ def replay(
     """
     asked: dict[str, Any] = {"detail": detail, "point": point, "replicate": replicate, "out": out}
     asked |= {"validators": validators, "rows": rows, "png": png, "command": invocation()}
-    confirm = partial(ask_for_consent, run, no_code)
-    return answer(sim.replay, run, from_, to, confirm=confirm, csv=csv, json=json, **asked)
+    work = partial(answer, sim.replay, run, from_, to, csv=csv, json=json, **asked)
+    return with_consent(work, trust, no_code)

@@ -18,7 +18,7 @@ from sim.analysis.card import Card, TextTable
 from sim.analysis.formatting import join, plural
 from sim.cli import options
 from sim.cli.answers import print_answer, print_card, print_frame, print_table, screen_for
-from sim.cli.consent import NoCode, ask_for_consent
+from sim.cli.consent import NoCode, Trust, with_consent
 from sim.cli.exit_codes import UsageError, print_error, with_exit_code
 from sim.cli.result_lines import print_gaps, print_labelled, print_lines, print_rates
 from sim.cli.scenarios import find
@@ -195,6 +195,7 @@ def show(
         ),
     ] = None,
     causes: _Causes = False,
+    trust: Trust = False,
     no_code: NoCode = False,
     all_: _All = False,
 ) -> None:
@@ -213,7 +214,7 @@ def show(
     if causes or no_code or csv or json or whole or latex or markdown:  # Only a result has these.
         scenario = str(run_folder(Path(scenario)))
     if causes or no_code:
-        _test_suspects(Path(scenario), test=causes, no_code=no_code)
+        with_consent(lambda: _test_suspects(Path(scenario), test=causes), trust, no_code)
     is_folder = Path(scenario).is_dir() or Path(scenario).name == "latest"
     is_result = is_folder or csv or json or whole or latex or markdown
     if is_result and (set_ or seed is not None or replicates is not None):
@@ -278,15 +279,15 @@ def _print_yaml(text: str) -> None:
         print_data(text)
 
 
-def _test_suspects(path: Path, *, test: bool, no_code: bool) -> None:
+def _test_suspects(path: Path, *, test: bool) -> None:
     """Test the suspects of the replicates that `show` describes, if the user allows their code."""
     from sim.analysis.results import shown_replicate
-    from sim.record.folder.stored_scenario import check_simulated
+    from sim.record.folder.stored_scenario import allowed_scenario, check_simulated
 
     if not (path / "manifest.json").is_file() and path.name != "latest":
         raise UsageError(f"{path}: --causes and --no-code need the folder of a run or a study")
     run = sim.open_run(path)
-    ask_for_consent(run.path, no_code)
+    allowed_scenario(run)
     if not test or (shown := shown_replicate(run)) is None:
         return
     check_simulated(run)

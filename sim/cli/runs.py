@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from contextlib import nullcontext
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, NamedTuple, get_args
 
@@ -16,7 +17,7 @@ from rich.text import Text
 import sim
 from sim.cli import options
 from sim.cli.answers import answer, print_answer, screen_for
-from sim.cli.consent import NoCode, ask_for_consent
+from sim.cli.consent import NoCode, Trust, with_consent
 from sim.cli.exit_codes import USAGE, UsageError, invocation, print_error, with_exit_code
 from sim.cli.results import print_points, print_summary, supervision_line
 from sim.cli.scenarios import find, load, print_found, size_of
@@ -59,6 +60,7 @@ def run(
     ignore_memory: _IgnoreMemory = False,
     no_causes: _NoCauses = False,
     quiet: options.Quiet = False,
+    trust: Trust = False,
     csv: options.Csv = False,
     json: options.Json = False,
 ) -> int:
@@ -73,10 +75,12 @@ def run(
     """
     from sim.engine.run import Detail
     from sim.scenario.loading.library import ships
+    from sim.scenario.loading.received import admit
     from sim.study.runner import WorkerPool
 
     asked = options.workers_of(workers, scheduler, time_limit, attempts)
     loaded = load(scenario, set_, seed, replicates)
+    with_consent(lambda: admit(loaded), trust)
     if not ignore_memory:
         _refuse_too_large(loaded)
     if detail not in (None, *get_args(Detail)):
@@ -164,6 +168,7 @@ def resume(
     attempts: options.Attempts = options.ATTEMPTS,
     no_causes: _NoCauses = False,
     quiet: options.Quiet = False,
+    trust: Trust = False,
     no_code: NoCode = False,
     budget: Annotated[
         str | None,
@@ -175,29 +180,28 @@ def resume(
     """Resume a run, study, search or experiment that ended early.
 
     Completed replicates are kept if their tables still match the recorded digests, and the others
-    resume from their checkpoints. Loading a checkpoint can execute code, so resume only folders
-    that you trust. A search restarts with its original arguments and reuses every finished run.
+    resume from their checkpoints. Loading a checkpoint can execute code, so somebody else's needs
+    --trust. A search restarts with its original arguments and reuses every finished run.
     """
-    from sim.answers.stored import has_work_left
     from sim.record.folder.runs import check_resumable
 
     asked = options.workers_of(workers, scheduler, time_limit, attempts)
     output = _Output(screen_for(csv, json), quiet, csv, json, no_causes)
     opened = sim.open(run)
     if not isinstance(opened, sim.Result):
-        if isinstance(opened, sim.StoredAnswer) and has_work_left(opened, budget):
-            ask_for_consent(opened.path, no_code, of_search=True)
-        return answer(sim.resume, run, budget=budget, workers=asked, csv=csv, json=json)
+        work = partial(answer, sim.resume, run, budget=budget, workers=asked, csv=csv, json=json)
+        return with_consent(work, trust, no_code)
     if budget is not None:
         raise UsageError("--budget applies only to searches; for a run, use --time-limit")
     check_resumable(opened)
-    ask_for_consent(opened.path, no_code, checkpoints=True)
-    return _supervise(
+    work = partial(
+        _supervise,
         lambda **display: sim.resume_study(opened, workers=asked, **display),
         output,
         output.screen.out,
         options.worker_arguments(workers, scheduler, time_limit, attempts),
     )
+    return with_consent(work, trust, no_code)
 
 
 def _supervise(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -11,7 +12,7 @@ import typer
 import sim
 from sim.analysis.card import title_of
 from sim.cli.answers import answer
-from sim.cli.consent import NoCode, ask_for_consent
+from sim.cli.consent import NoCode, Trust, with_consent
 from sim.cli.exit_codes import UsageError, with_exit_code
 from sim.cli.options import (
     Csv,
@@ -73,6 +74,7 @@ def targets(
     skip_agents: _SkipAgents = False,
     dht_scenario: _DhtScenario = None,
     dht_run: Annotated[Path | None, run_option("A stored run of the --dht-scenario.")] = None,
+    trust: Trust = False,
     no_code: NoCode = False,
     csv: Csv = False,
     json: Json = False,
@@ -95,12 +97,11 @@ def targets(
     loaded = None if run else _load(name, overrides, seed)
     judged = open_run(run.resolve()) if run else loaded
     lost = load(topology) if topology else None
-    if run and lost is None:
-        ask_for_consent(run, no_code)
     if skip_agents and loaded is not None:
         lost = lost or replace(loaded, agents=None)
     second = load(dht_scenario) if dht_scenario else dht_run and open_run(dht_run.resolve())
-    return answer(
+    work = partial(
+        answer,
         sim.targets,
         None if skip_agents else judged,
         second,
@@ -112,6 +113,7 @@ def targets(
         csv=csv,
         json=json,
     )
+    return with_consent(work, trust, no_code)
 
 
 def _load(name: str, overrides: list[str] | None, seed: int | None) -> Scenario:

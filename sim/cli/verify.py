@@ -8,7 +8,7 @@ import typer
 
 import sim
 from sim.cli.answers import answer
-from sim.cli.consent import NoCode, ask_for_consent
+from sim.cli.consent import NoCode, Trust, with_consent
 from sim.cli.exit_codes import INCONCLUSIVE, INTERNAL, print_error, with_exit_code
 from sim.cli.options import Csv, Json, RunFolder
 
@@ -17,7 +17,13 @@ app = typer.Typer()
 
 @app.command(epilog="Example: creto-sim verify results/smoke/latest")
 @with_exit_code
-def verify(run: RunFolder, no_code: NoCode = False, csv: Csv = False, json: Json = False) -> int:
+def verify(
+    run: RunFolder,
+    trust: Trust = False,
+    no_code: NoCode = False,
+    csv: Csv = False,
+    json: Json = False,
+) -> int:
     """Repeat a completed run in a fresh process and compare every digest.
 
     Checks the files against the manifest, then reruns the scenario with a different PYTHONHASHSEED.
@@ -29,8 +35,7 @@ def verify(run: RunFolder, no_code: NoCode = False, csv: Csv = False, json: Json
     from sim.study.verify import NotVerifiable, RepeatFailed
 
     try:
-        confirm = partial(ask_for_consent, run, no_code)
-        return answer(sim.verify, run, confirm=confirm, csv=csv, json=json)
+        return with_consent(partial(answer, sim.verify, run, csv=csv, json=json), trust, no_code)
     except (NotVerifiable, RepeatFailed) as error:
         print_error(str(error))
         return INCONCLUSIVE if isinstance(error, NotVerifiable) else INTERNAL

@@ -1,4 +1,4 @@
-"""Errors in a scenario, each printed as `file:line:column: message`."""
+"""Errors in a scenario, each printed as `file:line:column: message`, and in a stored result."""
 
 from __future__ import annotations
 
@@ -12,6 +12,10 @@ Path: TypeAlias = tuple[str | int, ...]
 """The keys and indices that lead to a value in a scenario."""
 Finding: TypeAlias = tuple[Path, str]
 """The path of a value, and what is wrong with it."""
+
+
+class RunError(Exception):
+    """A run directory cannot be used. The message says why."""
 
 
 class Key(str):

@@ -22,14 +22,16 @@ from sim.record.machine import changed_versions
 
 HASH_SEED = "4211"
 """PYTHONHASHSEED of the second run. It differs from the usual values, which are random or zero."""
+_INTERNAL_ERROR = 70
+"""The exit code with which the second run reports a bug."""
 
 
 class NotVerifiable(RunError):
-    """The run is a replay or is incomplete, or a file that it used has changed since."""
+    """The run is a replay, is incomplete or has a changed file, or cannot be repeated here."""
 
 
 class RepeatFailed(RuntimeError):
-    """The second process ended without a complete run. The message says why."""
+    """The second process ended with an internal error. The message has its traceback."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,7 +71,7 @@ def verify(run: Run, files_checked: Callable[[Verification], None] | None = None
     found = Verification(other_versions=changed_versions(run.manifest["versions"]))
     if files_checked is not None:
         files_checked(found)
-    scenario_to_simulate(run)  # Logs the code that is about to be executed.
+    scenario_to_simulate(run)  # Raises unless the code may run, so the second process trusts it.
     with tempfile.TemporaryDirectory(prefix="creto-sim-verify-") as folder:
         return replace(found, different=tuple(compare_digests(run, _repeat(run, Path(folder)))))
 
@@ -77,16 +79,20 @@ def verify(run: Run, files_checked: Callable[[Verification], None] | None = None
 def _repeat(run: Run, folder: Path) -> Run:
     """Run the scenario of `run` in another process, with its results in `folder`."""
     scenario = run.path / "scenario.yaml"
+    options = ["--trust", "--quiet", "--out", str(folder)]
+    # The child imports what this process imports. The empty entry, with which a notebook finds the
+    # modules beside it, comes last, so that no file in the working folder replaces a library.
+    places = map(os.path.abspath, sorted(sys.path, key=lambda entry: not entry))
     ended = subprocess.run(
-        [sys.executable, "-P", "-m", "sim", "run", str(scenario), "--quiet", "--out", str(folder)],
+        [sys.executable, "-P", "-m", "sim", "run", str(scenario), *options],
         env={
             **os.environ,
             "PYTHONHASHSEED": HASH_SEED,
             # The printed path must arrive unchanged, whatever the terminal's encoding is.
             "PYTHONIOENCODING": "utf-8",
-            # The child imports what this process imports, and nothing from the working folder.
-            "PYTHONPATH": os.pathsep.join(filter(None, sys.path)),
+            "PYTHONPATH": os.pathsep.join(places),
         },
+        stdin=subprocess.DEVNULL,
         capture_output=True,
         check=False,
         encoding="utf-8",
@@ -94,11 +100,10 @@ def _repeat(run: Run, folder: Path) -> Run:
     )
     lines = ended.stdout.splitlines()
     if not lines or not Path(lines[-1]).is_dir():
-        raise RepeatFailed(
-            f"the second run failed with exit code {ended.returncode}:\n{ended.stderr}"
-        )
+        failure = RepeatFailed if ended.returncode == _INTERNAL_ERROR else NotVerifiable
+        raise failure(f"the second run failed with exit code {ended.returncode}:\n{ended.stderr}")
     second = open_run(lines[-1])
     if second.state != "complete":
         why = second.manifest.get("error", "it was stopped")
-        raise RepeatFailed(f"nothing was compared, because the second run did not finish: {why}")
+        raise NotVerifiable(f"nothing was compared, because the second run did not finish: {why}")
     return second

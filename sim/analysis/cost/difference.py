@@ -11,7 +11,7 @@ from sim.analysis.card import Card, Displayed, TextTable
 from sim.analysis.compare import changed_settings
 from sim.analysis.cost.bill import MonthlyCosts, amount_text, dollars, priced_usd
 from sim.analysis.cost.lines import ITEMS, BillLine
-from sim.scenario.loading.inputs import input_files
+from sim.scenario.loading.inputs import code_files, data_files
 from sim.scenario.names import place_texts
 
 
@@ -46,7 +46,7 @@ class CostDifference(Displayed):
     @property
     def changes(self) -> str:
         """The settings and files in which the two scenarios differ, one on each line."""
-        a, b = (input_files(each.scenario) for each in (self.a, self.b))
+        a, b = (code_files(each.scenario) | data_files(each.scenario) for each in (self.a, self.b))
         edited = [f"{name} differs in B" for name in a if name in b and a[name][1] != b[name][1]]
         return "\n".join(
             filter(None, [changed_settings(self.a.scenario, self.b.scenario), *edited])

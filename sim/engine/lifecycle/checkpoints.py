@@ -26,13 +26,13 @@ from sim.engine.build import Replicate
 from sim.engine.lifecycle.own_code import own_modules
 from sim.engine.pickling import DamagedImage, read_image, write_image
 from sim.record.folder.runs import RunError
-from sim.record.folder.signatures import sign_checkpoint
-from sim.record.folder.store import write_json
+from sim.record.folder.store import sync_folder, write_json
 from sim.record.machine import cpu_time_ns
 from sim.record.tables.recorder import Recorder
 from sim.scenario.model import Scenario
 from sim.settings.user_code.own import forget_used_files
 from sim.settings.user_code.own_state import restore, state_of
+from sim.settings.user_code.signatures import sign_checkpoint
 from sim.world.kernels.compiler import is_interpreted
 
 log = logging.getLogger("creto-sim")
@@ -144,10 +144,12 @@ class CheckpointKeeper:
         write_json(folder / "made_by.json", made_by)
         parts = self._recorder.share_parts(folder)
         own_state = state_of(modules)
-        write_image(
-            folder / "world", (replicate, parts, self.time_spent, own_state), self._recorder
-        )
-        sign_checkpoint(folder / "world")
+        # It is signed before it takes effect, so that a kill leaves none that `resume` refuses.
+        new = folder / "world.new"
+        write_image(new, (replicate, parts, self.time_spent, own_state), self._recorder)
+        sign_checkpoint(new)
+        new.replace(folder / "world")
+        sync_folder(folder)
 
     def restore(self, scenario: Scenario) -> Replicate | None:
         """Load the simulation from its checkpoint, or return None if there is no checkpoint.

@@ -21,6 +21,7 @@ from pathlib import Path
 
 from sim.settings.input_files import as_input
 from sim.settings.quantities import DURATION
+from sim.settings.user_code.trust import refuse_received
 
 MOST_LINE_BYTES = 16 << 20
 _CHUNK_BYTES = 1 << 16
@@ -47,6 +48,7 @@ class ProgramProcess:
     def __init__(self, command: Sequence[str], files: Sequence[str], timeout_ns: int) -> None:
         if sys.platform == "win32":
             raise ProgramFault("cannot be run on Windows: use WSL")
+        refuse_received(*command)
         self._timeout_ns = timeout_ns
         self._errors = b""
         self._unread = bytearray()

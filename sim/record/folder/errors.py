@@ -12,9 +12,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     import polars as pl
 
-
-class RunError(Exception):
-    """A run directory cannot be used. The message says why."""
+from sim.settings.errors import RunError as RunError
 
 
 class DamagedRun(RunError):

@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 import hashlib
-import json
 import os
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-from sim.record.folder.signatures import is_signed, signature
 from sim.record.folder.store import whole_file, write_text
+from sim.scenario.loading.received import signed_part_of_run
 from sim.settings.input_files import has_digest
 from sim.settings.user_code.own import COPIES
+from sim.settings.user_code.signatures import signature
 
 
 def keep(folder: Path, files: Mapping[str, tuple[Path, bytes]]) -> dict[str, dict[str, str]]:
@@ -36,23 +36,10 @@ def keep(folder: Path, files: Mapping[str, tuple[Path, bytes]]) -> dict[str, dic
 def seal(folder: Path, manifest: Mapping[str, Any]) -> dict[str, str]:
     """Return two entries to add to a run's manifest: a signature, and a hash of the folder's path.
 
-    The signature is made with this user's secret key, and `is_made_here` checks it. The hash shows
+    The signature is made with this user's secret key, and `is_own_run` checks it. The hash shows
     later whether the run has been moved or copied.
     """
-    return {"own_signature": signature(_signed_bytes(manifest)), "own_place": _place(folder)}
-
-
-def is_made_here(manifest: Mapping[str, Any]) -> bool:
-    """Return whether a run's manifest carries this user's signature.
-
-    The signature covers the manifest's entries for the scenario and for the input files that were
-    copied into the run, so it no longer matches if somebody has changed those entries.
-    """
-    return is_signed(_signed_bytes(manifest), manifest.get("own_signature"))
-
-
-def _signed_bytes(manifest: Mapping[str, Any]) -> bytes:
-    return json.dumps([manifest["scenario"], manifest.get("own")], sort_keys=True).encode()
+    return {"own_signature": signature(signed_part_of_run(manifest)), "own_place": _place(folder)}
 
 
 def _place(folder: Path) -> str:

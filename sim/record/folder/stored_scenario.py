@@ -4,24 +4,22 @@ from __future__ import annotations
 
 import hashlib
 import logging
-import shlex
-from dataclasses import dataclass
 from functools import lru_cache
 from pathlib import Path
 
-from sim.escapes import printable
 from sim.record.folder.errors import DamagedRun
-from sim.record.folder.own_files import damaged_copies, is_made_here
+from sim.record.folder.own_files import damaged_copies
 from sim.record.folder.runs import Run, RunError
-from sim.record.folder.signatures import is_own_checkpoint
 from sim.record.migrations.scenarios import digest_as_written
-from sim.scenario.loading.inputs import input_files
+from sim.scenario.loading.inputs import code_files
 from sim.scenario.loading.load import load_scenario
-from sim.scenario.loading.own import own_parts
+from sim.scenario.loading.received import code_actions, is_own_run, mark
 from sim.scenario.model import Scenario
 from sim.settings.errors import ScenarioErrors
 from sim.settings.input_files import has_digest
-from sim.settings.user_code.own import COPIES, OwnKind
+from sim.settings.user_code.own import COPIES
+from sim.settings.user_code.signatures import is_own_checkpoint
+from sim.settings.user_code.trust import RunCode, require_trust
 
 log = logging.getLogger("creto-sim")
 
@@ -71,44 +69,12 @@ def _check_digest(run: Run, scenario: Scenario | None) -> None:
         raise DamagedRun(f"{run.path.name}: scenario.yaml does not match the manifest")
 
 
-@dataclass(frozen=True, slots=True)
-class RunCode:
-    """The code that simulating a stored run again executes with the user's rights."""
-
-    actions: tuple[str, ...]
-    """One phrase for each file or module, such as `execute own/mine.py`."""
-    is_own: bool
-    """Whether this user wrote all of it into the run."""
-
-    def __str__(self) -> str:
-        return ", ".join(self.actions)
-
-
-def code_actions(scenario: Scenario) -> dict[str, None]:
-    """Return a phrase for each file, module or command that a stored scenario executes."""
-    actions: dict[str, None] = {}
-    for plain in scenario.plain_points():
-        for part in (plain["protocol"], plain["protocol"].get("twin", {})):
-            if "command" in part:
-                actions[printable(f"run the command `{shlex.join(part['command'])}`")] = None
-        for _, part in own_parts(plain):
-            kind = part["kind"]
-            if isinstance(kind, OwnKind):
-                folder = kind.rpartition(":")[0].rpartition("/")[0]
-                prefix = f"{COPIES}/{folder}/".replace("//", "/")
-                names = [name for name, _ in kind.sources if name.endswith(".py")]
-                actions |= dict.fromkeys(f"execute {prefix}{name}" for name in names)
-            else:
-                actions[f"import the installed module {kind.rpartition(':')[0]}"] = None
-    return actions
-
-
 def code_of(run: Run, scenario: Scenario, *, checkpoints: bool = False) -> RunCode:
     """Return the code that simulating a run would execute; with `checkpoints`, resuming it."""
-    actions = code_actions(scenario)
-    is_own = not actions or is_made_here(run.manifest)
+    actions = list(code_actions(scenario))
+    is_own = not actions or is_own_run(run.manifest)
     for file in sorted(run.path.glob("checkpoints/*/world")) if checkpoints else ():
-        actions[f"unpickle {file.relative_to(run.path).as_posix()}"] = None
+        actions.append(f"unpickle {file.relative_to(run.path).as_posix()}")
         is_own = is_own and is_own_checkpoint(file)
     return RunCode(tuple(actions), is_own)
 
@@ -122,15 +88,23 @@ def check_simulated(run: Run) -> None:
         )
 
 
+def allowed_scenario(run: Run, *, checkpoints: bool = False) -> Scenario:
+    """Return `recorded_scenario(run)` with code that may run. Raises UntrustedCode."""
+    scenario = recorded_scenario(run)
+    require_trust(run.path, code_of(run, scenario, checkpoints=checkpoints))
+    mark(scenario, None)
+    return scenario
+
+
 def scenario_to_simulate(run: Run, *, checkpoints: bool = False) -> Scenario:
-    """Return `recorded_scenario(run)`, and log which code of the run is about to be executed.
+    """Return `allowed_scenario(run)`, and log which code of the run is about to be executed.
 
     Raises RunError for a collected run, and if an installed module that the scenario names is
     missing. One that differs from the run's copy gets a warning, or an error with `checkpoints`: a
     run must not mix two versions.
     """
     check_simulated(run)
-    scenario = recorded_scenario(run)
+    scenario = allowed_scenario(run, checkpoints=checkpoints)
     code = code_of(run, scenario, checkpoints=checkpoints)
     if code.actions:
         whose = "" if code.is_own else " (not signed by you)"
@@ -146,7 +120,7 @@ def scenario_to_simulate(run: Run, *, checkpoints: bool = False) -> Scenario:
 def _other_installed_files(run: Run, scenario: Scenario) -> list[str]:
     """Import the installed modules of a scenario; return their files that differ from the run's."""
     try:
-        files = input_files(scenario)
+        files = code_files(scenario)
     except ImportError as error:
         raise RunError(
             f"{run.path.name}: {error}; install the package that its scenario uses"

@@ -126,7 +126,7 @@ class RunWriter:
             undo.callback(lock.release)
             if own:
                 manifest["own"] = own_files.keep(path, own)
-                manifest |= own_files.seal(path, manifest)
+            manifest |= own_files.seal(path, manifest)
             # The manifest comes last: a directory that has one can be resumed.
             write_text(path / "scenario.yaml", scenario_text)
             write_json(path / "manifest.json", manifest)

@@ -15,6 +15,7 @@ from pathlib import Path, PurePosixPath
 from typing import Any
 
 from sim.scenario.loading.own import may_hold_class, own_parts
+from sim.scenario.loading.received import admit
 from sim.scenario.loading.run_folders import manifest_of, resolve_latest
 from sim.scenario.model import Scenario
 from sim.settings.document import YamlNode
@@ -28,6 +29,7 @@ from sim.settings.input_files import (
     with_original_line_ends,
 )
 from sim.settings.user_code.own import COPIES, OwnKind, is_own, locate_kind
+from sim.settings.user_code.trust import CodeName, received_from
 from sim.world.crypto.costs import known_costs
 
 log = logging.getLogger("creto-sim")
@@ -66,12 +68,15 @@ def read_files(root: YamlNode, scenario: str) -> None:
         typed = node.place.file == "--set"
         if not isinstance(text, str) or isinstance(text, OwnKind | InputPath):
             continue
-        is_code = ".py:" in text and is_own(text) and may_hold_class(".".join(_key(path)))
+        is_code = _is_class(_key(path), text)
         if not (is_code or _is_input(_key(path), text)):
             continue
         file = Path(scenario if typed else node.place.file)
         stored = None if typed or file.name != "scenario.yaml" else manifest_of(file.parent)
-        if stored is not None:
+        if is_code and ".py:" not in text:
+            if stored is not None:
+                node.content = _module_of_run(str(text), file.parent, stored.get("own", {}))
+        elif stored is not None:
             node.content = _from_run(str(text), file.parent, stored.get("own", {}), is_code=is_code)
         elif is_code:
             node.content = OwnKind.read(text, *[Path()] * typed, file.parent, file.parent / COPIES)
@@ -80,6 +85,15 @@ def read_files(root: YamlNode, scenario: str) -> None:
     _keep_apart(
         [node for _, node in _leaves(root) if isinstance(node.content, OwnKind | InputPath)]
     )
+
+
+def code_nodes(root: YamlNode) -> Iterator[YamlNode]:
+    """Yield the nodes of a tree that name a class, or are a word of a command."""
+    for path, node in _leaves(root):
+        if isinstance(node.content, str):
+            key = _key(path)
+            if _is_class(key, node.content) or (key[:1], key[-1:]) == (("protocol",), ("command",)):
+                yield node
 
 
 def _keep_apart(nodes: list[YamlNode]) -> None:
@@ -129,6 +143,12 @@ def _key(path: Place) -> tuple[str, ...]:
     )
 
 
+def _is_class(key: tuple[str, ...], text: str) -> bool:
+    # Under another key than `kind`, a text such as `az:uksouth` is a region.
+    is_named = ".py:" in text or key[-1:] == ("kind",)
+    return is_named and is_own(text) and may_hold_class(".".join(key))
+
+
 def _is_input(key: tuple[str, ...], text: str) -> bool:
     return key in INPUT_KEYS and not (key == ("crypto", "costs") and text in known_costs())
 
@@ -146,6 +166,16 @@ def _data(text: str, folder: Path, *, typed: bool) -> InputPath:
             return InputPath.read(os.path.relpath(folder / text), beside)
         log.warning("using %s in the working directory, not %s next to the scenario", text, beside)
     return InputPath.read(text, origin)
+
+
+def _module_of_run(text: str, run: Path, listed: Mapping[str, Any]) -> CodeName:
+    """Return `module:Class` with a run's intact copy of the module, if that is a single file."""
+    found = CodeName(text)
+    module, _, name = text.rpartition(":")
+    copy = _from_run(f"{module}.py:{name}", run, listed, is_code=True)
+    if isinstance(copy, OwnKind) and not copy.problem and "." not in module:
+        found.stored_module = copy.sources
+    return found
 
 
 def _from_run(text: str, run: Path, listed: Mapping[str, Any], *, is_code: bool) -> str:
@@ -179,16 +209,31 @@ def _from_run(text: str, run: Path, listed: Mapping[str, Any], *, is_code: bool)
 
 
 def input_files(scenario: Scenario) -> dict[str, tuple[Path, bytes]]:
-    """Return the origin and content of every file that a scenario needs, by its name in a run."""
-    points = scenario.plain_points()
-    kinds = {part["kind"]: None for plain in points for _, part in own_parts(plain)}
+    """Return the origin and content of every file that a scenario needs, by its name in a run.
+
+    Raises UntrustedCode for received code, which a new result would sign as this user's.
+    """
+    admit(scenario)
+    return code_files(scenario) | data_files(scenario)
+
+
+def code_files(scenario: Scenario) -> dict[str, tuple[Path, bytes]]:
+    """Return the files of a scenario's classes. This imports its modules, except received ones."""
+    kinds = {
+        part["kind"]: None for plain in scenario.plain_points() for _, part in own_parts(plain)
+    }
+    modules = [kind for kind in kinds if ".py:" not in kind and not received_from(kind)]
+    # An installed module gives way to a file of its name, which has no other source than its copy.
+    ordered = [*modules, *(kind for kind in kinds if ".py:" in kind)]
+    return dict(each for kind in ordered for each in _code_files(locate_kind(kind)))
+
+
+def data_files(scenario: Scenario) -> dict[str, tuple[Path, bytes]]:
+    """Return the data files of a scenario as a run keeps them."""
     # A data file that every point of a sweep replaces is still read when the scenario is loaded.
-    plains = [to_plain(scenario), *points]
+    plains = [to_plain(scenario), *scenario.plain_points()]
     paths = {part[key]: None for plain in plains for part, key in input_values(plain)}
-    # The copy of an installed module is never executed, so it gives way to a file of its name.
-    ordered = sorted(kinds, key=lambda kind: ".py:" in kind)
-    files = [each for kind in ordered for each in _code_files(locate_kind(kind))]
-    return dict(files + [each for path in paths for each in _data_files(as_input(path))])
+    return dict(each for path in paths for each in _data_files(as_input(path)))
 
 
 def input_values(plain: Mapping[str, Any]) -> Iterator[tuple[Any, str | int]]:

@@ -8,7 +8,9 @@ from __future__ import annotations
 
 import os
 import typing
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from functools import cache
 from pathlib import Path as FilePath
 from typing import Any, TypeAlias
 
@@ -16,11 +18,11 @@ from sim.faults.base import OwnFault
 from sim.record.migrations.scenarios import migrate_scenario
 from sim.scenario.files.placing import complete_validators
 from sim.scenario.formats.filling import is_switch
-from sim.scenario.loading import library, own
-from sim.scenario.loading.inputs import read_files
+from sim.scenario.loading import library, own, received
+from sim.scenario.loading.inputs import code_nodes, read_files
 from sim.scenario.loading.naming import own_name
 from sim.scenario.loading.pinning import enclosing_axes, pin_axes
-from sim.scenario.loading.run_folders import LATEST, resolve_latest
+from sim.scenario.loading.run_folders import LATEST, manifest_of, resolve_latest
 from sim.scenario.loading.settle import AmbiguityResolver, format_of, node_at, normalise_tree
 from sim.scenario.model import (
     DURATION_NS,
@@ -45,8 +47,10 @@ from sim.settings.document import (
 )
 from sim.settings.errors import Finding, Key, Path, ScenarioError, ScenarioErrors
 from sim.settings.fields import is_settings, item_of, without_none
+from sim.settings.input_files import rename_input
 from sim.settings.quantities import DURATION, QuantityError
 from sim.settings.reading import MISSING, read_fields
+from sim.settings.user_code.trust import CodeName, received_from
 from sim.settings.values import tree_of
 from sim.settings.variants import stale_defaults
 from sim.text import TextError, read_text
@@ -87,7 +91,7 @@ def load_scenario(
 
     Raises ScenarioErrors with everything that is wrong, and OSError if the file cannot be read.
     Checking user-defined classes runs their code. That check is skipped if `run_code` is false, and
-    for the scenario of a stored run.
+    for the scenario of a stored run. Code from somebody else's result is marked as received.
     """
     path = os.path.expanduser(path)
     if (given := FilePath(path)).parent.name == LATEST:
@@ -98,6 +102,14 @@ def load_scenario(
     if root is None:
         raise ScenarioErrors(errors)
     return _resolve_tree(root, file, errors, overrides, seed, replicates, run_code)
+
+
+def load_stored(file: FilePath) -> Scenario:
+    """Load a file from the folder of a search. Unless this user signed it, its code is received."""
+    scenario = load_scenario(file, run_code=False)
+    if not received.search_signature(file):
+        received.mark(scenario, file.parent)
+    return scenario
 
 
 def from_values(
@@ -125,6 +137,7 @@ def _resolve_tree(
     seed: int | None,
     replicates: int | None,
     run_code: bool,
+    is_received: Callable[[FilePath], bool] | None = None,
 ) -> Scenario:
     """Apply the overrides to a tree and return its scenario. Raises ScenarioErrors."""
     assert isinstance(root.content, dict)
@@ -143,6 +156,7 @@ def _resolve_tree(
     normalise_tree(root, errors, whole=True)
     refuse_unsettled(root, errors)
     read_files(root, path)
+    held = _mark_code(root, path, cache(is_received or _is_received), run_code=run_code)
     _own_keys(root, FilePath(path), errors)
     scenario, found = _check_tree(root, errors)
     is_set = root.content.get("duration", stated) is not stated
@@ -154,7 +168,10 @@ def _resolve_tree(
         root.content.setdefault("shortened_from", stated)
         still = _check_tree(root, errors)[1]
         found = [error for error in found if error.file == "--set" or error in still]
-    if run_code and not _is_stored(FilePath(path)):
+    for name in held:
+        name.received_from = None
+    is_marked = any(received_from(node.content) for node in code_nodes(root))
+    if run_code and not is_marked and not _is_stored(FilePath(path)):
         found += _own_errors(root, None if found else scenario)
     if found or scenario is None:
         raise ScenarioErrors(sorted(found, key=_file_order(path)))
@@ -170,6 +187,41 @@ def name_in(file: FilePath) -> str:
 
 def _is_stored(path: FilePath) -> bool:
     return path.name == "scenario.yaml" and path.with_name("manifest.json").exists()
+
+
+def _is_received(file: FilePath) -> bool:
+    """Return whether a file is the scenario of a run or a search that this user did not sign."""
+    if not _is_stored(file):
+        return received.search_signature(file) is False
+    manifest = manifest_of(file.parent) or {}
+    errors: list[ScenarioError] = []
+    if received.is_own_run(manifest) and (root := _read(str(file), (), errors)):
+        # The signature covers the digest of the scenario, so the file has to be resolved alone.
+        with suppress(ScenarioErrors):
+            alone = _resolve_tree(root, str(file), errors, (), None, None, False, lambda _: True)
+            return bool(alone.digest != manifest["scenario"]["digest"])
+    return True
+
+
+def _mark_code(
+    root: YamlNode, path: str, is_received: Callable[[FilePath], bool], *, run_code: bool
+) -> list[CodeName]:
+    """Mark the code that comes from a received file, so that nothing executes it.
+
+    Some rules ask a class about itself. Without `run_code`, all other code is therefore marked too,
+    and is returned so that the caller can release it after the rules.
+    """
+    held = []
+    for node in code_nodes(root):
+        text: Any = node.content
+        files = () if node.place.file == "--set" else map(FilePath, (node.place.file, path))
+        origin = received_from(text) or next((f.parent for f in files if is_received(f)), None)
+        if origin or not run_code:
+            name = rename_input(text, text) if isinstance(text, CodeName) else CodeName(text)
+            name.received_from = origin or FilePath(path)
+            node.content = name
+            held += [] if origin else [name]
+    return held
 
 
 def _own_errors(root: YamlNode, scenario: Scenario | None) -> list[ScenarioError]:

@@ -32,6 +32,7 @@ from sim.scenario.sections.checks import CountCheck, LivenessCheck
 from sim.scenario.sections.protocols import Creto
 from sim.scenario.sizing import machine_warnings
 from sim.settings.quantities import DURATION, SHARE
+from sim.settings.user_code.trust import received_from
 
 SIGMAS = 6
 """A count that is more standard deviations than this above the mean of Poisson arrivals is reached
@@ -53,7 +54,9 @@ def warnings_of(scenario: Scenario) -> list[str]:
         # The other protocols use stakes as weights, and a quorum of n - f.
         found += [*_effective_cap(scenario), *_liveness(scenario), *_unstable(scenario)]
         found += _unsafe_quorum(scenario)
-    found += fault_model_warnings(scenario) + stake_warnings(scenario) + latency_warnings(scenario)
+    if not received_from(scenario.protocol.kind):  # Only its class knows its fault model.
+        found += fault_model_warnings(scenario)
+    found += stake_warnings(scenario) + latency_warnings(scenario)
     found += graph_warnings(scenario) + attacker_warnings(scenario)
     if scenario.protocol.kind == "autobahn" and scenario.clients and not scenario.clients.batches:
         found.append(

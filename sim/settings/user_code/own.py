@@ -12,6 +12,7 @@ import atexit
 import builtins
 import hashlib
 import importlib
+import importlib.util
 import inspect
 import linecache
 import os
@@ -48,6 +49,7 @@ from sim.settings.quantities import QuantityError
 from sim.settings.spellings import hint
 from sim.settings.user_code.exact_types import with_exact_types
 from sim.settings.user_code.own_state import fingerprints, state_of
+from sim.settings.user_code.trust import CodeName, received_from, refuse_received
 from sim.text import python_text
 
 Sources: TypeAlias = tuple[tuple[str, bytes], ...]
@@ -63,7 +65,7 @@ _BY_UNIT = {"ns": duration("0 s", "365 d"), "bytes": size("0 B", "1 GiB"), "ppm"
 _BY_TYPE = {int: Count(-(2**62), 2**62), bool: Flag(), str: Text(1_000)}
 
 
-class OwnKind(str):
+class OwnKind(CodeName):
     """`file.py:Class` with the file's content. The text never names a folder above the scenario."""
 
     file: Path
@@ -139,20 +141,31 @@ def locate_kind(kind: str) -> OwnKind:
     if isinstance(kind, OwnKind):
         return kind
     place, _, name = kind.rpartition(":")
-    file = place if place.endswith(".py") else importlib.import_module(place).__file__
+    file = place if place.endswith(".py") else _imported(kind).__file__
     return OwnKind.read(f"{file}:{name}", Path())
+
+
+def _imported(kind: str) -> ModuleType:
+    """Import the module of `module:Class`, from a run's copy if it is not installed."""
+    refuse_received(kind)
+    name = kind.rpartition(":")[0]
+    copy = kind.stored_module if isinstance(kind, CodeName) else ()
+    if copy and name not in sys.modules and importlib.util.find_spec(name) is None:
+        sys.path.append(_data_folder(copy).name)
+    return importlib.import_module(name)
 
 
 def _home(kind: str) -> ModuleType:
     """Return the module of a class, and execute it first if necessary."""
     place = kind.rpartition(":")[0]
     if not place.endswith(".py"):
-        module = importlib.import_module(place)
+        module = _imported(kind)
         vars(module)[OWN_MARK] = not place.startswith("sim.")
         return module
     found = locate_kind(kind)
     if found.problem:
         raise AuthorError(f"{found.problem}; it was not executed")
+    refuse_received(kind)
     if not found.sources:
         raise ImportError(f"`{os.path.relpath(found.file)}` is not a readable file")
     return _module(found.sources, found.sources[0][0])
@@ -161,6 +174,8 @@ def _home(kind: str) -> ModuleType:
 def is_executed(kind: str) -> bool:
     """Return whether this process has executed the file of a class, so that `load` runs no code."""
     place = kind.rpartition(":")[0]
+    if received_from(kind):
+        return False
     if not place.endswith(".py"):
         return place in sys.modules
     found = locate_kind(kind)

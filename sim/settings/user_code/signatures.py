@@ -1,8 +1,8 @@
 """Sign the code in a run with this user's secret key, to tell their runs from other people's.
 
 A digest in the manifest cannot do that, because whoever changes a file can change its digest too.
-The secret is 32 random bytes in the user's configuration folder. It is created for the first run
-that has user-defined code or a checkpoint. If it cannot be created, runs stay unsigned.
+The secret is 32 random bytes in the user's configuration folder. It is created for the first run.
+If it cannot be created, runs stay unsigned.
 """
 
 from __future__ import annotations
@@ -58,14 +58,16 @@ def _checkpoint_digest(file: Path) -> bytes:
 
 
 def sign_checkpoint(file: Path) -> None:
-    """Write the signature of a checkpoint beside it."""
-    file.with_suffix(".signature").write_text(signature(_checkpoint_digest(file)), "ascii")
+    """Add the signature of a checkpoint to those of earlier ones, in a file beside it."""
+    with file.with_suffix(".signature").open("a", encoding="ascii") as signatures:
+        signatures.write(f"\n{signature(_checkpoint_digest(file))}")
 
 
 def is_own_checkpoint(file: Path) -> bool:
     """Return whether this user wrote a checkpoint."""
     try:
         stated = file.with_suffix(".signature").read_text("ascii", "replace")
-        return is_signed(_checkpoint_digest(file), stated)
+        digest = _checkpoint_digest(file)
+        return any(is_signed(digest, each) for each in reversed(stated.split()))
     except OSError:
         return False

@@ -6,6 +6,7 @@ import os
 import re
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
+from io import BytesIO
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -23,8 +24,9 @@ from sim.api.results import ResultLike, open_run
 from sim.engine.run import Progress
 from sim.plots.simple import bars, note
 from sim.plots.style import save_figure
+from sim.record.folder.naming import free_name
 from sim.record.folder.runs import Run
-from sim.record.folder.store import write_frame
+from sim.record.folder.store import write_bytes
 from sim.record.folder.stored_scenario import check_simulated
 from sim.record.machine import changed_versions
 from sim.settings.quantities import DURATION, QuantityError
@@ -389,12 +391,17 @@ class Timeline(Answer):
         gaps = {self._name(row): row["longest_gap_s"] for row in self.data.iter_rows(named=True)}
         return bars("Longest time without a commit", "seconds", gaps, "{:.2f}")
 
-    def save(self, file: Path) -> Path:
-        """Write the frame as Parquet, with times in nanoseconds as in all stored tables."""
+    def save(self, file: Path, *, replace: bool = True) -> Path:
+        """Write the frame as Parquet, with times in nanoseconds as in all stored tables.
+
+        Without `replace`, a number is added to the name of a file that holds something else.
+        """
         names = {name: f"{name[:-2]}_ns" for name in self.data.columns if name.endswith("_s")}
         file.parent.mkdir(parents=True, exist_ok=True)
         times = (pl.col(*names) * 1e9).round().cast(pl.Int64)
-        write_frame(file, self.data.with_columns(times).rename(names))
+        self.data.with_columns(times).rename(names).write_parquet(content := BytesIO())
+        file = file if replace else free_name(file, content.getvalue())
+        write_bytes(file, content.getvalue())
         return file
 
     def card(self) -> Card:

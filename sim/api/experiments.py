@@ -43,6 +43,7 @@ from sim.live.plan import LiveHost, LivePlan, read_machines, without_simulated_d
 from sim.paths import user_path
 from sim.record.folder.naming import fresh_folder
 from sim.record.folder.runs import Run, open_run
+from sim.record.folder.store import write_text
 from sim.record.folder.stored_scenario import allowed_scenario
 from sim.scenario.loading.own import seen_from
 from sim.scenario.model import Scenario
@@ -298,7 +299,7 @@ def run_live(
         both = comparison.compare(plan, work.status)
         if save and both.conflict is None:
             text = yaml_text(seen_from(user_path(save).parent, to_plain(both.twin)))
-            user_path(save).write_text(text, encoding="utf-8")
+            write_text(user_path(save), text)
             footer = f"to reproduce the `simulated` column: creto-sim run {save}"
         folder = folder_for(out, loaded, "live", links, machines)
         # A measurement cannot be repeated exactly, so each gets a new folder.

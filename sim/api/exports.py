@@ -85,7 +85,8 @@ def export_metrics(
 
     Args:
         result: A run or a study, or its folder.
-        out: The file to write. The default is `metrics.txt` in the run's folder.
+        out: The file to write. The default is `metrics.txt` in the run's folder, or in a study
+            `metrics-point-P-replicate-R.txt`.
         point: The point of a sweep.
         replicate: The replicate of that point.
         progress: Set to False to hide progress output.

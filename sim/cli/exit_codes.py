@@ -1,6 +1,7 @@
 """Exit codes of `creto-sim`, and how errors become them.
 
-A user's mistake is reported in one line on standard error, and a bug with a traceback.
+A user's mistake, or a lack of disk space or memory, is reported in one line on standard error, and
+a bug with a traceback.
 """
 
 from __future__ import annotations
@@ -9,6 +10,7 @@ import errno
 import functools
 import sys
 from collections.abc import Callable
+from contextlib import suppress
 from typing import ParamSpec
 
 import typer
@@ -18,6 +20,7 @@ from sim.answers.errors import Unworkable
 from sim.escapes import printable
 from sim.extras import MissingLibrary
 from sim.paths import IN_COMMAND
+from sim.shortages import disk_error, memory_error
 
 MET = 0
 FAILED = 1
@@ -40,7 +43,8 @@ def invocation() -> list[str]:
 
 def print_error(text: str) -> None:
     """Print a line to standard error."""
-    print(printable(text), file=sys.stderr)
+    with suppress(OSError):  # It may be a file on the disk that is full.
+        print(printable(text), file=sys.stderr)
 
 
 def with_exit_code(command: Callable[P, int | None]) -> Callable[P, None]:
@@ -62,7 +66,10 @@ def with_exit_code(command: Callable[P, int | None]) -> Callable[P, None]:
 def _exit_code(command: Callable[[], int | None]) -> int:
     token = IN_COMMAND.set(True)
     try:
-        return command() or MET
+        code = command() or MET
+        if sys.stdout is not None:
+            sys.stdout.flush()  # A full disk would otherwise show only when Python exits.
+        return code
     except UsageError as error:
         print_error(f"creto-sim: {error}")
         return USAGE
@@ -71,11 +78,18 @@ def _exit_code(command: Callable[[], int | None]) -> int:
         return INTERRUPTED
     except Exception as error:
         return _error_code(error)
+    except BaseException as error:
+        if type(error).__name__ != "PanicException":  # Polars raises it for some lack of resources.
+            raise
+        return _error_code(error)
     finally:
         IN_COMMAND.reset(token)
 
 
-def _error_code(error: Exception) -> int:
+def _error_code(error: BaseException) -> int:
+    if lack := memory_error(error):
+        print_error(f"creto-sim: {lack}")
+        return USAGE
     from sim.settings.errors import ScenarioErrors
 
     if isinstance(error, ScenarioErrors):
@@ -99,13 +113,13 @@ def _error_code(error: Exception) -> int:
             "copy of it, or name another place for the output (see --help)"
         )
         return USAGE
-    if isinstance(error, OSError):
-        where = f"{error.filename}: " if error.filename else ""
-        print_error(f"creto-sim: {where}{error.strerror or error}")
-        return USAGE if isinstance(error, FileNotFoundError | IsADirectoryError) else INTERNAL
     is_run_error = any(kind.__name__ == "RunError" for kind in type(error).__mro__)
     if is_run_error or isinstance(error, MissingLibrary):
         print_error(f"creto-sim: {error}")
+        return USAGE
+    if refusal := error if isinstance(error, OSError) else disk_error(error):
+        where = f"{refusal.filename}: " if refusal.filename else ""
+        print_error(f"creto-sim: {where}{refusal.strerror or refusal}")
         return USAGE
     import traceback
 

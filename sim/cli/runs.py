@@ -66,9 +66,9 @@ def run(
 ) -> int:
     """Run a scenario and print its summary and verdict. Use `creto-sim show` for the details.
 
-    The first and last lines of the output give the run's path. Ctrl-C or SIGTERM saves a checkpoint
-    within two simulated seconds and marks the run as interrupted, so that `creto-sim resume` can
-    finish it. A second Ctrl-C stops immediately.
+    The first and last lines of the output give the run's path. Ctrl-C, SIGTERM or SIGHUP saves a
+    checkpoint within two simulated seconds and marks the run as interrupted, so that `creto-sim
+    resume` can finish it. A second Ctrl-C stops immediately.
 
     Sweeps and replicates run on all cores. Datasets and digests do not depend on the number of
     workers.
@@ -135,9 +135,9 @@ class _Output(NamedTuple):
 
 
 def _until_stopped(work: Callable[[], sim.Result]) -> tuple[sim.Result, int]:
-    """Return the result of `work` and the exit code, also if Ctrl-C or SIGTERM has stopped it."""
+    """Return the result of `work` and the exit code, also if a signal has stopped it."""
     from sim.api.results import result_of
-    from sim.engine.lifecycle.stopping import TERMINATED, Terminated
+    from sim.engine.lifecycle.stopping import Terminated
 
     try:
         result = work()
@@ -146,7 +146,7 @@ def _until_stopped(work: Callable[[], sim.Result]) -> tuple[sim.Result, int]:
     except Terminated as stopped:
         result = result_of(stopped.outcome)
         if result.state == "interrupted":
-            return result, TERMINATED
+            return result, stopped.exit_code
     return result, result.exit_code
 
 

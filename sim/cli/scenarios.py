@@ -434,6 +434,7 @@ def _write_new(texts: dict[Path, str], scenario: Path | None) -> None:
 
     The `scenario` among them gets a first line from which editors complete its keys.
     """
+    from sim.record.folder.store import write_together
     from sim.scenario.schema import editor_comment
 
     for path in texts:
@@ -441,9 +442,8 @@ def _write_new(texts: dict[Path, str], scenario: Path | None) -> None:
             raise UsageError(f"{path}: already exists; choose another name")
         if not path.parent.exists():
             raise UsageError(f"{path.parent}: no such folder")
-    for path, text in texts.items():
-        first_line = f"{editor_comment()}\n" if path == scenario else ""
-        path.write_text(first_line + text, encoding="utf-8", newline="\n")
+    first = {scenario: f"{editor_comment()}\n"}
+    write_together({path: (first.get(path, "") + text).encode() for path, text in texts.items()})
 
 
 def _notebook(name: str) -> str:

@@ -121,12 +121,12 @@ class _PersistentStream:
             self._discard_output(error)
 
     def _discard_output(self, error: OSError) -> None:
-        """Send buffered and later output nowhere if the reader has gone; else raise the error."""
-        if error.errno not in _CLOSED:
-            raise error
+        """Send buffered and later output nowhere. Raise the error unless the reader has gone."""
         nowhere = os.open(os.devnull, os.O_WRONLY)
         os.dup2(nowhere, self._stream.fileno())
         os.close(nowhere)
+        if error.errno not in _CLOSED:
+            raise error
 
 
 def protect_output() -> None:

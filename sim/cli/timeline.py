@@ -37,7 +37,9 @@ def timeline(
     file: Annotated[
         Path | None,
         typer.Option(
-            metavar="FILE", help="Parquet file for the table. Default: timeline.parquet in --out."
+            metavar="FILE",
+            help="Parquet file for the table. Default: timeline.parquet in --out, with a number "
+            "added if that file holds another table.",
         ),
     ] = None,
     csv: Csv = False,
@@ -63,5 +65,7 @@ def timeline(
         screen.out(f"{each.stem}: {result.verdict}")
         missed += [each.stem] if result.exit_code else []
     found = Timeline(sim.timeline(*results), missed, has_alerts=screen.width >= WIDE)
-    print_answer(found, csv, json, [found.save(file or out / "timeline.parquet")])
+    print_answer(
+        found, csv, json, [found.save(file or out / "timeline.parquet", replace=file is not None)]
+    )
     return found.exit_code

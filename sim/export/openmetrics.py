@@ -9,16 +9,18 @@ from __future__ import annotations
 
 import tempfile
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from pathlib import Path
 
+from sim.analysis.results import is_single
 from sim.engine.build import Replicate
 from sim.engine.lifecycle.phases import Phase
 from sim.engine.run import Progress, ReplicateIndex, graceful_stop, replicate
 from sim.escapes import label_value
 from sim.monitor.alerts import GRID_NS, Sample, exported_name, exported_value
 from sim.record.folder.runs import Run, RunError
+from sim.record.folder.store import write_text
 from sim.record.folder.stored_scenario import scenario_to_simulate
 from sim.scenario.model import Scenario
 from sim.settings.alerting import METRICS, Metric
@@ -48,6 +50,8 @@ class Figures:
     ends_ns: tuple[int, ...]
     series: tuple[MetricSeries, ...]
     silent: tuple[Metric, ...]
+    point: int = 0
+    replicate: int = 0
 
 
 def metrics_of(scenario: Scenario) -> tuple[Metric, ...]:
@@ -116,7 +120,7 @@ def figures(
             f"({', '.join(sorted(other))}), so its metrics cannot be exported here; see creto-sim "
             "verify"
         )
-    return _to_series(one, shown)
+    return replace(_to_series(one, shown), point=point, replicate=number)
 
 
 def _to_series(
@@ -177,9 +181,10 @@ def exposition(found: Figures, started: datetime) -> str:
 def write_exposition(run: Run, found: Figures, file: Path | None = None) -> Path:
     """Write a run's metrics, dated from its start, to `file` or into the run; return the path."""
     started = datetime.strptime(run.manifest["started_utc"], "%Y-%m-%dT%H:%M:%SZ")
-    file = file or run.path / "metrics.txt"
+    place = "" if is_single(run) else f"-point-{found.point}-replicate-{found.replicate}"
+    file = file or run.path / f"metrics{place}.txt"
     file.parent.mkdir(parents=True, exist_ok=True)
-    file.write_text(exposition(found, started.replace(tzinfo=UTC)), encoding="utf-8")
+    write_text(file, exposition(found, started.replace(tzinfo=UTC)))
     return file
 
 

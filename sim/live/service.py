@@ -25,6 +25,7 @@ from typing import Any
 import sim.protocol
 from sim.compiled.finder import core as kind_of_core
 from sim.engine.lifecycle.own_code import own_modules
+from sim.engine.lifecycle.stopping import ending_signals
 from sim.engine.resolved import ResolvedScenario, resolve
 from sim.engine.validators.peer_limits import limits_of
 from sim.live import line
@@ -441,10 +442,10 @@ class ValidatorService(NodeEnvironment):
             self.failed(error)
 
     async def run(self, listen: str) -> None:
-        """Serve on the address `listen` until SIGTERM or SIGINT. Raises what stops it earlier."""
+        """Serve on the address `listen` until a signal arrives. Raises what stops it earlier."""
         self._listen = listen
         own = self._peers[self.me]
-        for number in (signal.SIGTERM, signal.SIGINT):
+        for number in (signal.SIGINT, *ending_signals()):
             asyncio.get_running_loop().add_signal_handler(number, self._ended.set)
         pages = {
             "/metrics": self._metrics_page,

@@ -19,7 +19,7 @@ from pathlib import Path
 
 from sim.engine.lifecycle.checkpoints import folder_of, remove_checkpoint, stamp_of
 from sim.engine.lifecycle.garbage import frozen_heap
-from sim.engine.lifecycle.stopping import honour_sigterm
+from sim.engine.lifecycle.stopping import honour_signal
 from sim.engine.run import Detail, RunOutcome, StopRequest, graceful_stop, identity, new_directory
 from sim.monitor.verdict import by_point
 from sim.record.folder.own_files import changes
@@ -100,9 +100,9 @@ def run_study(
     with the same digests. If the scenario has `until`, points get more replicates as needed.
 
     A replicate that fails leaves the study `failed`, and one that reaches the time limit leaves it
-    `paused`; the other replicates still run. Ctrl-C and SIGTERM save the running replicates and
-    leave it `interrupted`, and SIGTERM then raises SystemExit. In these states the verdict is
-    inconclusive at best. `resume_study` finishes such a study, and one whose process died.
+    `paused`; the other replicates still run. Ctrl-C, SIGTERM and SIGHUP save the running replicates
+    and leave it `interrupted`, and the last two then raise SystemExit. In these states the verdict
+    is inconclusive at best. `resume_study` finishes such a study, and one whose process died.
 
     At `deadline_s`, a value of `time.time`, the running replicates pause and no others start.
 
@@ -116,7 +116,7 @@ def run_study(
     with _slots(pool, scenario) as slots, graceful_stop() as stop:
         writer = new_directory(scenario, Path(out), command)
         outcome = _run(scenario, writer, slots, pool, stop, progress, started, deadline_s)
-    honour_sigterm(stop, outcome)
+    honour_signal(stop, outcome)
     return outcome
 
 
@@ -148,7 +148,7 @@ def resume_study(
         writer = RunWriter.resume(run)
         with graceful_stop() as stop:
             outcome = _run(scenario, writer, slots, pool, stop, progress, started, deadline_s, run)
-    honour_sigterm(stop, outcome)
+    honour_signal(stop, outcome)
     return outcome
 
 

@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from sim.engine.lifecycle.stopping import graceful_stop, honour_sigterm
+from sim.engine.lifecycle.stopping import graceful_stop, honour_signal
 from sim.engine.run import new_directory
 from sim.record.folder.runs import Run, StoredResult, open_run
 from sim.record.folder.writer import RunWriter
@@ -64,7 +64,7 @@ class StudyQueue:
     ) -> None:
         """Put a study first, and wait until it has ended.
 
-        After Ctrl-C or SIGTERM, or once it `is_late`, all studies save their work and are closed.
+        After a signal, or once it `is_late`, all studies save their work and are closed.
         Raises what `run_study` raises.
         """
         self._wanted = [study, *(each for each in self._wanted if each is not study)]
@@ -78,7 +78,7 @@ class StudyQueue:
                 self.save()
             else:
                 self._supervisor.give_out()
-        honour_sigterm(stop, None)
+        honour_signal(stop, None)
         if stop.requested:
             raise KeyboardInterrupt
 

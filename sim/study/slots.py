@@ -9,12 +9,15 @@ from __future__ import annotations
 import multiprocessing
 import os
 import signal
+import sys
 import threading
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import BrokenExecutor, Future, ProcessPoolExecutor
 from contextlib import AbstractContextManager, contextmanager, suppress
 from contextvars import ContextVar
 from typing import Any, TypeAlias
+
+from sim.engine.lifecycle.stopping import ending_signals
 
 IS_LEAVING: ContextVar[Callable[[], bool]] = ContextVar("IS_LEAVING", default=lambda: False)
 """Tells a running task whether its worker is shutting down, so that it can save its work."""
@@ -66,13 +69,16 @@ class InProcessSlot(WorkerSlot):
 def _begin() -> None:
     """Prepare a worker process, which ends when its parent does.
 
-    Ctrl-C and a batch system's SIGTERM reach all processes of a job. The worker leaves both to its
-    parent, which asks it to save its work. There is already one worker per core, so Polars, which
-    is not imported yet, is limited to one thread.
+    Ctrl-C, a hangup and a batch system's SIGTERM reach all processes of a job. The worker leaves
+    them to its parent, which asks it to save its work. There is already one worker per core, so
+    Polars, which is not imported yet, is limited to one thread.
     """
     os.environ.setdefault("POLARS_MAX_THREADS", "1")
     signal.signal(signal.SIGINT, signal.SIG_IGN)
-    signal.signal(signal.SIGTERM, lambda *_: None)  # Child processes would inherit SIG_IGN.
+    for number in ending_signals():
+        signal.signal(number, lambda *_: None)  # Child processes would inherit SIG_IGN.
+    if sys.platform != "win32":
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGHUP])
     parent = multiprocessing.parent_process()
     assert parent is not None
 
@@ -103,6 +109,19 @@ def _safe_import_path() -> Iterator[None]:
             os.environ.pop("PYTHONSAFEPATH", None)
 
 
+@contextmanager
+def _hangups_blocked() -> Iterator[None]:
+    """Start processes with SIGHUP blocked, which would kill Python's resource tracker."""
+    if sys.platform == "win32":
+        yield
+        return
+    before = signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGHUP])
+    try:
+        yield
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, before)
+
+
 class ProcessSlot(WorkerSlot):
     """A process of this machine, started afresh (spawn) so that it inherits no state.
 
@@ -116,7 +135,7 @@ class ProcessSlot(WorkerSlot):
 
     def _start(self) -> None:
         context = multiprocessing.get_context("spawn")
-        with _safe_import_path():
+        with _safe_import_path(), _hangups_blocked():
             self._pool = ProcessPoolExecutor(max_workers=1, mp_context=context, initializer=_begin)
             self._pid = self._pool.submit(_pid_of, self._warm)
 

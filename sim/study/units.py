@@ -38,6 +38,7 @@ from sim.record.machine import restart_peak_memory
 from sim.scenario.model import Scenario
 from sim.settings.user_code.imported import StaleModule, check_modules
 from sim.settings.user_code.own import installed_digest
+from sim.shortages import disk_error, memory_error
 from sim.study.slots import IS_LEAVING
 from sim.study.workers import TaskError
 
@@ -187,6 +188,10 @@ def simulate_unit(unit: StudyTask) -> StoredResult:
     except RunError as error:
         raise TaskError(str(error)) from None
     except Exception as error:
+        if lack := memory_error(error):
+            raise TaskError(lack) from None
+        if full := disk_error(error):
+            raise full from None
         frame = traceback.extract_tb(error.__traceback__)[-1]
         where = "/".join(Path(frame.filename).parts[-3:])
         raise TaskError(f"{type(error).__name__}: {error} ({where}:{frame.lineno})") from None

@@ -12,14 +12,16 @@ from pathlib import Path
 from typing import Any
 
 from sim.cgroups import within_memory_limit
+from sim.shortages import address_space_bytes
 
 
 def machine_memory_bytes() -> int:
-    """Return the physical memory of this machine, or the limit of its container or job if lower."""
+    """Return the physical memory of this machine, or a lower limit of its job or process."""
     if sys.platform == "win32":
         psutil: Any = import_module("psutil")
         return int(psutil.virtual_memory().total)
-    return within_memory_limit(os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES"))
+    physical = within_memory_limit(os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES"))
+    return min(physical, address_space_bytes() or physical)
 
 
 def peak_memory_bytes() -> int:

@@ -1,9 +1,12 @@
-"""Turn Ctrl-C and SIGTERM into a request to stop, so that a run can save its work first."""
+"""Turn Ctrl-C, SIGTERM and SIGHUP into a request to stop, so that a run can save its work first."""
 
 from __future__ import annotations
 
 import logging
+import os
+import select
 import signal
+import sys
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -11,34 +14,43 @@ from typing import Any
 
 log = logging.getLogger("creto-sim")
 
-TERMINATED = 128 + signal.SIGTERM
-"""The exit code with which shells and batch systems report SIGTERM: 143."""
+_ENDING = (signal.SIGTERM,) if sys.platform == "win32" else (signal.SIGTERM, signal.SIGHUP)
 
 
 class StopRequest:
-    """Whether a run has been asked to stop, and whether the request came by SIGTERM."""
+    """Whether a run has been asked to stop, and whether the whole program is to end then."""
 
     requested = False
-    by_sigterm = False
+    ended_by: int | None = None
+    """SIGTERM or SIGHUP, if one of them has arrived."""
     forward: Callable[[], None] | None = None
     """Called from the signal handler, to pass the request on to workers."""
 
 
 class Terminated(SystemExit):
-    """Ends the program after SIGTERM, once the run is saved. `outcome` is that run's outcome."""
+    """Ends the program after a signal, once the run is saved. `outcome` is that run's outcome.
 
-    def __init__(self, outcome: Any) -> None:
-        super().__init__(TERMINATED)
+    The exit code is the one by which shells report the signal: 143 for SIGTERM, 129 for SIGHUP.
+    """
+
+    def __init__(self, outcome: Any, number: int) -> None:
+        self.exit_code = 128 + number
+        super().__init__(self.exit_code)
         self.outcome = outcome
+
+
+def ending_signals() -> list[int]:
+    """Return SIGTERM and SIGHUP, except one that this process ignores, as it does under `nohup`."""
+    return [each for each in _ENDING if signal.getsignal(each) not in (signal.SIG_IGN, None)]
 
 
 @contextmanager
 def graceful_stop() -> Iterator[StopRequest]:
-    """Yield a stop request that the first Ctrl-C, or SIGTERM, sets.
+    """Yield a stop request that the first Ctrl-C, SIGTERM or SIGHUP sets.
 
-    A further Ctrl-C raises KeyboardInterrupt. A further SIGTERM changes nothing, because a job
-    often gets it twice, from the batch system and from a wrapper script. Python delivers signals
-    to the main thread only, so in other threads the request is never set.
+    A further Ctrl-C raises KeyboardInterrupt. A further SIGTERM or SIGHUP changes nothing, because
+    a job often gets it twice, as from the batch system and from a wrapper script. Python delivers
+    signals to the main thread only, so in other threads the request is never set.
     """
     stop = StopRequest()
     if threading.current_thread() is not threading.main_thread():
@@ -48,18 +60,19 @@ def graceful_stop() -> Iterator[StopRequest]:
     def on_signal(number: int, frame: object) -> None:
         is_first = not stop.requested
         stop.requested = True
-        stop.by_sigterm |= number == signal.SIGTERM
+        if number != signal.SIGINT:
+            stop.ended_by = stop.ended_by or number
+            _discard_unread_output()
         signal.signal(signal.SIGINT, signal.default_int_handler)
         if stop.forward is not None:
             stop.forward()
-        if is_first and stop.by_sigterm:
-            log.warning("received SIGTERM: stopping after the current step")
+        if is_first and stop.ended_by:
+            name = signal.Signals(number).name
+            log.warning("received %s: stopping after the current step", name)
         elif is_first:
             log.warning("stopping after the current step; press Ctrl-C again to stop immediately")
 
-    numbers = [signal.SIGINT]
-    if signal.getsignal(signal.SIGTERM) not in (signal.SIG_IGN, None):
-        numbers.append(signal.SIGTERM)
+    numbers = [signal.SIGINT, *ending_signals()]
     before = {number: signal.signal(number, on_signal) for number in numbers}
     try:
         yield stop
@@ -68,14 +81,27 @@ def graceful_stop() -> Iterator[StopRequest]:
             signal.signal(number, handler)
 
 
-def honour_sigterm(stop: StopRequest, outcome: object) -> None:
-    """Act on a SIGTERM that `graceful_stop` has delayed: call the program's own handler, or exit.
+def _discard_unread_output() -> None:
+    """Redirect output whose terminal or pipe has closed, so that printing cannot abort the save."""
+    if sys.platform == "win32":
+        return
+    streams = select.poll()
+    for descriptor in (1, 2):
+        streams.register(descriptor, select.POLLOUT)
+    for descriptor, events in streams.poll(0):
+        if events & (select.POLLHUP | select.POLLERR):
+            with open(os.devnull, "wb") as nowhere:
+                os.dup2(nowhere.fileno(), descriptor)
+
+
+def honour_signal(stop: StopRequest, outcome: object) -> None:
+    """Act on a SIGTERM or SIGHUP that `graceful_stop` has delayed: call its handler, or exit.
 
     Without this, a script that loops over runs would start the next one.
     """
-    if not stop.by_sigterm:
+    if stop.ended_by is None:
         return
-    handler = signal.getsignal(signal.SIGTERM)
+    handler = signal.getsignal(stop.ended_by)
     if not callable(handler):
-        raise Terminated(outcome)
-    handler(signal.SIGTERM, None)
+        raise Terminated(outcome, stop.ended_by)
+    handler(stop.ended_by, None)

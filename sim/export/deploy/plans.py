@@ -19,6 +19,7 @@ from sim.export.deploy.files import PlanFile
 from sim.export.deploy.kubernetes import IMAGE, kubernetes_plans
 from sim.export.deploy.monitoring import monitoring, namespace_of
 from sim.live.deployed import only_simulated
+from sim.record.folder.store import write_together
 from sim.scenario import sizing
 from sim.scenario.model import Scenario
 from sim.scenario.rules.clouds import placed_regions
@@ -219,7 +220,7 @@ def write(scenario: Scenario, folder: Path, rates: RegionRates | None = None) ->
     """Write the plans of a scenario below `folder`, with tunnels for `rates`, and return them.
 
     Raises PlanRefused or ValueError before anything is written, and FileExistsError if a file
-    exists with other content. An existing README.md is left alone.
+    exists with other content. An existing README.md is left alone. An OSError leaves no file.
     """
     whole = deployment(scenario, rates)
     made = [*kubernetes_plans(scenario, whole), *monitoring(scenario), *plans(whole)]
@@ -233,8 +234,5 @@ def write(scenario: Scenario, folder: Path, rates: RegionRates | None = None) ->
             raise FileExistsError(
                 f"{file} already exists with different contents; choose another folder"
             )
-    for plan in made:
-        file = folder / plan.path
-        file.parent.mkdir(parents=True, exist_ok=True)
-        file.write_bytes(plan.content)
+    write_together({folder / plan.path: plan.content for plan in made})
     return made

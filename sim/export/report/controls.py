@@ -24,6 +24,7 @@ from typing import Any
 import polars as pl
 
 from sim.record.folder.runs import Run, RunError
+from sim.record.folder.store import write_frame
 
 NAME = "evidence.parquet"
 FRAMEWORKS: Mapping[str, str] = {
@@ -157,5 +158,5 @@ def write_evidence(run: Run, out: Path | None = None) -> tuple[Path, list[Contro
     """
     lines = collect(run)
     path = run.path / NAME if out is None else out
-    frame(lines).write_parquet(path)
+    write_frame(path, frame(lines))
     return path, lines

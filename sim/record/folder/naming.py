@@ -44,13 +44,16 @@ def fresh_folder(parent: Path, stem: str) -> Path:
     raise FileExistsError(f"{parent.name}: over 9,999 runs of one scenario in one second")
 
 
-def write_new_file(path: Path, text: str) -> Path:
-    """Write a text file and return its path. A number is added if another text has that name."""
+def free_name(path: Path, content: bytes) -> Path:
+    """Return a path for some content, with a number added if another content has that name."""
     others = (path.with_stem(f"{path.stem}_{number}") for number in count(2))
-    for file in chain([path], others):
-        if not file.exists() or file.read_text(encoding="utf-8", errors="replace") == text:
-            break
-    write_text(file, text)
+    files = chain([path], others)
+    return next(file for file in files if not file.exists() or file.read_bytes() == content)
+
+
+def write_new_file(path: Path, text: str) -> Path:
+    """Write a text file under a `free_name`, and return its path."""
+    write_text(file := free_name(path, text.encode()), text)
     return file
 
 

@@ -9,15 +9,17 @@ import errno
 import io
 import json
 import os
-import re
 import sys
 from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
-from typing import Any, Literal
+from typing import TYPE_CHECKING, Any, Literal
 
-import polars as pl
+from sim.shortages import disk_error
+
+if TYPE_CHECKING:
+    import polars as pl
 
 _SYNCED_AT_ONCE = 4
 """The threads that sync small files. Each takes about 0.3 ms of CPU time to start."""
@@ -58,16 +60,46 @@ def whole_file(path: Path) -> Iterator[Path]:
         sync_folder(path.parent)
     except Exception as error:
         temporary.unlink(missing_ok=True)
-        # Polars wraps errors of the system, such as a full disk, in exceptions of its own.
-        if found := re.search(r"\(os error (\d+)\)", str(error)):
-            raise OSError(int(found[1]), os.strerror(int(found[1])), str(path)) from error
+        if found := disk_error(error, str(path)):
+            raise found from error
         raise
 
 
-def write_text(path: Path, text: str) -> None:
-    """Write a text file atomically, replacing any file of that name."""
+def write_bytes(path: Path, content: bytes) -> None:
+    """Write a file atomically, replacing any file of that name. A device or a pipe is kept."""
+    if path.is_char_device() or path.is_fifo():
+        path.write_bytes(content)
+        return
     with whole_file(path) as temporary:
-        temporary.write_text(text, encoding="utf-8", newline="\n")
+        temporary.write_bytes(content)
+
+
+def write_text(path: Path, text: str) -> None:
+    """Write a text file as `write_bytes` does."""
+    write_bytes(path, text.encode())
+
+
+def write_together(contents: Mapping[Path, bytes]) -> None:
+    """Write some files and make their folders. After an error, nothing of them is left."""
+    with ExitStack() as undo:
+        for path, content in contents.items():
+            for folder in reversed([each for each in path.parents if not each.exists()]):
+                folder.mkdir(exist_ok=True)
+                undo.callback(_remove_if_empty, folder)
+            undo.callback(_temporary(path).unlink, missing_ok=True)
+            try:
+                _temporary(path).write_bytes(content)
+                _synced(path)
+            except OSError as error:
+                raise OSError(error.errno, error.strerror, str(path)) from None
+        for path in contents:
+            os.replace(_temporary(path), path)
+        undo.pop_all()
+
+
+def _remove_if_empty(folder: Path) -> None:
+    with suppress(OSError):
+        folder.rmdir()
 
 
 def write_json(path: Path, value: Any) -> None:
@@ -88,6 +120,8 @@ def write_small_frames(folder: Path, frames: Mapping[str, pl.DataFrame]) -> None
     the same time, so that they share flushes of the disk. If one cannot be written, those before
     it are kept.
     """
+    import polars as pl
+
     contents = {folder / f"{name}.parquet": io.BytesIO() for name in frames}
     pairs = zip(frames.values(), contents.values(), strict=True)
     sinks = [frame.lazy().sink_parquet(content, lazy=True) for frame, content in pairs]

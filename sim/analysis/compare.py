@@ -31,6 +31,7 @@ from sim.analysis.results import (
     sweep_of,
 )
 from sim.analysis.story.caveats import point_caveats
+from sim.record.folder.own_files import source_digests
 from sim.record.folder.runs import Run, RunError
 from sim.record.metrics.asked import find_metric
 from sim.record.metrics.catalogue import RunMetric
@@ -385,8 +386,8 @@ def _caveats(left: Run, right: Run, side: str) -> Iterator[str]:
     ]
     if lengths[0] != lengths[1]:
         yield f"A and {side} simulate different lengths of time, so their counts are not comparable"
-    kept, other = (run.manifest.get("own", {}) for run in (left, right))
-    if edited := [n for n in kept if n in other and kept[n]["sha256"] != other[n]["sha256"]]:
+    kept, other = (source_digests(run.manifest) for run in (left, right))
+    if edited := [name for name in kept if name in other and kept[name] != other[name]]:
         yield f"A and {side} used different contents of own/{', own/'.join(edited)}"
     versions = [run.manifest["versions"] for run in (left, right)]
     if versions[0].get("source") != versions[1].get("source"):

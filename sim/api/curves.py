@@ -6,7 +6,6 @@ import os
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from pathlib import Path
 from typing import Any
 
 from sim.answers.errors import OutOfTime
@@ -17,13 +16,11 @@ from sim.api.scenarios import load_scenario
 from sim.search.curve.costs import check_names
 from sim.search.curve.curves import Curves, colour_indices, make_curves
 from sim.search.curve.fitting import Fit, make_fit, split_testbeds
-from sim.search.curve.measured import read_points, table_file
+from sim.search.curve.measured import kept_points, read_points
 from sim.search.curve.runs import MOST_POINTS
 from sim.search.curve.samples import STATISTICS, Statistic, own_load
 from sim.search.curve.testbeds import Crashed
 from sim.search.curve.variants import scenarios_by_label
-from sim.settings.fields import to_plain
-from sim.settings.input_files import InputPath
 from sim.settings.values import plain_arguments
 
 __all__ = ["Curves", "Fit", "curve", "fit"]
@@ -97,7 +94,7 @@ def curve(
         asked: dict[str, Any] = {"points": points, "statistic": statistic, "replicates": replicates}
         asked |= {"labels": names} if names else {}
         folder = folder_for(out, loaded[0], "curve", *curves.values(), loads, measured, asked)
-        table = None if beside is None else _stored_table(beside)
+        table = None if beside is None else kept_points(beside, where)
         work.begin("curve", folder, *loaded, vary=axes, beside=table, where=where, **asked)
         return make_curves(curves, colours, points, statistic, replicates, work)
     return work.give_up("Latency vs. throughput")
@@ -162,7 +159,7 @@ def fit(
         seen, unseen = split_testbeds(loaded, measured, sizes, crashed)
         asked = {"costs": names, "size": sizes, "crashed": crashed, "replicates": replicates}
         folder = folder_for(out, loaded, "fit", measured, asked)
-        work.begin("fit", folder, loaded, points=_stored_table(points), where=where, **asked)
+        work.begin("fit", folder, loaded, points=kept_points(points, where), where=where, **asked)
         found = make_fit(loaded, seen, unseen, names, replicates, work)
         return replace(found, scenario=load_scenario(found.scenario))
     return work.give_up(f"Costs fitted for {loaded.name}")
@@ -171,10 +168,3 @@ def fit(
 def _problems(replicates: int | None) -> list[str]:
     is_valid = replicates is None or replicates >= 1
     return [] if is_valid else [f"a point needs at least 1 replicate, not {replicates}"]
-
-
-def _stored_table(source: Any) -> dict[str, Any]:
-    """Return the keys of a table, with its file in a form that the stored request copies."""
-    table = table_file(source)
-    keys: dict[str, Any] = to_plain(table)
-    return keys | {"file": table.file if isinstance(table.file, InputPath) else Path(table.file)}

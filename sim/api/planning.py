@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
-import os
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 from sim.analysis.card import title_of
-from sim.analysis.cost.prices import PriceSource, price_table
+from sim.analysis.cost.prices import PriceSource, kept_prices, price_table
 from sim.answers.errors import OutOfTime
 from sim.answers.stored import StoredAnswer
 from sim.answers.work import SearchProgress, Work, Workers, folder_for
-from sim.paths import user_path
 from sim.record.machine import source_digest
 from sim.scenario.loading.load import scenario_of
 from sim.scenario.model import Scenario
@@ -109,16 +107,8 @@ def _run_planner(
     """Make the plan in its folder. What was `asked` is stored there, to resume it."""
     with work, suppress(OutOfTime):
         table = price_table(prices)
-        file = _with_path(prices)
         check_plannable(loaded, request, table, work)
         folder = folder_for(out, loaded, "plan", source_digest(), request, table.tables[:-1])
-        work.begin("plan", folder, loaded, prices=file, **asked)
+        work.begin("plan", folder, loaded, prices=kept_prices(prices), **asked)
         return make_plan(loaded, request, table, work)
     return work.give_up(f"Deployment plan: {title_of(loaded)}")
-
-
-def _with_path(prices: PriceSource) -> PriceSource:
-    """Return a table of prices whose file, if it has one, is given as a `Path`."""
-    if isinstance(prices, dict) and isinstance(prices["file"], str):
-        return prices | {"file": user_path(prices["file"])}
-    return user_path(prices) if isinstance(prices, str | os.PathLike) else prices

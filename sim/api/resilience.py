@@ -74,6 +74,11 @@ def resilience(
     folder = folder_name(baseline.name)
     with ExperimentWork(workers, progress, budget, problems) as work:  # type: ignore[arg-type]
         found = Resilience.of(baseline, by, largest)
+        if labels := [each.label for each in found.groupings if each.label]:
+            # The folder keeps only the labels that its scenario uses, and `resume` needs these.
+            kept = dict.fromkeys([*(baseline.validators.keep_labels or ()), *labels])
+            baseline = baseline.set({"validators.keep_labels": list(kept)})
+            found = replace(found, scenario=baseline)
         asked: dict[str, Any] = {"by": by, "largest": largest, "simulate": simulate}
         if not simulate and out is None:
             return found

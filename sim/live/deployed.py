@@ -16,12 +16,13 @@ from typing import Any, NamedTuple
 
 from sim.live.node import HOST
 from sim.live.plan import NO_IDLE_PERIODS, SIMULATED_CLIENTS, LiveError, without_simulated_defaults
+from sim.scenario.loading.used_data import reduced
 from sim.scenario.model import Scenario
 from sim.scenario.sections.dissemination import Star
 from sim.scenario.sections.protocols import may_idle
 from sim.scenario.sections.recording import Record
 from sim.settings.fields import to_plain
-from sim.settings.input_files import InputPath
+from sim.settings.input_files import InputPath, rename_input
 from sim.settings.user_code.own import OwnKind
 from sim.text import TextError, read_text
 from sim.world.cloud.settings import Clouds
@@ -64,6 +65,8 @@ def only_simulated(scenario: Scenario) -> list[str]:
 def deployable(scenario: Scenario) -> Scenario:
     """Return a scenario without the keys that `only_simulated` names, and without `expect`.
 
+    Its tables are reduced to the data that the rest uses.
+
     Raises LiveError if no implementation of its signature scheme is at hand.
     """
     if scenario.protocol.kind == "program":
@@ -77,10 +80,13 @@ def deployable(scenario: Scenario) -> Scenario:
         )
     clouds = scenario.clouds
     unset: dict[str, Any] = dict.fromkeys(SIMULATED_CLIENTS)
-    return replace(
+    if isinstance(file := scenario.validators.file, InputPath):
+        file = rename_input(file, file)
+        file.is_copy = False  # No deployment repeats the run, so it needs none of its labels.
+    rest = replace(
         scenario,
         **_ABSENT,
-        validators=replace(scenario.validators, candidates=None, changes=None),
+        validators=replace(scenario.validators, file=file, candidates=None, changes=None),
         clients=scenario.clients and replace(scenario.clients, **unset),
         network=replace(scenario.network, rules=()),
         consensus=replace(scenario.consensus, dissemination=Star()),
@@ -92,6 +98,7 @@ def deployable(scenario: Scenario) -> Scenario:
         shortened_from_ns=None,
         expect=(),
     )
+    return reduced(rest)
 
 
 def network_id(scenario: Scenario) -> bytes:

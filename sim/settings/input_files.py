@@ -35,6 +35,8 @@ class InputPath(str):
     """None for a folder, and for a file that could not be read."""
     problem: str | None = None
     """Why the file cannot be used."""
+    is_copy: bool = False
+    """Whether the file is the copy that a stored run keeps."""
 
     @classmethod
     def read(cls, text: str, origin: Path) -> InputPath:

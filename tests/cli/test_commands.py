@@ -309,7 +309,7 @@ def test_a_full_disk_is_reported_in_one_line(
 
     monkeypatch.setattr("sim.engine.run.run", full)
     result = call("run", "small")
-    assert result.exit_code == 70
+    assert result.exit_code == 2
     assert result.stderr == "creto-sim: results/small: No space left on device\n"
 
 

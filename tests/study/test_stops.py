@@ -1,6 +1,7 @@
-"""Ctrl-C, SIGTERM, time limits and kills: what each leaves, and that `resume` finishes it."""
+"""Signals, time limits and kills: what each leaves, and that `resume` finishes it."""
 
 import os
+import pty
 import random
 import signal
 import subprocess
@@ -42,6 +43,14 @@ def at(monkeypatch):
     return plan
 
 
+@pytest.fixture
+def hangups():
+    """Let SIGHUP have its usual effect, even if the tests run under `nohup`."""
+    before = signal.signal(signal.SIGHUP, signal.SIG_DFL)
+    yield
+    signal.signal(signal.SIGHUP, before)
+
+
 def ctrl_c():
     signal.raise_signal(signal.SIGINT)
 
@@ -80,12 +89,14 @@ def test_a_resume_that_is_stopped_at_once_keeps_the_earlier_tables(tmp_path, at)
 
 @pytest.mark.integration
 @pytest.mark.parametrize("options", [[], ["--workers", "0"]])
-def test_sigterm_saves_and_prints_the_command_that_resumes(tmp_path, at, options):
-    at[S // 4] = sigterm
+@pytest.mark.parametrize(("number", "code"), [(signal.SIGTERM, 143), (signal.SIGHUP, 129)])
+@pytest.mark.usefixtures("hangups")
+def test_a_signal_saves_and_prints_the_command_that_resumes(tmp_path, at, options, number, code):
+    at[S // 4] = lambda: signal.raise_signal(number)
     words = ["run", str(study_file(tmp_path)), "--out", str(tmp_path), *options]
     result = CliRunner().invoke(app, words)
     path = (tmp_path / "study" / "latest").resolve()
-    assert result.exit_code == 143, result.output
+    assert result.exit_code == code, result.output
     assert " ".join(["to continue: creto-sim resume", str(path), *options]) in result.stdout
     assert (path / "checkpoints" / "0-0" / "world").exists()
     assert open_run(path).state == "interrupted"
@@ -105,6 +116,45 @@ def test_sigterm_ends_a_script_unless_it_has_its_own_handler(tmp_path, at):
     finally:
         signal.signal(signal.SIGTERM, before)
     assert states == ["interrupted"]
+
+
+@pytest.mark.usefixtures("hangups")
+def test_an_ignored_sighup_stays_ignored():
+    signal.signal(signal.SIGHUP, signal.SIG_IGN)
+    with graceful_stop() as stop:
+        signal.raise_signal(signal.SIGHUP)
+    assert not stop.requested
+
+
+PRINTING = """
+import fcntl, sys, termios, sim
+fcntl.ioctl(1, termios.TIOCSCTTY, 0)
+sim.run(sys.argv[1], sys.argv[2], progress=lambda now: print(now.simulated_ns, flush=True))
+"""
+
+
+@pytest.mark.integration
+@pytest.mark.usefixtures("hangups")
+def test_a_script_whose_terminal_closes_saves_its_run(tmp_path):
+    screen, terminal = pty.openpty()
+    with subprocess.Popen(
+        [sys.executable, "-c", PRINTING, study_file(tmp_path, duration="1 h"), tmp_path],
+        env={**os.environ, "PYTHONPATH": python_path()},
+        stdout=terminal,
+        stderr=terminal,
+        start_new_session=True,
+    ) as script:
+        try:
+            os.close(terminal)
+            while b"500000000" not in os.read(screen, 4096):
+                pass
+            os.close(screen)
+            script.wait(60)
+        finally:
+            script.kill()
+    left = open_run(tmp_path / "study" / "latest")
+    assert (script.returncode, left.state) == (129, "interrupted")
+    assert (left.path / "checkpoints" / "0-0" / "world").exists()
 
 
 def test_only_a_second_ctrl_c_stops_at_once():
@@ -173,7 +223,9 @@ def test_until_does_not_decide_without_a_replicate_that_is_unfinished(tmp_path):
 
 
 @pytest.mark.slow
-def test_sigterm_to_all_processes_of_a_job_saves_every_running_replicate(tmp_path):
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP])
+@pytest.mark.usefixtures("hangups")
+def test_a_signal_to_all_processes_of_a_job_saves_every_running_replicate(tmp_path, number):
     path = study_file(tmp_path, duration="1 h", replicates=3)
     process = start("run", path, "--out", tmp_path, "--workers", 2)
 
@@ -184,12 +236,13 @@ def test_sigterm_to_all_processes_of_a_job_saves_every_running_replicate(tmp_pat
 
     try:
         wait_until(both_simulate, 120)
-        os.killpg(process.pid, signal.SIGTERM)
+        os.killpg(process.pid, number)
         said, _ = process.communicate(timeout=120)
     finally:
         process.kill()
     left = open_run(tmp_path / "study" / "latest")
-    assert (process.returncode, left.state) == (143, "interrupted"), said
+    assert (process.returncode, left.state) == (128 + number, "interrupted"), said
+    assert "Traceback" not in said
     assert len(list(left.path.glob("checkpoints/*/world"))) == 2
     assert left.table("runs").collect()["state"].to_list() == ["interrupted"] * 2
     assert left.table("blocks").collect()["replicate"].n_unique() == 2

@@ -11,6 +11,7 @@ from sim.analysis.card import Card, Displayed, TextTable
 from sim.analysis.compare import changed_settings
 from sim.analysis.cost.bill import MonthlyCosts, amount_text, dollars, priced_usd
 from sim.analysis.cost.lines import ITEMS, BillLine
+from sim.readers.table.extracts import source_digest
 from sim.scenario.loading.inputs import code_files, data_files
 from sim.scenario.names import place_texts
 
@@ -47,7 +48,8 @@ class CostDifference(Displayed):
     def changes(self) -> str:
         """The settings and files in which the two scenarios differ, one on each line."""
         a, b = (code_files(each.scenario) | data_files(each.scenario) for each in (self.a, self.b))
-        edited = [f"{name} differs in B" for name in a if name in b and a[name][1] != b[name][1]]
+        both = {name: {source_digest(of[name][1]) for of in (a, b)} for name in a if name in b}
+        edited = [f"{name} differs in B" for name, digests in both.items() if len(digests) > 1]
         return "\n".join(
             filter(None, [changed_settings(self.a.scenario, self.b.scenario), *edited])
         )

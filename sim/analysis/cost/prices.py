@@ -20,6 +20,7 @@ from typing import Any, TypeAlias
 
 import polars as pl
 
+from sim.readers.table.extracts import ExtractForm, extract_account, kept_file
 from sim.readers.table.files import CellTable, TableErrors, TableFile, read_table
 from sim.readers.table.numbers import NO_VALUE
 from sim.readers.table.rows import flow_text
@@ -121,6 +122,7 @@ class Price:
         return not self.source
 
 
+_EXTRACT = ExtractForm("prices", list[Price])
 Tiers: TypeAlias = tuple[Price, ...]
 """The rows that price one thing, by rising volume. It is empty if the price is missing."""
 _Rows: TypeAlias = Mapping[tuple[str, str, str, str], Tiers]
@@ -197,14 +199,27 @@ def price_table(file: PriceSource = None) -> Prices:
     """Return the built-in prices, behind those of a table if one is given. Raises TableErrors."""
     if isinstance(file, Prices) or file is None:
         return file or Prices((_built_in(),))
+    own, account, _ = _own_prices(_source(file))
+    return Prices((_index_prices(own), _built_in()), account)
+
+
+def kept_prices(file: PriceSource) -> PriceSource:
+    """Return a table of prices as a search keeps it, without the data that is unused."""
+    if isinstance(file, Prices) or file is None:
+        return file
+    own, _, is_whole = _own_prices(source := _source(file))
+    kept = kept_file([_EXTRACT.reading(source, lambda _: own, is_whole=is_whole)])
+    return (file if isinstance(file, dict) else {}) | {"file": kept}
+
+
+def _source(file: PriceSource) -> TableFile:
     keys: dict[str, Any] = file if isinstance(file, dict) else {"file": file}
     valid, findings = read_fields(TableFile, keys | {"file": "table"} if "file" in keys else keys)
     if findings:
         problems = (f"prices: {'.'.join(map(str, path))}: {why}" for path, why in findings)
         raise TableErrors([ScenarioError("prices", 0, 0, problem) for problem in problems])
     path = frame_input(keys["file"]) or os.fspath(keys["file"])
-    own, account = _own_prices(replace(TableFile(**valid), file=path))
-    return Prices((_index_prices(own), _built_in()), account)
+    return replace(TableFile(**valid), file=path)
 
 
 def candidates(scenario: Scenario, region: str, prices: Prices | None = None) -> list[Machine]:
@@ -237,8 +252,10 @@ def _built_in() -> _Rows:
     )
 
 
-def _own_prices(source: TableFile) -> tuple[list[Price], tuple[str, ...]]:
-    """Return the rows of a user's table that have a price, and its account. Raises TableErrors."""
+def _own_prices(source: TableFile) -> tuple[list[Price], tuple[str, ...], bool]:
+    """Return the prices in a user's table, its account, and whether it holds nothing else."""
+    if (stored := _EXTRACT.stored(source)) is not None:
+        return stored, extract_account(source), False
     table = read_table(source, _ROLES)
     priced = [each for each in table.headers if notation(each, is_header=True).currency]
     only = priced[0] if len(priced) == 1 else None
@@ -293,7 +310,7 @@ def _own_prices(source: TableFile) -> tuple[list[Price], tuple[str, ...]]:
     table.describe(usd_column, ", ".join(spans))
     if prices:
         table.leave_out((row for row, cell in enumerate(cells) if cell is None), "without a price")
-    return prices, table.account(*table.unused())
+    return prices, table.account(*table.unused()), table.is_whole()
 
 
 def _usd(

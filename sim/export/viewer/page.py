@@ -31,6 +31,7 @@ from sim.export.viewer.standing import MOST_CELLS, STATES, Standing, standing_of
 from sim.extras import missing_library
 from sim.record.folder.runs import Run, RunError, StoredResult
 from sim.record.folder.store import write_text
+from sim.scenario.loading.used_data import used_labels
 from sim.scenario.names import Names
 
 _ASSETS = ("viewer.css", "drawing.js", "charts.js", "cursor.js", "messages.js", "input.js")
@@ -254,10 +255,12 @@ def _validators(source: ReplicateWindow, standing: Standing) -> list[dict[str, A
     """Return each validator's region, name, labels and largest share of the weight in per cent."""
     roster = {row["validator"]: row for row in source.table("roster").collect().to_dicts()}
     names = Names(source.data.scenario)
+    used = used_labels(source.data.scenario)
     found = []
     for node, region in enumerate(standing.regions):
         row = roster.get(node, {"labels": "{}"})
-        labels = ", ".join(f"{key}: {text}" for key, text in json.loads(row["labels"]).items())
+        pairs = json.loads(row["labels"]).items()
+        labels = ", ".join(f"{key}: {text}" for key, text in pairs if key in used)
         found.append(
             {
                 "region": region,

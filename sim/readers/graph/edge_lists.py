@@ -105,7 +105,7 @@ def _below(header: list[str], lines: EdgeLines, first: int) -> Grid:
     check_size(len(old.rows), len(header) + len(keys))
     # Programs write blanks and tabs, and always a decimal point without marks between thousands.
     separator = "" if old.separator in (BLANK, "\t") else old.separator
-    grid = Grid(old.has_lines, separator, around=old.around, remarks=old.remarks)
+    grid = Grid(old.has_lines, separator, old.is_workbook, around=old.around, remarks=old.remarks)
     grid.add(0, [*header, *keys])
     padding = [""] * len(header)
     # Files that were joined repeat their header.

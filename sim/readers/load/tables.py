@@ -5,13 +5,15 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
 from itertools import accumulate, pairwise
-from typing import Annotated, Literal
+from typing import Annotated, Literal, NamedTuple
 
 import numpy as np
 from numpy.typing import NDArray
 
 from sim.readers.load.rows import ROLES, LoadFile
 from sim.readers.load.series import Spans, load_spans
+from sim.readers.table.errors import TableErrors, error_at
+from sim.readers.table.extracts import ExtractForm, Reading, extract_account
 from sim.readers.table.files import read_table, remembered
 from sim.settings.fields import Text, decimal, rate, settings
 from sim.settings.quantities import DURATION
@@ -98,9 +100,48 @@ class LoadProfile:
         return max(self.rates_nhz[: bisect_left(self.edges_ns, end_ns)])
 
 
+class _LoadWindow(NamedTuple):
+    """The unscaled rates between `edges_ns`, in the table's time since the start of the window."""
+
+    edges_ns: list[int]
+    rates_nhz: list[float]
+    text: str
+
+
+_KEYS = ("start", "end", "time_zone", "dates", "unit", "repeated", "interval_ns", "gaps")
+_EXTRACT = ExtractForm("load", _LoadWindow, _KEYS)
+
+
 @remembered
 def read_load(source: LoadTable) -> LoadProfile:
     """Return the rates of a table's window in simulated time. Raises TableErrors."""
+    window, account, _ = _read_window(source)
+    rates_nhz = np.array(window.rates_nhz)
+    if source.peak_nhz and rates_nhz.any():
+        rates_nhz *= source.peak_nhz / rates_nhz.max()
+    rates_nhz = np.rint(rates_nhz * ((source.scale_micro or 10**6) / 10**6))
+    if rates_nhz.max() > MOST_NHZ:
+        problem = f"the rate reaches {rates_nhz.max() / 1e9:,.0f} /s; the limit is 10,000,000 /s"
+        raise TableErrors([error_at(source, 0, 0, problem)])
+    times_ns = list(map(source.simulated_ns, window.edges_ns))
+    origin = f"{source.short_name} {window.text}"
+    profile = LoadProfile(times_ns, rates_nhz.astype(np.int64).tolist(), origin, *account)
+    if not times_ns[-1] or not profile.integral(times_ns[-1]):
+        raise TableErrors([error_at(source, 0, 0, f"there is no load {window.text}")])
+    return profile
+
+
+def load_reading(source: LoadTable) -> Reading:
+    """Return what a result keeps of a table of load."""
+    window, _, is_whole = _read_window(source)
+    return _EXTRACT.reading(source, lambda _: window, is_whole=is_whole)
+
+
+@remembered
+def _read_window(source: LoadTable) -> tuple[_LoadWindow, tuple[str, ...], bool]:
+    """Return the window of a table, its account, and whether the file holds nothing else."""
+    if (stored := _EXTRACT.stored(source)) is not None:
+        return stored, extract_account(source), False
     table = read_table(source, ROLES)
     spans, clock, remarks = load_spans(table, source)
     edges_ns, sums_nhz = _sum_rates(spans)
@@ -108,27 +149,17 @@ def read_load(source: LoadTable) -> LoadProfile:
     last_ns = int(edges_ns[-1])
     start_ns = clock.stated_ns("start", source.start, first_ns)
     end_ns = clock.stated_ns("end", source.end, last_ns)
-    window = f"from {clock.text(start_ns)} to {clock.text(end_ns)}"
+    text = f"from {clock.text(start_ns)} to {clock.text(end_ns)}"
     if not first_ns <= start_ns < end_ns <= last_ns:
         whole = f"from {clock.text(first_ns)} to {clock.text(last_ns)}"
-        table.fail(f"the window {window} is empty or outside the table, which runs {whole}")
+        table.fail(f"the window {text} is empty or outside the table, which runs {whole}")
     begins_ns = np.append(start_ns, edges_ns[(edges_ns > start_ns) & (edges_ns < end_ns)])
     rates_nhz = sums_nhz[np.searchsorted(edges_ns, begins_ns, "right") - 1]
-    if source.peak_nhz and rates_nhz.any():
-        rates_nhz *= source.peak_nhz / rates_nhz.max()
-    rates_nhz = np.rint(rates_nhz * ((source.scale_micro or 10**6) / 10**6))
-    if rates_nhz.max() > MOST_NHZ:
-        table.fail(
-            f"the rate reaches {rates_nhz.max() / 1000000000.0:,.0f} /s; the limit is 10,000,000 /s"
-        )
     total = (spans.rates_nhz * (spans.ends_ns - spans.begins_ns)).sum() / NS_NHZ
     account = table.account(*remarks, f"{total:,.0f} arrivals in total", *table.unused())
-    times_ns = [source.simulated_ns(each - start_ns) for each in (*begins_ns.tolist(), end_ns)]
-    origin = f"{source.short_name} {window}"
-    profile = LoadProfile(times_ns, rates_nhz.astype(np.int64).tolist(), origin, *account)
-    if not times_ns[-1] or not profile.integral(times_ns[-1]):
-        table.fail(f"there is no load {window}")
-    return profile
+    since_ns = [each - start_ns for each in (*begins_ns.tolist(), end_ns)]
+    is_whole = table.is_whole() and (start_ns, end_ns) == (first_ns, last_ns)
+    return _LoadWindow(since_ns, rates_nhz.tolist(), text), account, is_whole
 
 
 def _sum_rates(spans: Spans) -> tuple[NDArray[np.int64], NDArray[np.float64]]:

@@ -86,6 +86,7 @@ class InputTable:
         self.other_lists = grid.other_lists
         self.changes = grid.changes
         self._separator = grid.separator
+        self._is_text = bool(grid.separator) and not grid.is_workbook
         self._locate = grid.locate
         self._errors = ErrorList(source, has_lines=grid.has_lines or grid.locate is not None)
         title, header, first, has_header = _top_of(grid, source, roles)

@@ -171,6 +171,14 @@ class ColumnTable(InputTable):
         ellipsis = ", ..." if len(others) > 12 else ""
         return [f"not used: {', '.join(others[:12])}{ellipsis}"]
 
+    def is_whole(self, *used: str) -> bool:
+        """Return whether the file is plain text, with no row left out and no column unused.
+
+        `used` are the columns that the caller has read without giving them a role.
+        """
+        unused = {*self.others()} - {*self.filtered, *used}
+        return self._is_text and not self._left_out and not unused
+
     def describe(self, column: str, text: str) -> None:
         """Set what the account says of a column's values, or with no column, of all cells."""
         self._read[column] = text and f" ({text})"

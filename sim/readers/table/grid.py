@@ -36,6 +36,7 @@ class Grid:
 
     has_lines: bool = True
     separator: str = ""
+    is_workbook: bool = False
     rows: list[Row] = field(default_factory=list)
     lines: list[int] = field(default_factory=list)
     widest: int = 0

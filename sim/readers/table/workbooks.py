@@ -58,7 +58,7 @@ def _grid(sheet: Sheet) -> Grid:
 
     A merged number may be meant for each row or for all together, so it is not read as a number.
     """
-    grid = Grid(separator="\t")
+    grid = Grid(separator="\t", is_workbook=True)
     lines = sorted(sheet.rows)
     columns = {column for cells in sheet.rows.values() for column in cells}
     check_size(len(lines) - 1, max(columns))

@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
+from sim.readers.table.extracts import is_extract, source_digest
 from sim.record.folder.store import whole_file, write_text
 from sim.scenario.loading.received import signed_part_of_run
 from sim.settings.input_files import has_digest
@@ -19,6 +20,7 @@ def keep(folder: Path, files: Mapping[str, tuple[Path, bytes]]) -> dict[str, dic
     """Copy files into a run's folder, and return their entry for the manifest.
 
     The entry gives each file's digest, and the path of its original relative to the run's folder.
+    For an extract of a table, it also gives the digest of that original.
     """
     entry = {}
     for name, (origin, content) in files.items():
@@ -28,9 +30,17 @@ def keep(folder: Path, files: Mapping[str, tuple[Path, bytes]]) -> dict[str, dic
             temporary.write_bytes(content)
         path = Path(os.path.relpath(origin.resolve(), folder.resolve())).as_posix()
         entry[name] = {"sha256": hashlib.sha256(content).hexdigest(), "path": path}
+        if is_extract(content):
+            entry[name]["source_sha256"] = source_digest(content)
     if entry:  # Git's conversion of mixed line ends could not be undone.
         write_text(folder / COPIES / ".gitattributes", "* -text\n")
     return entry
+
+
+def source_digests(manifest: Mapping[str, Any]) -> dict[str, str]:
+    """Return the digest of the original of each file that a run keeps, by the name of its copy."""
+    entries = manifest.get("own", {}).items()
+    return {name: entry.get("source_sha256", entry["sha256"]) for name, entry in entries}
 
 
 def seal(folder: Path, manifest: Mapping[str, Any]) -> dict[str, str]:

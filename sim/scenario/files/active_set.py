@@ -115,6 +115,11 @@ def inactive_rows(table: CellTable, free: Sequence[str], stakes: Stakes) -> set[
     return found
 
 
+def status_columns(table: CellTable, free: Sequence[str]) -> list[str]:
+    """Return those of the columns `free` that are a flag or a status."""
+    return [each for each in free if _is_flag(table, each) or _is_status(table, each)]
+
+
 def _name_of(column: str) -> str:
     return folded(column.rpartition(".")[2])
 
@@ -220,7 +225,8 @@ def check_unmarked(table: CellTable, free: Sequence[str]) -> None:
     if "status" in (table.source.columns or ()):
         return
     name = table.find("name")
-    others = [each for each in free if not (_is_flag(table, each) or _is_status(table, each))]
+    statuses = status_columns(table, free)
+    others = [each for each in free if each not in statuses]
     for column in (each for each in (name, *others) if each and each not in table.filtered):
         parts = {cell: BRACKETS.findall(cell) for cell in _values_of(table, column)}
         # A name that is only such a word is a heading, which `check_no_heading` deals with.

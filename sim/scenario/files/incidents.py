@@ -1,34 +1,36 @@
-"""Turns a table of incidents into faults: reads its times, and finds the validators of each row."""
+"""Turns a table of incidents into faults: reads its times, its effects and its targets."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Hashable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Hashable, Mapping, Sequence, Set
+from dataclasses import replace
 from typing import Any, NamedTuple
 
 from sim.faults.base import Injection
 from sim.faults.kinds import (
     Crash,
-    Incidents,
     Partition,
     ProviderOutage,
     RegionOutage,
     SlowNode,
     ZoneOutage,
 )
+from sim.readers.table.errors import TableErrors, error_at
+from sim.readers.table.extracts import ExtractForm, Reading, extract_account
 from sim.readers.table.files import CellTable, choose, folded, read_table, remembered
 from sim.readers.table.rows import flow_text
 from sim.readers.table.times import TimeReader, lengths_ns, time_column
 from sim.readers.table.units import compound_ns, header_unit
-from sim.scenario.geography import region_named
-from sim.scenario.sections.chain import NetworkSettings
-from sim.scenario.sections.validators import Validators
-from sim.settings.labels import fold_label as folded_value
-from sim.settings.labels import label_named
+from sim.scenario.files.incident_targets import (
+    Cells,
+    IncidentTargets,
+    TargetMatch,
+)
+from sim.scenario.files.incident_targets import IncidentSetting as IncidentSetting
+from sim.settings.labels import LabelColumns, label_named
 from sim.settings.quantities import DURATION
 from sim.settings.selection import Ids, IdsEnd
-from sim.world.network.regions import provider_of, spread_over_zones
 
 ROLES = {
     "from": (
@@ -76,23 +78,41 @@ class IncidentList(NamedTuple):
     instant: int
     unused_columns: tuple[str, ...]
     account: tuple[str, ...]
+    used: frozenset[int]
+    """The positions of the injections among all incidents of the table."""
+    labels: tuple[str, ...]
+    """The labels of validators by which they select."""
 
 
-class _Match(NamedTuple):
-    """The validators that a cell names. If it names one location, `scope` says of what kind."""
+class _Incident(NamedTuple):
+    """One incident, in the table's time since the start of the run."""
 
-    nodes: frozenset[int]
-    scope: str = ""
-    name: str = ""
+    begin_ns: int
+    end_ns: int | None
+    effect: str
+    factor_micro: int
+    cells: Cells
 
 
-@dataclass(frozen=True, slots=True)
-class IncidentSetting:
-    """A table of incidents, with the sections of the scenario whose names it uses."""
+class _IncidentRows(NamedTuple):
+    """The incidents of a table, before their cells are matched with validators."""
 
-    source: Incidents
-    network: NetworkSettings
-    validators: Validators
+    columns: dict[str, str]
+    incidents: list[_Incident]
+    start: str
+
+
+class _IncidentTable(NamedTuple):
+    """The rows of a table and how it was read. `is_whole` says that it holds nothing else."""
+
+    rows: _IncidentRows
+    account: tuple[str, ...]
+    instant: int = 0
+    unused_columns: tuple[str, ...] = ()
+    is_whole: bool = False
+
+
+_EXTRACT = ExtractForm("incidents", _IncidentRows, ("start", "time_zone", "dates"))
 
 
 def injections_of(setting: IncidentSetting, index: int, duration_ns: int) -> list[Injection]:
@@ -105,7 +125,50 @@ def injections_of(setting: IncidentSetting, index: int, duration_ns: int) -> lis
 def read_incidents(setting: IncidentSetting) -> IncidentList:
     """Return the incidents of a table in the order of their starts. Raises TableErrors."""
     source = setting.source
-    table = read_table(setting.source, ROLES)
+    table = _read_rows(setting)
+    rows = table.rows
+    targets = IncidentTargets(setting, rows.columns)
+    found = {}
+    labels = [column for column, role in rows.columns.items() if not role]
+    earlier = 0
+    for index, (begin_ns, end_ns, effect, factor_micro, cells) in enumerate(rows.incidents):
+        if problem := targets.problem(cells):  # Only an extract, which has no lines, gets here.
+            raise TableErrors([error_at(source, 0, 0, "column `{}`: {}".format(*problem))])
+        match = targets.match(cells)
+        at_ns = source.simulated_ns(max(begin_ns, 0))
+        until_ns = None if end_ns is None else max(source.simulated_ns(end_ns), at_ns + 1)
+        if match.nodes and end_ns is not None and end_ns <= 0:
+            earlier += 1
+        elif match.nodes:
+            found[index] = _injection(match, effect, factor_micro, at_ns, until_ns)
+            labels += match.labels
+    ordered = sorted(found.values(), key=lambda e: (e.at_ns, e.nodes, e.kind, e.until_ns or 0))
+    counts = earlier, len(rows.incidents) - len(found) - earlier, table.instant
+    used = frozenset(found), tuple(dict.fromkeys(labels))
+    return IncidentList(
+        tuple(ordered), rows.start, *counts, table.unused_columns, table.account, *used
+    )
+
+
+def incidents_reading(setting: IncidentSetting) -> Reading:
+    """Return what a result keeps of a table: no incident that is over or affects no validator."""
+    table = _read_rows(setting)
+    rows = table.rows
+    used = read_incidents(setting).used
+
+    def with_only(kept: Set[int]) -> _IncidentRows:
+        return rows._replace(incidents=[rows.incidents[index] for index in sorted(kept)])
+
+    is_whole = table.is_whole and len(used) == len(rows.incidents)
+    return _EXTRACT.reading(setting.source, with_only, is_whole=is_whole, items=used)
+
+
+@remembered
+def _read_rows(setting: IncidentSetting) -> _IncidentTable:
+    source = setting.source
+    if (stored := _EXTRACT.stored(source)) is not None:
+        return _IncidentTable(stored, extract_account(source))
+    table = read_table(source, ROLES)
     begin = time_column(table, "from", ROLES["from"]) or table.need("from")
     until = time_column(table, "until", ROLES["until"])
     clock = TimeReader(table, source, [begin, *filter(None, [until])])
@@ -121,35 +184,50 @@ def read_incidents(setting: IncidentSetting) -> IncidentList:
             f"{choose('until')}, or for durations, use `columns: {{duration: HEADER}}`"
         )
     effects = _effects(table)
-    targets = _Targets(table, setting, clock.zone_column, is_series=up is not None)
-    for column in (each for each in table.others() if each not in targets.columns and not up):
+    is_series = up is not None
+    labels = setting.validators.labels
+    columns = _target_columns(table, labels, clock.zone_column, is_series=is_series)
+    cells: list[Cells] = list(zip(*map(table.texts, columns), strict=True))
+    for column in (each for each in table.others() if each not in columns and not up):
         _check_unused(table, column)
     if up is not None:
-        series = table.texts("series") if "series" in table.headers else targets.instances()
+        # A row is about the same instance whatever its port.
+        instances = [tuple(re.sub(":[0-9]+$", "", cell or "") for cell in row) for row in cells]
+        series: Sequence[Hashable]
+        series = table.texts("series") if "series" in table.headers else instances
         clock.settle(begin, begins_ns, series)
-        listed = _down_times(table, up, begins_ns, series, targets.instances())
+        listed = _down_times(table, up, begins_ns, series, instances)
     else:
         listed = [(row, at, ends_ns[row]) for row, at in enumerate(begins_ns) if at is not None]
     spans = [span for span in listed if span[1] != span[2]]
-    matches = [targets.match(row) for row, _, _ in spans]
+    _check_targets(table, IncidentTargets(setting, columns), {row: cells[row] for row, *_ in spans})
     table.check()
     firsts_ns = [at for _, at, _ in spans if up is None] or [at or 0 for at in begins_ns]
     start_ns = clock.stated_ns("start", source.start, min(firsts_ns))
-    found = []
-    earlier = 0
-    for (row, begin_ns, end_ns), match in zip(spans, matches, strict=True):
-        at_ns = source.simulated_ns(max(begin_ns - start_ns, 0))
-        until_ns = (
-            None if end_ns is None else max(source.simulated_ns(end_ns - start_ns), at_ns + 1)
-        )
-        if match.nodes and end_ns is not None and end_ns <= start_ns:
-            earlier += 1
-        elif match.nodes:
-            found.append(_injection(match, *effects[row], at_ns, until_ns))
-    found.sort(key=lambda each: (each.at_ns, each.nodes, each.kind, each.until_ns or 0))
-    unmatched = sum(not match.nodes for match in matches)
-    unused = [each for each in table.others() if each not in targets.columns and up is None]
-    counts = earlier, unmatched, len(listed) - len(spans)
+    incidents = [
+        _Incident(at - start_ns, None if end is None else end - start_ns, *effects[row], cells[row])
+        for row, at, end in spans
+    ]
+    unused = tuple(each for each in table.others() if each not in columns and not is_series)
+    instant = len(listed) - len(spans)
+    return _IncidentTable(
+        _IncidentRows(columns, incidents, clock.text(start_ns)),
+        table.account(*_length_remarks(spans)),
+        instant,
+        unused,
+        table.is_whole(*columns) and not is_series and not instant,
+    )
+
+
+def _check_targets(table: CellTable, targets: IncidentTargets, rows: Mapping[int, Cells]) -> None:
+    """Note an error in each row that names no validator, unless an earlier row has its cells."""
+    firsts: dict[Cells, int] = {}
+    for row, cells in rows.items():
+        if firsts.setdefault(cells, row) == row and (problem := targets.problem(cells)):
+            table.complain(row, *problem)
+
+
+def _length_remarks(spans: Sequence[tuple[int, int, int | None]]) -> list[str]:
     known = sorted(end_ns - at for _, at, end_ns in spans if end_ns is not None)
     ends = [DURATION.approximate(each, 3) for each in known[:1] + known[-1:]]
     remarks = []
@@ -157,8 +235,7 @@ def read_incidents(setting: IncidentSetting) -> IncidentList:
         remarks.append(f"incidents last {' to '.join(dict.fromkeys(ends))}")
     if len(spans) > len(known):
         remarks.append(f"{len(spans) - len(known):,} without an end")
-    account = table.account(*remarks)
-    return IncidentList(tuple(found), clock.text(start_ns), *counts, tuple(unused), account)
+    return remarks
 
 
 def _check_unused(table: CellTable, column: str) -> None:
@@ -259,7 +336,7 @@ def _effects(table: CellTable) -> list[tuple[str, int]]:
 
 
 def _injection(
-    match: _Match, effect: str, factor_micro: int, at_ns: int, until_ns: int | None
+    match: TargetMatch, effect: str, factor_micro: int, at_ns: int, until_ns: int | None
 ) -> Injection:
     """Return an incident as the fault that a scenario would state for it."""
     nodes = tuple(sorted(match.nodes))
@@ -277,140 +354,33 @@ def _injection(
     return Injection(Crash(kind="crash", nodes=Ids(ids=nodes), **when), 0, nodes, **when)
 
 
-class _Targets:
-    """Finds the validators of a row: those that all its filled cells name."""
-
-    def __init__(
-        self, table: CellTable, setting: IncidentSetting, time_zones: str, *, is_series: bool
-    ) -> None:
-        self._table = table
-        self._setting = setting
-        self._regions = setting.validators.regions()
-        self._labels = setting.validators.labels
-        self.columns = {found: role for role in _TARGETS if (found := table.find(role))}
-        """The role of each column that selects validators. That of a label's column is empty."""
-        self.columns |= {each: "" for each in table.others() if label_named(each, self._labels)}
-        self.columns.pop(time_zones, None)
-        self._add_places()
-        if is_series and (own := table.find("validator")):
-            # The other labels of a series only describe its instance.
-            self.columns = {own: "validator"}
-        if not self.columns:
-            table.fail(
-                "no column identifies what failed; name one `validator`, `region`, `zone`, "
-                "`provider` or after a validator label, or select it with "
-                "`columns: {where: HEADER}`"
-            )
-        self._texts = {column: table.texts(column) for column in self.columns}
-        self._known: dict[tuple[str | None, ...], _Match] = {}
-        names = setting.source.names
-        labels = {**self._labels, "name": names} if names else self._labels
-        self._values = {
-            name: _index(list(map(folded_value, each))) for name, each in labels.items()
-        }
-        self._names = labels
-        self._places = {
-            "region": _index(self._regions),
-            "zone": _index(spread_over_zones(self._regions)),
-            "provider": _index(list(map(provider_of, self._regions))),
-        }
-
-    def instances(self) -> list[Hashable]:
-        """Return what each row is about, whatever its port."""
-        rows = map(self.cells, range(len(self._table)))
-        return [tuple(re.sub(":[0-9]+$", "", cell or "") for cell in row) for row in rows]
-
-    def _add_places(self) -> None:
-        """Use nested columns such as `location.region`, and else a column such as `locations`."""
-        table = self._table
-        stated = self._table.source.columns or {}
-        for role in (each for each in _TARGETS if each not in (*self.columns.values(), *stated)):
-            ends = rf"(?i).*\.(?:{'|'.join(ROLES[role])})|(?:{'|'.join(ROLES[role])})\.(?:id|name)"
-            if nested := [each for each in table.others() if re.fullmatch(ends, each)]:
-                self.columns[table.take(role, nested[0])] = role
-        if set(self.columns.values()) <= {"provider"} and "where" not in stated:
-            bare = {each: folded(re.sub(r"\.(?:id|name)$", "", each)) for each in table.others()}
-            if places := [each for each in bare if re.fullmatch(_PLACES, bare[each])]:
-                self.columns[table.take("where", places[0])] = "where"
-
-    def cells(self, row: int) -> tuple[str | None, ...]:
-        """Return the cells of a row that select validators."""
-        return tuple(texts[row] for texts in self._texts.values())
-
-    def match(self, row: int) -> _Match:
-        """Return the validators of a row. Note an error if there are none, unless it may skip."""
-        if (cells := self.cells(row)) in self._known:
-            return self._known[cells]
-        filled = {column: text for column, text in zip(self.columns, cells, strict=True) if text}
-        found = [self._cell(column, text) for column, text in filled.items()]
-        nodes = frozenset.intersection(*(each.nodes for each in found)) if found else frozenset()
-        is_refused = not nodes and self._setting.source.unmatched != "skip"
-        if is_refused and not found:
-            problem = "the row does not specify what failed; fill it in, or add `unmatched: skip`"
-            self._table.complain(row, next(iter(self.columns)), problem)
-        elif is_refused:
-            column = next(
-                (c for c, each in zip(filled, found, strict=True) if not each.nodes), None
-            )
-            named = " and ".join(f"`{text}`" for c, text in filled.items() if column in (c, None))
-            advice = "correct it, or add `unmatched: skip`"
-            if self.columns.get(column or "") == "validator":
-                advice = "list the validators' names in `names`, or add `unmatched: skip`"
-            self._table.complain(
-                row, column or next(iter(filled)), f"no validator matches {named}; {advice}"
-            )
-        whole = (each for each in found if each.scope and each.nodes == nodes)
-        return self._known.setdefault(cells, next(whole, _Match(nodes)))
-
-    def _cell(self, column: str, text: str) -> _Match:
-        """Return the targets in a cell: a single one, or else each item of a list."""
-        found = self._first_match(column, text)
-        if found.nodes or not re.search("[,;]", text):
-            return found
-        parts = [self._first_match(column, part.strip()).nodes for part in re.split("[,;]", text)]
-        is_valid = all(parts) or self._setting.source.unmatched == "skip"
-        return _Match(frozenset().union(*parts) if is_valid else frozenset())
-
-    def _first_match(self, column: str, text: str) -> _Match:
-        return next(
-            (each for each in self._readings(column, text) if each.nodes), _Match(frozenset())
+def _target_columns(
+    table: CellTable, labels: LabelColumns, time_zones: str, *, is_series: bool
+) -> dict[str, str]:
+    """Return the role of each column that selects validators. That of a label's is empty."""
+    columns = {found: role for role in _TARGETS if (found := table.find(role))}
+    columns |= {each: "" for each in table.others() if label_named(each, labels)}
+    columns.pop(time_zones, None)
+    _add_places(table, columns)
+    if is_series and (own := table.find("validator")):
+        # The other labels of a series only describe its instance.
+        columns = {own: "validator"}
+    if not columns:
+        table.fail(
+            "no column identifies what failed; name one `validator`, `region`, `zone`, "
+            "`provider` or after a validator label, or select it with `columns: {where: HEADER}`"
         )
-
-    def _readings(self, column: str, text: str) -> Iterator[_Match]:
-        """Yield what a text may name in a column, best first."""
-        role = self.columns[column]
-        if role in ("region", "zone", "where"):
-            name, slash, zone = text.partition("/")
-            region = region_named(self._setting.network, name) or name
-            yield self._place("zone" if slash else "region", region + slash + zone)
-        if role in ("provider", "where"):
-            yield self._place("provider", {"azure": "az"}.get(text.lower(), text.lower()))
-        label, equals, value = text.partition("=")
-        wanted = [(column, text), *([(label.strip(), value)] if equals else [])]
-        wanted += (
-            [("name", text), ("name", text.rpartition(":")[0])]
-            if role in ("validator", "where")
-            else []
-        )
-        wanted += [("city", text)] if role in ("region", "where") else []
-        wanted += [(each, text) for each in self._labels] * (role == "where")
-        for label, value in wanted:
-            index = self._values.get(label_named(label, self._names) or "", {})
-            yield _Match(frozenset(index.get(folded_value(value), ()) if value else ()))
-        if role in ("validator", "where"):
-            count = len(self._regions)
-            numbers = re.fullmatch(r"([0-9]{1,6})(?:\.0)?(?: ?- ?([0-9]{1,6}))?", text)
-            if numbers and int(numbers[2] or numbers[1]) < count:
-                yield _Match(frozenset(range(int(numbers[1]), int(numbers[2] or numbers[1]) + 1)))
-            yield _Match(frozenset(range(count) if text.lower() in ("all", "*") else ()))
-
-    def _place(self, scope: str, name: str) -> _Match:
-        return _Match(frozenset(self._places[scope].get(name, ())), scope, name)
+    return columns
 
 
-def _index(values: Sequence[str]) -> dict[str, list[int]]:
-    """Return the validators that have each value."""
-    found: dict[str, list[int]] = {}
-    for node, value in enumerate(values):
-        found.setdefault(value, []).append(node)
-    return found
+def _add_places(table: CellTable, columns: dict[str, str]) -> None:
+    """Use nested columns such as `location.region`, and else a column such as `locations`."""
+    stated = table.source.columns or {}
+    for role in (each for each in _TARGETS if each not in (*columns.values(), *stated)):
+        ends = rf"(?i).*\.(?:{'|'.join(ROLES[role])})|(?:{'|'.join(ROLES[role])})\.(?:id|name)"
+        if nested := [each for each in table.others() if re.fullmatch(ends, each)]:
+            columns[table.take(role, nested[0])] = role
+    if set(columns.values()) <= {"provider"} and "where" not in stated:
+        bare = {each: folded(re.sub(r"\.(?:id|name)$", "", each)) for each in table.others()}
+        if places := [each for each in bare if re.fullmatch(_PLACES, bare[each])]:
+            columns[table.take("where", places[0])] = "where"

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import fields, replace
 from decimal import Decimal
@@ -23,7 +23,9 @@ from sim.scenario.sections.validators import (
 )
 from sim.settings.errors import Finding, Key
 from sim.settings.fields import to_plain
+from sim.settings.labels import label_named
 from sim.settings.reading import MISSING
+from sim.settings.spellings import hint
 from sim.world.network.graphs import STAKE_UNITS, GraphFile, Underlay, read_graph
 from sim.world.network.latency_tables import place_name
 from sim.world.network.regions import known_regions, point_name
@@ -44,7 +46,7 @@ def complete_validators(plain: Mapping[str, Any], valid: dict[str, Any]) -> list
         return []
     findings = list(_key_findings(stated))
     if validators is not None and validators.file is not None:
-        source = TableFile(**{key: getattr(validators, key) for key in _FILE_KEYS})
+        source = table_of_validators(validators)
         errors = list(table_findings(_SECTION, read_roster, source))
         findings += errors or _stake_findings(read_roster(source), stated)
         if errors or "network" not in valid:
@@ -54,12 +56,18 @@ def complete_validators(plain: Mapping[str, Any], valid: dict[str, Any]) -> list
                 validators, read_roster(source), valid["network"]
             )
             findings += unknown
+            findings += _label_findings(read_roster(source), validators.keep_labels or ())
     elif validators is not None:
         with suppress(TableErrors):  # A rule reports them.
             valid["validators"] = _from_graphs(validators, valid, stated)
     if findings:
         valid.pop("validators", None)
     return findings
+
+
+def table_of_validators(validators: Validators) -> TableFile:
+    """Return the keys of the section `validators` that say how its file is read."""
+    return TableFile(**{key: getattr(validators, key) for key in _FILE_KEYS})
 
 
 def _from_graphs(
@@ -88,7 +96,7 @@ def _key_findings(stated: Collection[str]) -> Iterator[Finding]:
     if "file" not in stated:
         if "count" not in stated:
             yield _SECTION, f"`count` {MISSING}"
-        for key in (*_FILE_KEYS, "unplaced"):
+        for key in (*_FILE_KEYS, "unplaced", "keep_labels"):
             if key in stated:
                 yield (*_SECTION, Key(key)), "has no effect without `file`"
         return
@@ -109,6 +117,14 @@ def _stake_findings(roster: Roster, stated: Collection[str]) -> Iterator[Finding
             "found no stake column; select one with `columns: {stake: HEADER}`, or add "
             f"`stake: {{kind: equal}}`; other columns: {', '.join(roster.labels) or 'none'}",
         )
+
+
+def _label_findings(roster: Roster, kept: Sequence[str]) -> Iterator[Finding]:
+    known = f"labels in the file: {', '.join(roster.labels) or 'none'}"
+    for index, name in enumerate(kept):
+        if label_named(name, roster.labels) is None:
+            near = hint(name, list(roster.labels), known)
+            yield (*_SECTION, "keep_labels", index), f"unknown label `{name}`; {near}"
 
 
 def _place_validators(

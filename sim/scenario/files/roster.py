@@ -45,6 +45,10 @@ class Roster:
     """Warnings that the file could also be read in another way."""
     has_equal_votes: bool = False
     """Whether the file is from a chain in which each validator has one vote."""
+    used_labels: tuple[str, ...] = field(default=(), compare=False)
+    """The labels whose columns have a role, or have decided which rows count."""
+    is_whole: bool = field(default=False, compare=False)
+    """Whether the file holds nothing but these validators and their labels."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -6,19 +6,22 @@ The result keeps what the file says. `placing.py` turns its places into regions 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Sequence, Set
+from dataclasses import replace
 from decimal import Decimal
 
+from sim.readers.table.extracts import ExtractForm, Reading, extract_account, is_extract
 from sim.readers.table.files import CellTable, TableFile, folded, read_table, remembered
 from sim.readers.table.json_lists import PLUS
 from sim.readers.table.numbers import NO_VALUE
 from sim.readers.table.rows import flow_text
 from sim.readers.validators.exports import ChainExport, chain_exports, recognise
-from sim.scenario.files.active_set import penalty_remarks
+from sim.scenario.files.active_set import penalty_remarks, status_columns
 from sim.scenario.files.active_stakes import active_stakes
 from sim.scenario.files.roster import Roster, RosterEntry
 from sim.scenario.files.stake_amounts import EXACT
 from sim.scenario.files.stake_columns import stake_columns
+from sim.settings.input_files import as_input
 from sim.settings.quantities import BANDWIDTH
 from sim.settings.selection import MAX_VALIDATORS
 from sim.settings.spellings import YES
@@ -55,11 +58,15 @@ _PAIR = re.compile(rf"\(? ?{_DEGREES}(?: ?[,;/] ?| ){_DEGREES} ?\)?")
 _MAX_CORES = 2_048
 _SLOWEST = BANDWIDTH.parse("1 Mbit/s")
 _FASTEST = BANDWIDTH.parse("1 Tbit/s")
+_EXTRACT = ExtractForm("validators", Roster)
 
 
 @remembered
 def read_roster(source: TableFile) -> Roster:
     """Return the active validators of a file that have stake. Raises TableErrors."""
+    if (stored := _EXTRACT.stored(source)) is not None:
+        labels = {label: tuple(cells) for label, cells in stored.labels.items()}
+        return replace(stored, labels=labels, account=extract_account(source))
     table = read_table(source, ROLES, within=("validators",), recognise=recognise, with_totals=True)
     export = chain_exports().get(table.format)
     parts = stake_columns(table, export)
@@ -83,6 +90,7 @@ def read_roster(source: TableFile) -> Roster:
         columns[f"{header} (file)" if header in columns else header] = header
     texts = {label: table.texts(column) for label, column in columns.items()}
     table.check()
+    unused = {*table.others()} - {*table.filtered, *status_columns(table, free)}
     entries = (
         RosterEntry(
             row=table.rank(row),
@@ -109,7 +117,26 @@ def read_roster(source: TableFile) -> Roster:
         ),
         doubts=active.doubts,
         has_equal_votes=export is not None and not export.weight,
+        used_labels=tuple(label for label, column in columns.items() if column not in unused),
+        is_whole=table.is_whole(*free),
     )
+
+
+def roster_reading(source: TableFile, used: Set[str]) -> Reading:
+    """Return what a result keeps of a file of validators, of whose labels only some are used."""
+    roster = read_roster(source)
+    path = as_input(source.file)
+    if path.is_copy and not is_extract(path.content or b""):
+        # A run that keeps a whole file has recorded all its labels, and so must a repetition.
+        roster = replace(roster, used_labels=tuple(roster.labels))
+        used = roster.labels.keys()
+
+    def with_only(kept: Set[str]) -> Roster:
+        labels = {label: cells for label, cells in roster.labels.items() if label in kept}
+        return replace(roster, labels=labels, account=(), is_whole=False)
+
+    is_whole = roster.is_whole and used >= roster.labels.keys()
+    return _EXTRACT.reading(source, with_only, is_whole=is_whole, items=used)
 
 
 def _format_notes(

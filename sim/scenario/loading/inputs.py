@@ -17,6 +17,7 @@ from typing import Any
 from sim.scenario.loading.own import may_hold_class, own_parts
 from sim.scenario.loading.received import admit
 from sim.scenario.loading.run_folders import manifest_of, resolve_latest
+from sim.scenario.loading.used_data import extracts
 from sim.scenario.model import Scenario
 from sim.settings.document import YamlNode
 from sim.settings.errors import Path as Place
@@ -197,6 +198,7 @@ def _from_run(text: str, run: Path, listed: Mapping[str, Any], *, is_code: bool)
         if not expected:  # The run has no copy of this file.
             return InputPath.read(text, Path(text))
         found = InputPath.read(text, run / COPIES / name)
+        found.is_copy = True
         found.content = found.content and original(name, found.content)
         files = dict(_data_files(found))
     for name in dict.fromkeys([*expected, *files]):
@@ -229,11 +231,12 @@ def code_files(scenario: Scenario) -> dict[str, tuple[Path, bytes]]:
 
 
 def data_files(scenario: Scenario) -> dict[str, tuple[Path, bytes]]:
-    """Return the data files of a scenario as a run keeps them."""
+    """Return the data files of a scenario as a run keeps them, without the data that is unused."""
     # A data file that every point of a sweep replaces is still read when the scenario is loaded.
     plains = [to_plain(scenario), *scenario.plain_points()]
     paths = {part[key]: None for plain in plains for part, key in input_values(plain)}
-    return dict(each for path in paths for each in _data_files(as_input(path)))
+    kept = extracts([scenario, *(each.scenario for each in scenario.points())]) if paths else {}
+    return dict(each for path in paths for each in _data_files(kept.get(path) or as_input(path)))
 
 
 def input_values(plain: Mapping[str, Any]) -> Iterator[tuple[Any, str | int]]:

@@ -60,7 +60,7 @@ def data_notes(scenario: Scenario) -> list[str]:
         notes += [f"underlying network: {note}" for note in _underlay(scenario, delays)]
     notes += [f"peers: {note}" for note in _peers(scenario)]
     if types := scenario.validators.machine_types:
-        notes += [f"machine types: {note}" for note in read_types(types)[1]]
+        notes += [f"machine types: {note}" for note in read_types(types).account]
     flows = inside((), scenario.agents.workload) if scenario.agents else ()
     for path, source in (*flows, *inside(("clients",), scenario.clients)):
         if isinstance(source, LoadTable):

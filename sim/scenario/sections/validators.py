@@ -193,6 +193,9 @@ class Validators(TableFile):
     unplaced: tuple[Annotated[str, REGION_NAME], ...] | None = None
     """Regions to which validators without a location in `file` are assigned round-robin. Default:
     the other validators' locations, or the default `placement` if the file has none."""
+    keep_labels: tuple[Annotated[str, Text(200, what="a label")], ...] | None = None
+    """Labels of `file` that a run keeps although the scenario does not use them, for your own
+    analysis of the `roster` table. Default: none."""
     count: Annotated[int, Count(1, MAX_VALIDATORS)] = field(default_factory=int)
     """Number of validators. Required unless `file` is set. A scenario in which fewer than 4 hold
     the minimum stake is rejected."""

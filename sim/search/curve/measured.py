@@ -15,6 +15,7 @@ import numpy as np
 from sim.analysis.formatting import join, percent
 from sim.analysis.stats.intervals import F64
 from sim.answers.errors import Unworkable
+from sim.readers.table.extracts import ExtractForm, extract_account, kept_file
 from sim.readers.table.files import CellTable, Roles, TableFile, read_table
 from sim.readers.table.rows import flow_text
 from sim.readers.table.settings import check_one_setting, statistic_in
@@ -22,6 +23,7 @@ from sim.readers.table.units import header_unit, notation, title_notation
 from sim.scenario.loading.library import shipped
 from sim.search.curve.knee import knee_of
 from sim.search.curve.samples import MOST_PER_S, Statistic
+from sim.settings.fields import to_plain
 from sim.settings.input_files import frame_input
 from sim.settings.quantities import DURATION, RATE
 from sim.settings.reading import read_fields
@@ -98,19 +100,41 @@ class MeasuredCurve:
         return tuple(each for each in self.points if knee is None or each.offered < knee.offered)
 
 
+_EXTRACT = ExtractForm("measurements", list[MeasuredCurve])
+
+
 def read_points(source: Any, where: Mapping[str, object] | None = None) -> list[MeasuredCurve]:
     """Return the curves in a table. Raises TableErrors with everything that is wrong with it.
 
     `source` is a path, a data frame, or a dict with the keys of a table file. `where` keeps the
     rows whose cell in each named column has a value, or one of a list of values.
     """
+    return _read_curves(_filtered(source, where))[0]
+
+
+def kept_points(source: Any, where: Mapping[str, object] | None) -> dict[str, Any]:
+    """Return the keys of a table, with its file as a search keeps it: without unused data."""
+    curves, is_whole = _read_curves(file := _filtered(source, where))
+    bare = [replace(each, account=()) for each in curves]
+    keys: dict[str, Any] = to_plain(table_file(source))
+    return keys | {"file": kept_file([_EXTRACT.reading(file, lambda _: bare, is_whole=is_whole)])}
+
+
+def _filtered(source: Any, where: Mapping[str, object] | None) -> TableFile:
     file = table_file(source)
     lists = {
         key: each if isinstance(each, list | tuple) else [each]
         for key, each in (where or {}).items()
     }
     wanted = tuple((key, tuple(map(str, values))) for key, values in lists.items())
-    table = read_table(replace(file, where=(*(file.where or ()), *wanted)), ROLES)
+    return replace(file, where=(*(file.where or ()), *wanted))
+
+
+def _read_curves(file: TableFile) -> tuple[list[MeasuredCurve], bool]:
+    """Return the curves in a table, and whether it holds nothing else."""
+    if (stored := _EXTRACT.stored(file)) is not None:
+        return [replace(each, account=extract_account(file)) for each in stored], False
+    table = read_table(file, ROLES)
     rates = {role: table.find(role) for role in ("offered", "committed")}
     if not any(rates.values()):
         table.need("committed")
@@ -144,7 +168,8 @@ def read_points(source: Any, where: Mapping[str, object] | None = None) -> list[
         table.fail("no row has both a latency and a load")
     table.leave_out(np.flatnonzero(np.logical_not(is_point)), "without a latency or a load")
     read = _unread(table), table.account(*table.unused())
-    return [_of_running(MeasuredCurve(*key, _means(each), *read)) for key, each in groups.items()]
+    curves = (MeasuredCurve(*key, _means(each), *read) for key, each in groups.items())
+    return list(map(_of_running, curves)), table.is_whole()
 
 
 def _unread(table: CellTable) -> tuple[str, ...]:

@@ -12,8 +12,9 @@ from dataclasses import dataclass
 from decimal import Decimal
 from functools import cache
 from pathlib import Path
-from typing import Annotated, Any, TypeAlias
+from typing import Annotated, Any, NamedTuple, TypeAlias
 
+from sim.readers.table.extracts import ExtractForm, Reading, extract_account
 from sim.readers.table.files import CellTable, TableFile, folded, read_table, remembered
 from sim.readers.table.numbers import NO_VALUE, is_word
 from sim.settings.fields import Flag, Marker, Text, duration, settings, size
@@ -190,12 +191,31 @@ def _built_in_types() -> dict[str, Machine]:
 
 def own_types(source: MachineTable) -> dict[str, Machine]:
     """Return the machine types of a user's table by name. Raises TableErrors."""
-    return read_types(source)[0]
+    return read_types(source).types
+
+
+class OwnTypes(NamedTuple):
+    """The machine types of a user's table by name, and how it was read."""
+
+    types: dict[str, Machine]
+    account: tuple[str, ...]
+    is_whole: bool = False
+
+
+_EXTRACT = ExtractForm("machine types", dict[str, Machine])
+
+
+def types_reading(source: MachineTable) -> Reading:
+    """Return what a result keeps of a table of machine types."""
+    found = read_types(source)
+    return _EXTRACT.reading(source, lambda _: found.types, is_whole=found.is_whole)
 
 
 @remembered
-def read_types(source: MachineTable) -> tuple[dict[str, Machine], tuple[str, ...]]:
-    """Return the machine types of a user's table by name, and a summary of how it was read."""
+def read_types(source: MachineTable) -> OwnTypes:
+    """Return the machine types of a user's table. Raises TableErrors."""
+    if (stored := _EXTRACT.stored(source)) is not None:
+        return OwnTypes(stored, extract_account(source))
     table = read_table(source, _ROLES)
     name_column = type_column(table, "name") or table.need("name")
     counts = processors(table, 100_000)
@@ -229,7 +249,7 @@ def read_types(source: MachineTable) -> tuple[dict[str, Machine], tuple[str, ...
         if found.setdefault(name, machine) != machine:
             table.complain(row, name_column, f"`{name}` is listed twice; choose rows with `where`")
     table.check()
-    return found, table.account(*table.unused())
+    return OwnTypes(found, table.account(*table.unused()), table.is_whole())
 
 
 def type_column(table: CellTable, role: str) -> str | None:

@@ -6,14 +6,15 @@ The table is a square matrix or a list of pairs. Its places become regions of th
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from functools import cached_property
-from typing import Annotated, Any, Literal, TypeAlias
+from functools import cached_property, partial
+from typing import Annotated, Any, Literal, NamedTuple, TypeAlias
 
 import numpy as np
 from numpy.typing import NDArray
 
+from sim.readers.table.extracts import ExtractForm, Reading, extract_account
 from sim.readers.table.files import CellTable, TableFile, choose, folded, read_table, remembered
 from sim.readers.table.glued_words import separate_words
 from sim.readers.table.rows import flow_text, is_summary
@@ -150,6 +151,8 @@ class Latencies:
     bits_per_s: F64 | None = None
     repeated: int = 0
     account: tuple[str, ...] = ()
+    is_whole: bool = False
+    """Whether the file holds nothing else."""
 
     @cached_property
     def _rows(self) -> Mapping[str, int]:
@@ -176,13 +179,65 @@ def _key(name: str) -> str:
     return name if name in regions.known_regions() else folded(name) or name
 
 
+class _StoredLatencies(NamedTuple):
+    """`Latencies` as an extract holds them: each matrix by its field, with None for NaN."""
+
+    names: tuple[str, ...]
+    measures: Measures
+    matrices: dict[str, list[list[float | None]]]
+    repeated: int
+
+    @classmethod
+    def of(cls, found: Latencies, _: object) -> _StoredLatencies:
+        matrices = {
+            name: np.where(np.isnan(values), np.array(None), values).tolist()
+            for name in ("p50_ns", "p99_ns", "loss_ppb", "bits_per_s")
+            if (values := getattr(found, name)) is not None
+        }
+        return cls(found.names, found.measures, matrices, found.repeated)
+
+
+class _Reads(NamedTuple):
+    """A file of delays, and the table whose keys give their meaning."""
+
+    delays: TableFile
+    keyed: LatencyTable
+
+
+_Places: TypeAlias = dict[str, tuple[int, int]]
+_OF_DELAYS = ExtractForm(
+    "latencies", _StoredLatencies, ("measures", "unit", "loss_unit", "bandwidth_unit")
+)
+_OF_PLACES = ExtractForm("places", _Places)
+
+
+def latency_readings(source: LatencyTable) -> Iterator[Reading]:
+    """Yield what a result keeps of a table of latencies, of its `tail` and of its `places`."""
+    for reads, found in _read_files(source):
+        stored = partial(_StoredLatencies.of, found)
+        yield _OF_DELAYS.reading(reads.delays, stored, is_whole=found.is_whole, keyed=reads.keyed)
+    if source.places is not None:
+        places, is_whole = _read_places(source.places)
+        yield _OF_PLACES.reading(source.places, lambda _: places, is_whole=is_whole)
+
+
+@remembered
+def _read_files(source: LatencyTable) -> list[tuple[_Reads, Latencies]]:
+    """Return the content of a table, followed by that of its `tail` if it has one."""
+    files = [(_Reads(source, source), found := _read(source, source))]
+    if source.tail is not None:
+        reads = _Reads(source.tail, replace(source, measures=found.measures))
+        files.append((reads, _read(*reads)))
+    return files
+
+
 @remembered
 def read_latencies(source: LatencyTable) -> Latencies:
     """Return the content of a table of latencies. Raises TableErrors."""
-    found = _read(source, source)
+    found, *tails = (each for _, each in _read_files(source))
     if source.tail is None:
         return found
-    tail = _read(source.tail, replace(source, measures=found.measures))
+    (tail,) = tails
     rows = np.array([tail.row(name) for name in found.names])
     high_ns = _submatrix(tail.p50_ns, rows)
     p99_ns = _p99_ns(found.p50_ns, high_ns, source.tail.percentile_micro / 1e6)
@@ -190,9 +245,16 @@ def read_latencies(source: LatencyTable) -> Latencies:
     return replace(found, p99_ns=p99_ns, account=found.account + tail.account)
 
 
-@remembered
 def read_places(source: TableFile) -> Mapping[str, tuple[int, int]]:
     """Return the coordinates of places in microdegrees, by `_key`. Raises TableErrors."""
+    return _read_places(source)[0]
+
+
+@remembered
+def _read_places(source: TableFile) -> tuple[_Places, bool]:
+    """Return the places of a table, and whether it holds nothing else."""
+    if (stored := _OF_PLACES.stored(source)) is not None:
+        return stored, False
     table = read_table(source, PLACE_ROLES)
     column = table.need("name")
     found: dict[str, tuple[int, int]] = {}
@@ -200,7 +262,7 @@ def read_places(source: TableFile) -> Mapping[str, tuple[int, int]]:
         if name and at and found.setdefault(_key(place_name(name)), at) != at:
             table.complain(row, column, f"`{name}` has different coordinates in an earlier row")
     table.check()
-    return found
+    return found, table.is_whole()
 
 
 def coordinates(table: CellTable, advice: str = "") -> list[tuple[int, int] | None]:
@@ -226,6 +288,10 @@ def locate_place(source: LatencyTable, name: str) -> Region | None:
 
 
 def _read(file: TableFile, source: LatencyTable) -> Latencies:
+    if (stored := _OF_DELAYS.stored(file, source)) is not None:
+        matrices: dict[str, Any] = {k: np.array(v, float) for k, v in stored.matrices.items()}
+        matrices |= {"repeated": stored.repeated, "account": extract_account(file)}
+        return Latencies(stored.names, stored.measures, **matrices)
     table = read_table(file, ROLES)
     is_list = table.find("from") and table.find("to")
     found = _read_pairs(table, source) if is_list or file.columns else _read_matrix(table, source)
@@ -234,7 +300,8 @@ def _read(file: TableFile, source: LatencyTable) -> Latencies:
         table.fail("no delay is above zero")
     table.check()
     remarks = table.unused() if is_list or file.columns else []
-    return replace(found, account=table.account(*remarks))
+    is_whole = found.is_whole or table.is_whole()
+    return replace(found, account=table.account(*remarks), is_whole=is_whole)
 
 
 def _read_matrix(table: CellTable, source: LatencyTable) -> Latencies:
@@ -280,7 +347,8 @@ def _read_matrix(table: CellTable, source: LatencyTable) -> Latencies:
     if re.search(r"(?i)\b(?:to|dst|dest\w*|target) ?[\\/] ?(?:from|src|source)\b", corner):
         table.remarks.append("rows are read as destinations, following the corner cell")
         p50_ns = p50_ns.T.copy()
-    return Latencies(names, measures, p50_ns, usual_p99_ns(p50_ns))
+    is_whole = table.is_whole(corner, *columns)
+    return Latencies(names, measures, p50_ns, usual_p99_ns(p50_ns), is_whole=is_whole)
 
 
 def _read_pairs(table: CellTable, source: LatencyTable) -> Latencies:

@@ -204,8 +204,10 @@ def test_the_code_of_a_received_run_is_executed_only_on_request(monkeypatch) -> 
     monkeypatch.setenv("XDG_CONFIG_HOME", str(Path("somebody else").resolve()))
     assert "The suspected cause is the fault “crash”" in " ".join(show(run.path).output.split())
     assert show(run.path, "--causes", "--no-code").exit_code == 2
+    with pytest.raises(sim.RunError, match="trust=True"):
+        run.diagnosis(test=True)
     assert not Path("executed").exists()
-    assert places(run.diagnosis(test=True).stop.causes) == [("faults", 0)]
+    assert places(run.diagnosis(test=True, trust=True).stop.causes) == [("faults", 0)]
     assert Path("executed").exists()
 
 

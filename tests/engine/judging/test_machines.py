@@ -96,10 +96,10 @@ def test_cost_and_export_warn_of_an_overloaded_machine(overloaded, tmp_path: Pat
     assert sim.cost(overloaded).warnings[0].startswith("This deployment is overloaded: from the")
     scenario = str(overloaded.path / "scenario.yaml")
     for number, more in enumerate(([], ["--run", str(overloaded.path)])):
-        done = CliRunner().invoke(app, ["export", scenario, "--to", f"{tmp_path}/{number}", *more])
+        done = CliRunner().invoke(app, ["export", scenario, "--out", f"{tmp_path}/{number}", *more])
         assert done.exit_code == 0
         assert "Overloaded: from the start" in " ".join(done.output.split())
-    other = ["export", "--to", f"{tmp_path}/other", "--run", str(overloaded.path)]
+    other = ["export", "--out", f"{tmp_path}/other", "--run", str(overloaded.path)]
     assert CliRunner().invoke(app, other).exit_code == 2
 
 

@@ -34,7 +34,7 @@ def rendered(plans, *options):
 
 @pytest.mark.integration
 def test_without_a_scenario_there_are_seven_validators(tmp_path):
-    told = export("--to", tmp_path)
+    told = export("--out", tmp_path)
     assert told.exit_code == 0, told.output
     assert "faults: can only be simulated" in told.output
     assert "224" in told.output.split()  # vCPUs: seven machines with 32 each
@@ -47,11 +47,11 @@ def test_without_a_scenario_there_are_seven_validators(tmp_path):
 @pytest.mark.integration
 def test_the_chart_has_the_scenarios_protocol_and_signatures(tmp_path):
     settings = ["--set", "protocol.kind=pbft", "--set", "signatures={kind: ed25519}"]
-    assert export("live", *settings, "--to", tmp_path).exit_code == 0
+    assert export("live", *settings, "--out", tmp_path).exit_code == 0
     deployed = load_scenario(tmp_path / "helm/chart/files/scenario.yaml")
     assert (deployed.protocol.kind, deployed.signatures.kind) == ("pbft", "ed25519")
     assert "`pbft` and ed25519" in (tmp_path / "README.md").read_text()
-    told = export("live", "--set", "signatures={kind: bls}", "--to", tmp_path / "bls")
+    told = export("live", "--set", "signatures={kind: bls}", "--out", tmp_path / "bls")
     assert (told.exit_code, "real validators sign with" in told.output) == (2, True), told.output
     assert not (tmp_path / "bls").exists()
 

@@ -301,6 +301,7 @@ def test_agents_live_where_the_validators_are():
 def test_a_stored_run_leads_back_to_the_rows_without_the_file(protocol):
     frame = pl.DataFrame({"name": list("vwxyz"), "stake": [2 * 10**17 + 1, 0, *[10**17 + 3] * 3]})
     values = {"validators": {"file": frame.with_columns(client=pl.lit("k"))}, "duration": "1 s"}
+    values["validators"]["keep_labels"] = ["client"]
     run = sim.open_run(sim.run({**values, "protocol": {"kind": protocol}}).path)
     assert run.verdict == "met"
     roster = run.frame("roster").sort("validator")

@@ -187,7 +187,18 @@ def test_an_installed_module_must_stay_the_same_within_a_run(monkeypatch):
         resume_study("copy", workers=0)
     Path("edited_later.py").unlink()
     del sys.modules["edited_later"]
-    told = cli("replay", "copy", "--from", "0s", "--to", "0.01s")
+    assert cli("replay", "copy", "--from", "0s", "--to", "0.01s").exit_code == 0
+
+
+@pytest.mark.integration
+def test_a_package_that_is_not_installed_is_named(monkeypatch):
+    Path("removed_later").mkdir()
+    Path("removed_later/rules.py").write_text(PLAIN)
+    monkeypatch.syspath_prepend(".")
+    run = simulate(load("protocol.kind=removed_later.rules:Mine", "duration=100 ms")).path
+    shutil.rmtree("removed_later")
+    del sys.modules["removed_later"], sys.modules["removed_later.rules"]
+    told = cli("replay", run, "--from", "0s", "--to", "0.01s")
     assert (told.exit_code, "install the package" in told.output) == (2, True)
 
 
@@ -198,7 +209,7 @@ def test_verify_does_not_compare_with_a_second_run_that_failed(monkeypatch):
     run = simulate(load(OWN, "replicates=2", "duration=100 ms")).path
     monkeypatch.setenv("FAIL", "1")
     told = cli("verify", run)
-    assert told.exit_code == 70
+    assert told.exit_code == 3
     assert "no licence" in told.output
 
 

@@ -1,4 +1,4 @@
-"""Recognise the errors by which libraries report a lack of disk space or of memory."""
+"""A lack of disk space or memory: the limits of this process, and how libraries report it."""
 
 from __future__ import annotations
 
@@ -8,6 +8,8 @@ import re
 import sys
 
 _OF_DISK = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
+_M_ARENA_MAX = -8
+"""The number of that parameter in `malloc.h`."""
 _REFUSED_MAPPING = re.compile(
     "(?i)failed to map segment|can't start new thread|could not spawn threads|cannot allocate"
     "|bad_alloc|out of memory|error return without exception set"
@@ -31,6 +33,22 @@ def address_space_bytes() -> int | None:
 
     limits = (resource.getrlimit(each)[0] for each in (resource.RLIMIT_AS, resource.RLIMIT_DATA))
     return min((each for each in limits if each != resource.RLIM_INFINITY), default=None)
+
+
+def spare_address_space() -> None:
+    """Under `ulimit -v`, keep libraries from reserving address space that they never use.
+
+    The GNU C library reserves 64 MiB for each thread, and Polars and OpenBLAS start threads for
+    each core. That aborted even a run of four validators under a limit of 1 GiB.
+    """
+    if address_space_bytes() is None:
+        return
+    for name in ("MALLOC_ARENA_MAX", "OPENBLAS_NUM_THREADS", "POLARS_MAX_THREADS"):
+        os.environ.setdefault(name, "1")
+    import ctypes
+
+    if sys.platform == "linux" and hasattr(library := ctypes.CDLL(None), "mallopt"):
+        library.mallopt(_M_ARENA_MAX, 1)  # The variable takes effect only in child processes.
 
 
 def memory_error(error: BaseException) -> str | None:

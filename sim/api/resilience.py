@@ -73,12 +73,8 @@ def resilience(
     by = [by] if isinstance(by, str) else list(by)
     folder = folder_name(baseline.name)
     with ExperimentWork(workers, progress, budget, problems) as work:  # type: ignore[arg-type]
-        found = Resilience.of(baseline, by, largest)
-        if labels := [each.label for each in found.groupings if each.label]:
-            # The folder keeps only the labels that its scenario uses, and `resume` needs these.
-            kept = dict.fromkeys([*(baseline.validators.keep_labels or ()), *labels])
-            baseline = baseline.set({"validators.keep_labels": list(kept)})
-            found = replace(found, scenario=baseline)
+        found = _keeping_labels(Resilience.of(baseline, by, largest))
+        baseline = load_scenario(found.scenario)
         asked: dict[str, Any] = {"by": by, "largest": largest, "simulate": simulate}
         if not simulate and out is None:
             return found
@@ -103,6 +99,15 @@ def resilience(
         if not work.is_complete:
             return work.give_up(f"{baseline.name}: some long-term outage runs have not finished")
         return work.finish(found.with_results(study.results, work.path).with_survivals(followed))
+
+
+def _keeping_labels(found: Resilience) -> Resilience:
+    """Let the stored scenario keep the labels that form groups, since `resume` needs them."""
+    if not (labels := [each.label for each in found.groupings if each.label]):
+        return found
+    scenario = load_scenario(found.scenario)
+    kept = dict.fromkeys([*(scenario.validators.keep_labels or ()), *labels])
+    return replace(found, scenario=scenario.set({"validators.keep_labels": list(kept)}))
 
 
 def _report_ended_runs(work: ExperimentWork, study: Scenario) -> None:

@@ -60,7 +60,7 @@ NOT_THE_ENGINE_S: dict[str, tuple[str, ...]] = {
     "Recovery": ("survives", "lag"),
     "Validators": (
         *("file", "columns", "units", "where", "totals", "partial"),
-        *("sheet", "decimal", "encoding", "unplaced"),
+        *("sheet", "decimal", "encoding", "unplaced", "keep_labels"),
     ),
     "Sybils": ("name",),
     "Disk": ("size_bytes", "retention_ns", "payload"),

@@ -239,10 +239,13 @@ def test_searches_do_not_leak_and_are_resumed_without_the_originals():
     loaded = sim.load_scenario(SMALL, {"clients": {"rate": "10 /s"}, "duration": "2 s"})
     soon = {"budget": "1 us", "workers": 0, "progress": False}
     curve = sim.curve(loaded, beside="points.csv", where={"paper": "x"}, points=3, **soon)
-    plan = sim.plan(loaded, prices="prices.csv", **soon)
+    regions = {"count": 4, "placement": ["aws:us-east-1"]}
+    plan = sim.plan(
+        SMALL | {"validators": regions, "agents": {"count": 100}}, prices="prices.csv", **soon
+    )
     outages = sim.resilience(loaded, by="hoster", largest=1, **soon)
     remove_originals()
     for search in (curve, plan):
         assert sim.resume(search, **soon).exit_code == 3
-    assert sim.resume(outages, **soon | {"budget": "1 h"}).fewest("hoster") == 1
+    assert sim.resume(outages, **soon | {"budget": "1 h"}).fewest("hoster") == ["Cloud"]
     assert leaks("results") == []

@@ -118,7 +118,7 @@ def test_an_address_space_limit_counts_as_the_machines_memory(monkeypatch):
     ("limit", "options", "words"),
     [
         ("-f 4", (), "File too large"),
-        ("-v 3000000", ("--set", "agents.count=30000000"), "but this machine has"),
+        ("-v 3000000", ("--set", "agents.count=30000000"), "but `ulimit` allows"),
     ],
 )
 def test_a_limit_of_the_shell_is_no_internal_error(limit, options, words):

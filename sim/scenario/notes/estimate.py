@@ -37,6 +37,7 @@ from sim.scenario.notes.cpu_time import (
 from sim.scenario.notes.offered import offered_requests, online_share
 from sim.scenario.sections import protocols
 from sim.scenario.sections.dissemination import Coded, Mesh
+from sim.shortages import address_space_bytes
 from sim.world.agents.directory_settings import AgentNodes
 from sim.world.crypto import schemes
 from sim.world.crypto.costs import load_costs
@@ -115,6 +116,8 @@ _REQUEST_ROWS_BYTES = 10
 """What each request adds to the buffers until then."""
 _STORED_BYTES = 48
 _NS = 1e9
+_MAPPED_BYTES = 256 << 20
+"""The address space that libraries take beyond the memory in use."""
 _FAR_ABOVE = 1.5
 _LONG_S = 10
 _WORTH_SAVING_S = 30
@@ -265,13 +268,19 @@ def compile_advice(*scenarios: Scenario, times: int = 1) -> str | None:
 def memory_excess(scenario: Scenario) -> str | None:
     """Return why a run will probably not fit into this machine's memory; None if it may.
 
-    The estimate can be off by a third, so only one far above the machine's memory counts.
+    The estimate can be off by a third, so only one far above the machine's memory counts. A limit
+    of the address space gets no such allowance, because some libraries abort when they reach it.
     """
     needed = max(estimate(point.scenario).memory_bytes for point in scenario.points())
+    fewer = "validators" if scenario.agents is None else "agents, requests or validators"
+    if (limit := address_space_bytes()) and needed + _MAPPED_BYTES > limit:
+        return (
+            f"this run needs roughly {_rough(needed + _MAPPED_BYTES, _SIZES)} of virtual memory, "
+            f"but `ulimit` allows {_rough(limit, _SIZES)}: simulate fewer {fewer}, or raise it"
+        )
     available_bytes = machine_memory_bytes()
     if needed <= _FAR_ABOVE * available_bytes:
         return None
-    fewer = "validators" if scenario.agents is None else "agents, requests or validators"
     return (
         f"this run needs roughly {_rough(needed, _SIZES)} of memory, but this machine has "
         f"{_rough(available_bytes, _SIZES)}: simulate fewer {fewer}, or use a larger machine"

@@ -29,8 +29,10 @@ def address_space_bytes() -> int | None:
     """Return the limit that `ulimit -v` or `ulimit -d` sets for this process, if there is one."""
     if sys.platform == "win32":
         return None
-    import resource
-
+    try:
+        import resource
+    except ImportError:
+        return None
     limits = (resource.getrlimit(each)[0] for each in (resource.RLIMIT_AS, resource.RLIMIT_DATA))
     return min((each for each in limits if each != resource.RLIM_INFINITY), default=None)
 

@@ -26,6 +26,8 @@ from sim.study.runner import StudyProgress
 
 __all__ = ["Resilience", "resilience"]
 
+_LEFT_OUT = ("faults", "adversaries", "sweep", "until", "shortened_from")
+
 
 @plain_arguments
 def resilience(
@@ -68,10 +70,8 @@ def resilience(
     problems = [("largest", f"must be at least 1, got {largest}")] if largest < 1 else []
     if callable(progress) and not RESUMED.get():
         progress = Callbacks(progress=progress)
-    left_out = ("faults", "adversaries", "sweep", "until", "shortened_from")
-    baseline = load_scenario(scenario).set(dict.fromkeys(left_out), expect=[{"safety": "held"}])
+    baseline = load_scenario(scenario).set(dict.fromkeys(_LEFT_OUT), expect=[{"safety": "held"}])
     by = [by] if isinstance(by, str) else list(by)
-    folder = folder_name(baseline.name)
     with ExperimentWork(workers, progress, budget, problems) as work:  # type: ignore[arg-type]
         found = _keeping_labels(Resilience.of(baseline, by, largest))
         baseline = load_scenario(found.scenario)
@@ -79,7 +79,8 @@ def resilience(
         if not simulate and out is None:
             return found
         if not simulate:
-            work.begin_below("resilience", Path(out or "", folder), baseline, **asked)
+            below = Path(out or "", folder_name(baseline.name))
+            work.begin_below("resilience", below, baseline, **asked)
             return work.finish(replace(found, path=work.path))
 
         def begin(path: Path) -> None:

@@ -101,10 +101,11 @@ class ExtractForm(Generic[Data]):
 
         return TypeAdapter(self.kind)
 
-    def _keys(self, source: TableFile, keyed: Any) -> str:
+    def _keys(self, source: TableFile, keyed: object) -> str:
+        owners: list[tuple[Any, Any]] = [(source, _TABLE_KEYS), (keyed or source, self.keys)]
         stated = {
-            yaml_key(name): to_plain(value, members_of(type(owner))[yaml_key(name)])
-            for owner, names in ((source, _TABLE_KEYS), (keyed or source, self.keys))
+            yaml_key(name): to_plain(value, members_of(owner.__class__)[yaml_key(name)])
+            for owner, names in owners
             for name in names
             if (value := getattr(owner, name, None)) is not None
         }

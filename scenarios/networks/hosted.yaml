@@ -11,7 +11,7 @@ question: >-
 seed: 1
 duration: 30 s
 
-validators: {file: hosted_validators.csv}
+validators: {file: hosted_validators.csv, keep_labels: [client]}
 ledger: {min_stake: 1}
 weights: {stake: 100 %, reputation: 0 %, uptime: 0 %, cap: 100 %}
 quorum: {adaptive: false}

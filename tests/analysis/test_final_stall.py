@@ -7,7 +7,6 @@ import pytest
 import sim
 from sim.analysis.results import mean_of_metric
 from sim.engine.probe import Probe
-from sim.record.folder.runs import restored_metrics
 from sim.settings.quantities import AtLeast, Between, range_of
 
 
@@ -76,12 +75,6 @@ def test_equal_bounds_are_equal_values_only_in_the_same_scenario(stalled, tmp_pa
         "the chain stalled in 1 run of A and in 1 of B",
         "`halted_since` is left out, because no pair has a value on both sides",
     ]
-
-
-@pytest.mark.parametrize("name", ["served_in_time_ppm", "served_in_time_in_aws:us-east-1_ppm"])
-def test_a_share_that_an_earlier_release_stored_as_a_bound_ends_at_all_requests(name):
-    stored = {"metrics": {name: 700_000}, "at_least": [name]}
-    assert range_of(restored_metrics(stored)[name]) == (700_000, 10**6)
 
 
 def cut_short_and_finished(folder, faults):

@@ -157,6 +157,14 @@ def test_a_stored_search_opens_with_its_answer(notebooks, folder, answer, tmp_pa
     assert json.loads(printed("show", notebooks / folder, "--json"))
 
 
+def test_a_study_that_was_copied_without_some_tables_opens_but_is_not_shown():
+    study = sim.open_run(STORED / "split")
+    assert_files_are_read(study)
+    assert study.frame(metrics=["commit_share"])["commit_share_percent"].is_null().all()
+    with pytest.raises(sim.RunError, match=r"violations\.parquet: this file is missing"):
+        study.card()
+
+
 def test_an_old_plan_says_what_its_planner_left_out(notebooks):
     assert "ignored provider limits" in printed("show", notebooks / "4149a9c1/plan", "--all")
 

@@ -10,7 +10,6 @@ import pytest
 import sim
 from sim.engine.compliance.staff import PLAYBOOKS
 from sim.export.report.page import content
-from sim.record.folder.runs import restored_metrics
 from sim.record.metrics.measures import CONTAINED_CAUSES
 from sim.record.metrics.unfinished import longest_wait_ns
 from sim.settings.quantities import AtLeast
@@ -59,11 +58,6 @@ def test_the_longest_gap_is_a_lower_bound_only_if_the_chain_has_stopped(tmp_path
     assert calm.frame(metrics=["longest_commit_gap"])["lower_bounds"][0] is None
     assert dict(content(halted)["facts"])["validators"] == "7, plus 7 registered by attackers"
     assert "> >" not in str(halted.verdict.lines)
-
-
-def test_the_gap_of_a_halted_run_of_an_earlier_release_is_a_lower_bound() -> None:
-    stored = {"metrics": {"longest_commit_gap_ns": 7, "halted_since_ns": 0}}
-    assert isinstance(restored_metrics(stored)["longest_commit_gap_ns"], AtLeast)
 
 
 @pytest.mark.parametrize(("open_since", "longest"), [(None, 30), (90, 30), (20, AtLeast(80))])

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections import Counter
+from functools import partial
 
-from sim.analysis.results import results_of
+from sim.analysis.results import results_of, stored_results
 from sim.record.folder.runs import ReplicateResult, Run
+from sim.record.metrics.outcomes import has_rows
 
 FORKED = "safety violated"
 _OF_VERDICTS = {"violated": "invariant violated", "missed": "expectation missed"}
@@ -15,8 +17,15 @@ GRAVE = (FORKED, _OF_VERDICTS["violated"], "halted", "stalled")
 
 def forked_runs(run: Run) -> set[tuple[int, int]]:
     """Return the points and replicates in which conflicting blocks were committed."""
-    rows = run.table("violations").filter(monitor="agreement")
-    return set(rows.select("point", "replicate").collect().iter_rows())
+    results = (each.result for each in stored_results(run))
+    places = ((each.point, each.replicate) for each in results if each.metrics.get("violations"))
+    return {
+        (point, number)
+        for point, number in places
+        if has_rows(
+            partial(run.table, point=point, replicate=number), "violations", monitor=("agreement",)
+        )
+    }
 
 
 def point_caveats(run: Run, *, only_grave: bool = False) -> list[str]:

@@ -24,7 +24,6 @@ from sim.readers.table.files import TableErrors
 from sim.scenario.sizing import Growth
 from sim.world.cloud.machines import machine_types
 from sim.world.network.regions import known_regions
-from tests.support.paths import EARLIER_RESULTS, ROOT
 
 GOV, OHIO, AZURE = "aws:us-gov-west-1", "aws:us-east-2", "az:eastus"
 GIB, MONTH_S = 2**30, 730 * 3600
@@ -103,21 +102,6 @@ def test_a_small_bill_agrees_with_hand_arithmetic(tmp_path: Path) -> None:
     assert found.disk.growth_bytes_per_day == pytest.approx(800 * 20_000 * 86_400, rel=0.05)
     assert sum(found.by_region().values()) == pytest.approx(found.total_usd)
     assert not found.warnings
-
-
-@pytest.mark.integration
-@pytest.mark.parametrize("name", ["smoke_2e66ae2", "smoke"])
-def test_a_run_of_a_release_is_billed_and_told_what_is_estimated(name: str) -> None:
-    run = sim.open_run(ROOT / "tests/release/stored" / name)
-    found = sim.cost(run)
-    copies = sum(rate for (lane, *_), rate in found.usage.bytes_per_s.items() if lane == "batches")
-    sent = found.scenario.agents and found.scenario.agents.workload.transactions
-    assert sent is not None
-    each = found.usage.transactions_per_s * sent.size_bytes
-    assert copies == pytest.approx(each * (found.scenario.validators.count - 1), rel=0.05)
-    assert copies > 0
-    assert found.is_complete
-    assert any("from an earlier release" in text for text in found.warnings)
 
 
 def test_tiers_are_shared_by_all_that_a_region_sends_to_the_internet() -> None:
@@ -452,11 +436,6 @@ def test_the_machines_of_a_region_are_listed_with_their_prices() -> None:
     assert (row["cores"], row["bandwidth (Gbit/s)"], row["usd_per_hour"]) == (8, 6.25, 0.968)
     assert "az:Standard_D16s_v5" in call("machines").stdout
     assert GOV in call("machines", "--region", "aws:us-gov-west1").stderr
-
-
-def test_a_bill_needs_no_table_that_only_judges_the_load() -> None:
-    without_setbacks = sim.open_run(EARLIER_RESULTS / "first_run")
-    assert without_setbacks.cost().total_usd > 0
 
 
 @pytest.mark.parametrize(

@@ -22,6 +22,7 @@ from sim.analysis.diagnosis.activity import ValidatorActivity
 from sim.analysis.story.incidents import narrate_incidents
 from tests.analysis.diagnosis.test_incidents import BASE, SLIGHT, THREE, attack, fault
 from tests.export.viewer.test_content import read
+from tests.support.stored_runs import without_tables
 from tests.tiers import slow_after
 
 pytestmark = [pytest.mark.fixed_leaders, pytest.mark.integration]
@@ -242,10 +243,8 @@ def test_with_fewer_tables_the_account_stays_true(tmp_path: Path) -> None:
     run = run_of(tmp_path, faults=[ABSENT[FailureKind.DOWN]], record={"detail": "rounds"})
     whole = worst(run).how
     assert whole[0].startswith("Three views in a row failed")
-    (run.folder(0, 0) / "pauses.parquet").unlink()
-    assert worst(sim.open_run(run.path)).how == whole
-    (run.folder(0, 0) / "rounds.parquet").unlink()
-    unknown, absent = worst(sim.open_run(run.path)).how
+    assert worst(without_tables(run.path, "pauses")).how == whole
+    unknown, absent = worst(without_tables(run.path, "rounds")).how
     assert unknown == "This run did not record its views."
     assert "2 validators with 28.6 % of the voting weight were down" in absent
 

@@ -16,6 +16,7 @@ from sim.analysis.story.summary import failures
 from sim.analysis.story.troubles import troubles_of
 from sim.record.folder.runs import open_run
 from tests.laws.case import drawn_case
+from tests.support.stored_runs import without_tables
 from tests.tiers import slow_after
 
 pytestmark = pytest.mark.integration
@@ -210,10 +211,7 @@ def test_a_fork_is_put_down_to_those_who_counted_on_both_sides(tmp_path: Path) -
     diagnosis = diagnosed(tmp_path, adversaries=[decoy, twins], **sections)
     fork = diagnosis.incidents[0]
     assert (fork.kind, fork.causes) == ("fork", (("adversaries", 1, "twins"),))
-    # Without the monitors' table, the commits still show the fork.
-    (diagnosis.run.folder(0, 0) / "violations.parquet").unlink()
-    damaged = diagnose(open_run(diagnosis.run.path), test=False)
-    assert failures(damaged)["Safety"] == "violated"
+    assert failures(diagnosis)["Safety"] == "violated"
 
 
 def stuck(folder: Path) -> dict[str, str]:
@@ -321,8 +319,7 @@ def test_a_throttle_is_not_blamed_if_the_other_links_are_full_too(tmp_path: Path
 @pytest.mark.parametrize("name", ["crashes", "throttle"])
 def test_a_run_without_the_evidence_gets_a_modest_answer(name, tmp_path) -> None:
     run = diagnosed(tmp_path, faults=[FAULTS[name][0]], adversaries=[GRINDING]).run
-    (run.folder(0, 0) / "pauses.parquet").unlink()
-    stop = diagnose(open_run(run.path)).stop
+    stop = diagnose(without_tables(run.path, "pauses")).stop
     assert stop.causes == (("faults", 0, FAULTS[name][0]["kind"]),)
     assert "The run did not record who signed during this period." in stop.sentences
 

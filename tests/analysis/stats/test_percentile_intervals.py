@@ -33,6 +33,7 @@ from sim.scenario.sections.until import Until
 from sim.settings.quantities import SHARE, Approximate, AtLeast, Between, range_of
 from sim.study.schedule import next_target
 from sim.world.agents.state import counts as agent_counts
+from tests.support.stored_runs import in_first_format
 
 MS = 1_000_000
 MEDIAN = "commit_latency_p50"
@@ -94,6 +95,7 @@ def test_runs_of_earlier_releases_get_the_width_of_their_bucket(tmp_path: Path) 
         least, most = bucket_edges(bucket_of(stored["metrics"][f"{MEDIAN}_ns"]))
         stored["metrics"][f"{MEDIAN}_ns"] = most
         file.write_text(json.dumps(stored), encoding="utf-8")
+    studies = [in_first_format(each.path) for each in studies]
     mean = studies[0].means([MEDIAN]).row(0, named=True)
     assert (mean["lower"], mean["mean"], mean["upper"]) == (least / 1e9, most / 1e9, most / 1e9)
     found = _difference(studies)
@@ -117,7 +119,7 @@ def test_a_single_earlier_run_shows_the_errors_of_its_figures(tmp_path: Path) ->
     least, most = bucket_edges(bucket_of(new.results[0].metrics[f"{MEDIAN}_ns"] or 0))
     shares = dict.fromkeys(("served_in_time_ppm", "transactions_served_in_time_ppm"), 400_000)
     _as_of_an_earlier_release(old.path, **shares, **{f"{MEDIAN}_ns": most + 2**23})
-    old = sim.open_run(old.path)
+    old = in_first_format(old.path)
     share = old.means(["served_in_time"]).row(0, named=True)
     assert (share["mean"], share["lower"], share["upper"]) == (40, 40, true_ppm / 10_000)
     assert f"served_in_time_percent 40.0 to {true_ppm / 10_000}" in old.frame()["estimates"][0]

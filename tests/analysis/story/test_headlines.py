@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from pathlib import Path
-from typing import Any
 
 import polars as pl
 import pytest
@@ -13,14 +12,13 @@ from typer.testing import CliRunner, Result
 import sim
 from sim import load_scenario, open_run
 from sim.analysis.formatting import rate_text
-from sim.analysis.results import results_of, shown_replicate
+from sim.analysis.results import shown_replicate
 from sim.analysis.story.answer import answer
 from sim.analysis.story.headlines import Headlines, headlines
 from sim.analysis.story.summary import notes
 from sim.cli.main import app
 from sim.record.folder.compare import damaged_tables
-from sim.record.folder.runs import ReplicateResult, RunError
-from sim.record.metrics.unfinished import ended_ns
+from sim.record.folder.runs import ReplicateResult
 from sim.settings.quantities import AtLeast
 from tests.engine.worlds import AGENTS, SECOND, WEST, Ran, on_disk, scenario
 from tests.record.metrics.test_summary import small_run
@@ -105,15 +103,6 @@ def test_a_guard_is_named_where_it_would_have_helped(
     assert ("liveness_guard" in said) == (signing_ppm == 750_000 and not guard)
 
 
-def test_what_an_earlier_release_called_a_halt_is_shown_as_a_stall(tmp_path: Path) -> None:
-    figures = {"halted_since_ns": 3 * SECOND, "messages_offered": 9, "messages_pending": 4}
-    result = ReplicateResult(0, 0, "complete", "met", 8 * SECOND, {}, figures)
-    found = dict(headlines(small_run(tmp_path, []), scenario(tmp_path), result))
-    assert found["stalled"] == "since 3 s: no commit in the last 5 s; cause unknown"
-    assert "halted" not in found
-    assert found["messages"].endswith("waiting or held for offline agents at the end: 4")
-
-
 def test_traffic_stored_before_an_outcome_was_added_is_read_and_verified() -> None:
     run = open_run(EARLIER_RESULTS / "first_run")
     file = run.folder(0, 0) / "traffic.parquet"
@@ -128,27 +117,6 @@ def test_a_table_whose_file_is_gone_is_an_error_and_one_without_rows_is_empty() 
     told = call("timeline", STORED / "split")
     assert told.exit_code == 2
     assert "faults.parquet: this file is missing" in told.stderr
-
-
-@pytest.mark.integration
-def test_runs_that_the_release_stored_open_show_and_compare() -> None:
-    """They lack tables and metrics that came later: those are not recorded, the rest is there."""
-    path = STORED / "split"
-    run = open_run(path)
-    for later in ("ending", "slashes"):
-        assert later not in run.tables()
-        with pytest.raises(RunError, match="was not recorded"):
-            run.table(later)
-    assert ended_ns(run.table) is None
-    assert run.table("blocks").collect().height > 100
-    stored: dict[str, Any] = dict(results_of(run).by_place[0, 0].result.metrics)
-    assert "commit_share_ppm" not in stored
-    shown = call("show", path, "--metric", "commit_share", "--metric", "blocks_committed")
-    assert shown.exit_code == 0, shown.output
-    assert f"{stored['blocks_committed']}" in shown.stdout
-    assert re.search(r"1 met +1 +not recorded", shown.stdout)
-    compared = call("compare", path, path)
-    assert compared.exit_code == 0, compared.output
 
 
 @pytest.mark.integration

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import re
 import shutil
-from dataclasses import replace
 from html import unescape
 from pathlib import Path
 
@@ -17,8 +16,6 @@ import sim
 from sim.analysis.message_trace import Stretch
 from sim.cli.main import app
 from sim.export.viewer import chain, messages, page, standing
-from sim.protocol.ledger import Ledger
-from sim.protocol.pacemaker import vrf_output
 from sim.study.replay import replay
 from tests.shared_runs import shared_run
 from tests.support.paths import ROOT
@@ -245,25 +242,6 @@ def test_a_failed_view_names_the_leader_that_reputation_chose(run_of) -> None:
     assert set(failed.rows()) <= set(views.select(failed.columns).rows())
 
 
-def test_a_run_of_an_earlier_release_keeps_the_vrf_of_its_last_proposer(
-    run_of, monkeypatch
-) -> None:
-    def as_released(ledger: Ledger, root):
-        pinned = next_epoch(ledger, root)
-        seed = vrf_output(ledger.genesis_block.id, root.proposer, root.epoch, root.view)
-        then = replace(pinned.parameters, beacon=seed, draw_weights=None, memo={})
-        return pinned._replace(parameters=then) if root.height else pinned
-
-    next_epoch = Ledger.next_epoch
-    monkeypatch.setattr(Ledger, "next_epoch", as_released)
-    monkeypatch.setattr("sim.record.machine.own_version", lambda: "0.5.0")
-    monkeypatch.setattr("sim.analysis.diagnosis.views._recorded_leaders", lambda _: {})
-    views = pl.DataFrame(read(run_of("vrf", "name: released").view())[1]["views"])
-    failed = views.filter(pl.col("blocks").is_null(), outcome=chain.OUTCOMES.index("timed out"))
-    assert failed["epoch"].min() > 1
-    assert set(failed["leader"]) == {2}
-
-
 @pytest.mark.parametrize("kind", slow_after(1, ["pbft", "tendermint", "hotstuff"]))
 def test_protocols_written_as_rules(run_of, kind: str) -> None:
     run = run_of("outage", f"protocol: {{kind: {kind}}}")
@@ -310,13 +288,6 @@ def test_the_messages_of_a_replay_join_the_page_once(run_of, tmp_path: Path) -> 
     assert found["recorded"] == [[0, 0.8]]
     assert len(found["rows"]["sent"]) == again.table("messages").collect().height
     assert read(again.view())[1]["target"].endswith(original.name)
-
-
-@pytest.mark.parametrize("name", ["smoke", "smoke_2e66ae2", "split"])
-def test_runs_of_the_releases(name: str, tmp_path: Path) -> None:
-    text, data = read(sim.open_run(STORED / name).view(tmp_path / "page.html"))
-    assert data["views"]["count"]
-    assert ("Fork at" in text) == ("missing or damaged" in text) == (name == "split")
 
 
 def test_the_command_writes_a_window_and_names_mistakes(run_of, tmp_path, monkeypatch) -> None:

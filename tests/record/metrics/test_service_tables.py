@@ -92,9 +92,9 @@ def test_a_run_that_was_stored_without_them_gives_the_same_rows(run, tmp_path):
     assert not compare_digests(old, run)
 
 
-def test_they_enter_the_digest_only_of_releases_that_recorded_them():
+def test_they_enter_the_digest_only_if_a_result_says_so():
     assert replicate_digest({"demand": "a", "service": "b"}) == replicate_digest({})
-    assert replicate_digest({"service": "b"}) != replicate_digest({})
+    assert replicate_digest({"service": "b"}, also=["service"]) != replicate_digest({})
 
 
 def test_a_fault_free_run_has_no_rows():

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from itertools import pairwise
 from pathlib import Path
 from typing import Any
@@ -98,13 +97,6 @@ def test_a_bound_stays_one_when_it_is_stored(tmp_path: Path) -> None:
     assert stored is not None
     assert stored.result.metrics == metrics
     assert isinstance(stored.result.metrics["commit_latency_p99_ns"], AtLeast)
-    # As the release wrote it: without bounds.
-    value = json.loads((tmp_path / "result.json").read_text())
-    del value["at_least"]
-    (tmp_path / "result.json").write_text(json.dumps(value))
-    stored = read_result(tmp_path)
-    assert stored is not None
-    assert type(stored.result.metrics["commit_latency_p99_ns"]) is int
 
 
 def test_the_longest_gap_has_open_ends() -> None:

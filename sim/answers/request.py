@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import hashlib
 import json
-import re
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -30,8 +29,14 @@ _SCENARIO = "stored scenario"
 _FILE = "stored file"
 _SCENARIO_ARGUMENTS = ("scenario", "protocol", "topology")
 """As text, these arguments could name a file outside the folder, whose code would be executed."""
-_CODE_IN_TEXT = re.compile(r"[\w./-]+(?:\.py:\w+|:[A-Z]\w*)|\bcommand\b.{0,80}")
-"""A class or a command in another argument, such as an override."""
+_MAY_NAME_CODE = {
+    "curve": ("vary",),
+    "live": ("hosts",),
+    "plan": ("ranges",),
+    "published": ("overrides",),
+    "targets": ("agents", "dht"),
+}
+"""The arguments of each kind of search whose text can lead to a class or a command."""
 
 
 def write_request(folder: Path, given: Sequence[Any], named: Mapping[str, Any]) -> dict[str, Any]:
@@ -116,13 +121,14 @@ def read_request(folder: Path, request: Mapping[str, Any]) -> tuple[list[Any], d
     return given, named
 
 
-def code_of_request(folder: Path, request: Mapping[str, Any]) -> RunCode:
+def code_of_request(folder: Path, kind: str, request: Mapping[str, Any]) -> RunCode:
     """Return the code that resuming a search would execute."""
     given, named = read_request(folder, request)
     scenarios = [each for each in (*given, *named.values()) if isinstance(each, Scenario)]
     actions = [action for each in scenarios for action in code_actions(each)]
-    others = json.dumps(named, default=lambda _: None)
-    actions += [f"execute `{text}`" for text in _CODE_IN_TEXT.findall(others)]
+    for name in _MAY_NAME_CODE.get(kind, ()):
+        if named.get(name) and not isinstance(named[name], Scenario):
+            actions.append(f"execute any code that `{name}` leads to: {named[name]}")
     is_own = not actions or is_own_search(request)
     for file in sorted(folder.glob("**/checkpoints/*/world")):
         actions.append(f"unpickle {file.relative_to(folder).as_posix()}")

@@ -113,7 +113,7 @@ def _resume_search(
         raise RunError(f"{found.path}: this search cannot be resumed; repeat its command")
     function = getattr(sys.modules["sim"], _RESUMABLE[found.kind])
     scenarios, named = read_request(found.path, stored["request"])
-    require_trust(found.path, code := code_of_request(found.path, stored["request"]))
+    require_trust(found.path, code := code_of_request(found.path, found.kind, stored["request"]))
     if not code.is_own:
         log.warning("search %s (not signed by you): about to %s", found.path.name, code)
     for each in (*scenarios, *named.values()):

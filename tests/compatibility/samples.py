@@ -2,7 +2,7 @@
 
 - `tests/release/stored/`: small runs, as folders.
 - `runs.tar.xz`: for the last four releases, a run of agents in which the chain stalls. For
-  `d34be446` also a run in the format `creto-sim/2`, and a study.
+  `d34be446` also a run in the format `creto-sim/2`, one with a table of validators, and a study.
 - `notebooks.tar.xz`: the runs and searches that the first five releases shipped for their
   notebooks, and `notebook_data/` those of the sixth. Their runs hold only some of their tables.
 - `searches_COMMIT.tar.xz`: the folder `results` after one small search or experiment of each kind.

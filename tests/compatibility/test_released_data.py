@@ -25,7 +25,7 @@ RUNS = {
         for name in ("smoke", "stall")
         for commit in ("fcdf6e9e", "96e2b87a", "c250e0f8")
     },
-    **{f"{name}_d34be446": "d34be446" for name in ("stall", "second_format", "study")},
+    **{f"{name}_d34be446": "d34be446" for name in ("stall", "second_format", "study", "table")},
 }
 """The complete runs, each with the release that made it."""
 
@@ -163,6 +163,12 @@ def test_a_study_that_was_copied_without_some_tables_opens_but_is_not_shown():
     assert study.frame(metrics=["commit_share"])["commit_share_percent"].is_null().all()
     with pytest.raises(sim.RunError, match=r"violations\.parquet: this file is missing"):
         study.card()
+
+
+def test_a_run_with_a_whole_copy_of_its_table_keeps_its_labels_and_its_digest(runs):
+    run = sim.open_run(runs / "table_d34be446")
+    assert "ssh_host" in run.table("roster").collect()["labels"][0]
+    assert run.verify().exit_code == 0
 
 
 def test_an_old_plan_says_what_its_planner_left_out(notebooks):

@@ -216,6 +216,13 @@ def test_a_received_search_is_resumed_only_with_trust(send):
     assert was_executed()
 
 
+def test_settings_among_the_arguments_of_a_received_search_need_trust_in_any_spelling(send):
+    vary = {"consensus.timer_base": ["1 s", "2 s"]}
+    begun = sim.curve(SMALL, vary=vary, points=3, budget="1 us", workers=0, progress=False)
+    with pytest.raises(sim.RunError, match="any code that `vary` leads to"):
+        sim.resume(send(begun.path))
+
+
 def test_loading_without_run_code_executes_nothing():
     Path("s.yaml").write_text(json.dumps(SMALL | ASKED_BY_RULES))
     scenario = sim.load_scenario("s.yaml", run_code=False)

@@ -126,9 +126,11 @@ def code_of_request(folder: Path, kind: str, request: Mapping[str, Any]) -> RunC
     given, named = read_request(folder, request)
     scenarios = [each for each in (*given, *named.values()) if isinstance(each, Scenario)]
     actions = [action for each in scenarios for action in code_actions(each)]
-    for name in _MAY_NAME_CODE.get(kind, ()):
-        if named.get(name) and not isinstance(named[name], Scenario):
-            actions.append(f"execute any code that `{name}` leads to: {named[name]}")
+    actions += [
+        f"execute any code that `{name}` leads to: {named[name]}"
+        for name in _MAY_NAME_CODE.get(kind, ())
+        if named.get(name) and not isinstance(named[name], Scenario)
+    ]
     is_own = not actions or is_own_search(request)
     for file in sorted(folder.glob("**/checkpoints/*/world")):
         actions.append(f"unpickle {file.relative_to(folder).as_posix()}")

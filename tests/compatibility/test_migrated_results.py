@@ -1,10 +1,12 @@
 """The metrics that early releases stored get the names and the ranges that they have today."""
 
+import polars as pl
 import pytest
 
 from sim.analysis.diagnosis.recorded import stop_of
 from sim.record.folder.runs import restored_metrics
 from sim.record.migrations.runs import current_result
+from sim.record.migrations.tables import estimate_of
 from sim.settings.quantities import AtLeast, range_of
 
 
@@ -29,3 +31,12 @@ def test_a_share_that_is_only_a_lower_bound_ends_at_all_requests(name):
 
 def test_committed_transactions_are_served_ones():
     assert migrated({"transactions_committed": 5})["transactions_served"] == 5
+
+
+def test_effects_that_were_not_recorded_follow_from_the_kind_or_the_step_of_a_fault():
+    kinds = ["crash", "rollout", "rollout", "throttle"]
+    targets = ["", "restart", "bad_version", ""]
+    faults = pl.LazyFrame({"index": range(4), "kind": kinds, "target": targets})
+    faults = faults.with_columns(source=pl.lit("fault"), node=1)
+    effects = estimate_of("fault_effects", lambda _: faults).collect().sort("index")
+    assert effects.select("index", "effect").rows() == [(0, "down"), (1, "down")]

@@ -111,10 +111,9 @@ def test_the_crashes_of_a_run_explain_its_stall_with_or_without_their_effects(ru
 
 
 @pytest.mark.parametrize("name", ["stall_4149a9c1", "flood_4149a9c1"])
-def test_a_run_without_the_later_tables_is_compared_but_not_billed(runs, name, tmp_path):
+def test_a_run_without_the_later_tables_is_billed_and_compared(runs, name, tmp_path):
     old = sim.open_run(runs / name)
-    with pytest.raises(NotRecorded, match="did not record the load on its machines"):
-        old.cost()
+    assert "per month" in printed("cost", old.path)
     new = sim.run(old.scenario, tmp_path)
     warned = printed("compare", old.path, new.path)
     assert "different versions" in warned
@@ -169,6 +168,12 @@ def test_a_run_with_a_whole_copy_of_its_table_keeps_its_labels_and_its_digest(ru
     run = sim.open_run(runs / "table_d34be446")
     assert "ssh_host" in run.table("roster").collect()["labels"][0]
     assert run.verify().exit_code == 0
+
+
+@pytest.mark.parametrize("name", ["smoke_2e66ae2", "smoke"])
+def test_a_run_without_the_traffic_between_gateways_is_not_billed(runs, name):
+    with pytest.raises(NotRecorded, match="lanes batches and gateways"):
+        sim.cost(sim.open_run(runs / name))
 
 
 def test_an_old_plan_says_what_its_planner_left_out(notebooks):

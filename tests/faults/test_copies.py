@@ -7,7 +7,6 @@ import sys
 from pathlib import Path
 from typing import Any
 
-import polars as pl
 import pytest
 
 import sim
@@ -15,8 +14,6 @@ from sim.analysis.diagnosis import diagnose
 from sim.faults.base import ValidatorFault
 from sim.faults.effects import FaultEffect
 from sim.live.plan import obstacles
-from sim.record.folder.runs import NotRecorded
-from sim.record.metrics.fault_effects import RecordedEffects
 from sim.record.tables.definitions import table_of
 from sim.scenario.notes.warnings import warnings_of
 from sim.settings.errors import ScenarioErrors
@@ -158,14 +155,3 @@ class Mixed(ValidatorFault):
 
 def test_the_table_has_a_word_for_every_effect() -> None:
     assert table_of("fault_effects").columns[-1].values == tuple(FaultEffect)
-
-
-def test_a_run_without_the_table_is_read_by_the_released_kinds() -> None:
-    def tables(name: str) -> pl.LazyFrame:
-        raise NotRecorded(name)
-
-    effects = RecordedEffects(tables)
-    row = {"source": "fault", "index": 0, "node": 1, "target": ""}
-    assert effects.of(row | {"kind": "crash"}) == (FaultEffect.DOWN,)
-    assert effects.of(row | {"kind": "rollout", "target": "restart"}) == (FaultEffect.DOWN,)
-    assert effects.of(row | {"kind": "rollout", "target": "bad_version"}) == ()

@@ -85,10 +85,10 @@ def usage_of(run: Run, point: int = 0, replicate: int | None = None) -> Usage:
             f"{run.path}: this run was collected from real validators, which do not record their "
             "inter-region traffic; simulate its scenario.yaml and price that run"
         )
-    if "machines" not in run.tables():
+    if lanes := run.manifest.get("unrecorded_lanes"):
         raise NotRecorded(
-            f"{run.path}: this run did not record the load on its machines and links, which a bill "
-            "needs; simulate its scenario.yaml and price that run"
+            f"{run.path}: this run did not record its traffic in the lanes {' and '.join(lanes)}, "
+            "which a bill needs; simulate its scenario.yaml and price that run"
         )
     numbers = complete_replicates(run, point) if replicate is None else [replicate]
     each = [_of_replicate(RunData.of(run, point, number)) for number in numbers]

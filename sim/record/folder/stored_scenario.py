@@ -6,10 +6,10 @@ import hashlib
 import logging
 from functools import lru_cache
 from pathlib import Path
+from typing import TYPE_CHECKING
 
-from sim.record.folder.errors import DamagedRun
+from sim.record.folder.errors import DamagedRun, RunError
 from sim.record.folder.own_files import damaged_copies
-from sim.record.folder.runs import Run, RunError
 from sim.record.migrations.scenarios import digest_as_written
 from sim.scenario.loading.inputs import code_files
 from sim.scenario.loading.load import load_scenario
@@ -20,6 +20,9 @@ from sim.settings.input_files import has_digest
 from sim.settings.user_code.own import COPIES
 from sim.settings.user_code.signatures import is_own_checkpoint
 from sim.settings.user_code.trust import RunCode, require_trust
+
+if TYPE_CHECKING:
+    from sim.record.folder.runs import Run
 
 log = logging.getLogger("creto-sim")
 

@@ -1,7 +1,7 @@
 """Find the Parquet files of a stored table, and check them against its recorded row count.
 
-Only footers are read, except of small tables whose row count does not tell the replicates apart.
-`creto-sim verify` checks all contents.
+A small file is decoded whole, and of a large one only the footer is read. Digests are compared only
+where row counts do not tell the replicates apart. `creto-sim verify` checks all contents.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ from sim.record.folder.errors import DamagedRun
 from sim.record.tables.definitions import TableDefinition
 from sim.record.tables.digests import digest_sorted
 
+_DECODED_BYTES = 1 << 20
 _ADVICE = (
     "Copy the run again, or rerun it. Other tables are still readable, as are other replicates "
     "(select one with point= and replicate=). `creto-sim verify` lists the damaged tables"
@@ -89,7 +90,10 @@ def _row_count(file: Path, columns: Sequence[str]) -> int:
 
 
 @lru_cache(maxsize=4096)
-def _footer(file: str, _size: int, _changed_ns: int) -> tuple[int, frozenset[str]]:
+def _footer(file: str, size: int, _changed_ns: int) -> tuple[int, frozenset[str]]:
     """Return a file's row count and column names. They are cached until the file changes."""
     scan = pl.scan_parquet(file, glob=False)
+    if size <= _DECODED_BYTES:
+        frame = scan.collect(engine="in-memory")
+        return frame.height, frozenset(frame.columns)
     return scan.select(pl.len()).collect().item(), frozenset(scan.collect_schema())

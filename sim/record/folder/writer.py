@@ -113,12 +113,8 @@ class RunWriter:
             "versions": machine.versions(),
             "platform": machine.platform_facts(),
         }
-        if any(implied):
-            manifest["implied"] = list(implied)
-        if window is not None:
-            manifest["window"] = window._asdict()
-        if replay is not None:
-            manifest["replay"] = dict(replay)
+        more = {"implied": any(implied) and list(implied), "window": window and window._asdict()}
+        manifest |= {key: each for key, each in (more | {"replay": replay}).items() if each}
         with contextlib.ExitStack() as undo:
             # Nothing has run yet, so an error leaves no directory rather than half of one.
             undo.callback(shutil.rmtree, path, ignore_errors=True)

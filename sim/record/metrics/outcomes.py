@@ -19,7 +19,7 @@ import numpy as np
 import polars as pl
 
 from sim.protocol.units import PPM, SECOND_NS
-from sim.record.folder.runs import NotRecorded
+from sim.record.folder.errors import NotRecorded
 from sim.record.tables.closed import ClosedTables
 from sim.record.tables.definitions import table_of
 from sim.world.chance import I64

@@ -18,7 +18,7 @@ import polars as pl
 from numpy.typing import NDArray
 
 from sim.protocol.units import SECOND_NS
-from sim.record.folder.runs import NotRecorded
+from sim.record.folder.errors import NotRecorded
 from sim.record.metrics.in_time import Prospect
 from sim.record.metrics.outcomes import Tables, ended_ns, few
 from sim.world.agents.kinds import GRID_NS

@@ -9,13 +9,12 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 from functools import partial
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
 import polars as pl
 from numpy.typing import NDArray
 
-from sim.record.folder.runs import Run
 from sim.record.folder.stored_scenario import recorded_scenario
 from sim.record.metrics.measures import SharedMetricData
 from sim.record.metrics.outcomes import few
@@ -23,6 +22,9 @@ from sim.record.metrics.service import RegionService
 from sim.record.tables.definitions import table_of
 from sim.record.tables.digests import canonical
 from sim.world.chance import I64
+
+if TYPE_CHECKING:
+    from sim.record.folder.runs import Run
 
 
 class _Counts(NamedTuple):

@@ -52,14 +52,17 @@ _REMARK = re.compile("not tested|never applied")
 
 
 def current_manifest(folder: Path, manifest: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return a manifest of the first format with its `tables`, and the commit of its `release`."""
+    """Return a manifest of the first format with its `release`, and what that has recorded."""
     release = _release_of(folder, manifest)
     added = list(_TABLES_ADDED.values())[: list(_TABLES_ADDED).index(release) + 1]
     # A version between two releases may have stored more tables than the earlier of them.
     stored = (name for entry in manifest.get("digests", ()) for name in entry["tables"])
     known = {*" ".join(added).split(), *stored}
     kept = tables_kept(manifest["detail"], manifest.get("window", {}).get("detail"))
-    return {**manifest, "release": release, "tables": [name for name in kept if name in known]}
+    found = {**manifest, "release": release, "tables": [name for name in kept if name in known]}
+    if release in ("2e66ae2", "38c7d23"):
+        found["unrecorded_lanes"] = ["batches", "gateways"]
+    return found
 
 
 def _release_of(folder: Path, manifest: Mapping[str, Any]) -> str:

@@ -22,7 +22,9 @@ _KIND_BY_FILE = {
 """The file by which a folder without `search.json` is recognised."""
 _SHOWN_ROWS = 40
 _SHOWN_COLUMNS = 8
-_MET, _FAILED, _INCONCLUSIVE = 0, 1, 3
+_MET = 0
+_FAILED = 1
+_INCONCLUSIVE = 3
 _REASONS = {
     "an overloaded machine": "machine",
     "a limit on what can be bought": "provider",

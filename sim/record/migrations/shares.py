@@ -5,24 +5,27 @@ Those counted every request as late whose latency was in the bucket that holds t
 
 from __future__ import annotations
 
-from functools import lru_cache, partial
+from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from sim.protocol.units import PPM
-from sim.record.folder.runs import Run, RunError, open_run
+from sim.record.folder.errors import RunError
 from sim.record.folder.stored_scenario import checked_scenario
 from sim.record.metrics.measures import SharedMetricData, in_time
 from sim.record.migrations.runs import current_result
 from sim.settings.quantities import range_of
 from sim.world.agents.kinds import GROUPS
 
+if TYPE_CHECKING:
+    from sim.record.folder.runs import Run
+
 _SHARES = {
     "served_in_time_ppm": in_time(*GROUPS),
     **{f"{group}_served_in_time_ppm": in_time(group) for group in GROUPS},
 }
-_REPLICATES_KEPT = 10_000
-"""One command reads the results of a study several times."""
+_MOST_PPM: dict[tuple[Path, int, int], dict[str, int]] = {}
+"""By run, point and replicate, because one command reads the results of a study several times."""
 
 
 def with_share_ranges(run: Run, stored: dict[str, Any]) -> dict[str, Any]:
@@ -32,10 +35,10 @@ def with_share_ranges(run: Run, stored: dict[str, Any]) -> dict[str, Any]:
     doubtful = [name for name in _SHARES if metrics.get(name) not in (None, PPM)]
     if "ranges" in stored or not doubtful:
         return result
-    place = result["point"], result["replicate"]
-    most_ppm = _most_in_time_ppm(run.path, *place, metrics["halted_since_ns"])
+    if (place := (run.path, result["point"], result["replicate"])) not in _MOST_PPM:
+        _MOST_PPM[place] = _most_in_time_ppm(run, *place[1:], metrics["halted_since_ns"])
     for name in doubtful:
-        most = most_ppm.get(name, PPM)
+        most = _MOST_PPM[place].get(name, PPM)
         if name in result.get("at_most", ()):
             result["at_most"][name] = max(result["at_most"][name], most)
         elif most > metrics[name]:
@@ -43,12 +46,10 @@ def with_share_ranges(run: Run, stored: dict[str, Any]) -> dict[str, Any]:
     return result
 
 
-@lru_cache(_REPLICATES_KEPT)
 def _most_in_time_ppm(
-    path: Path, point: int, replicate: int, halted_since_ns: int | None
+    run: Run, point: int, replicate: int, halted_since_ns: int | None
 ) -> dict[str, int]:
     """Return the most that each share can be, or nothing if one of its tables is unreadable."""
-    run = open_run(path)
     tables = partial(run.table, point=point, replicate=replicate)
     try:
         deadline_ns = checked_scenario(run, cached=True).points()[point].scenario.deadline_ns

@@ -22,7 +22,7 @@ Allowed: TypeAlias = Literal["none", "own", "all"]
 _ALLOWED = ContextVar[Allowed]("ALLOWED", default="own")
 _OPTION = "pass --trust, or trust=True in Python"
 TO_LOAD = (
-    "pass its scenario.yaml to `creto-sim run --trust`, or in Python, the scenario to "
+    "pass its scenario.yaml to `creto-sim run` with --trust, or in Python, the scenario to "
     "`sim.load_scenario` with trust=True"
 )
 """How to allow the code of a scenario, since most commands and functions that take one cannot."""

@@ -16,7 +16,7 @@ from sim.analysis.replicate import RunData
 from sim.analysis.results import metric_of
 from sim.plots import run as plots
 from sim.protocol.units import PPM
-from sim.record.folder.runs import NotRecorded
+from sim.record.folder.runs import NotRecorded, Run
 from sim.record.metrics.outcomes import Outcomes
 from sim.record.tables.definitions import TABLES
 from sim.scenario.sections.checks import HONEST
@@ -131,14 +131,15 @@ def test_compare_and_frames_lead_with_honest_users(calm: Ran, spammed: Ran) -> N
     assert of_honest_users == ["honest_commit_latency_p90_ns"]  # Only this one has no plain twin.
 
 
-def as_of_an_earlier_version(done: Ran) -> Callable[[str], pl.LazyFrame]:
-    return lambda name: done.run.table(name).filter(not TABLES[name].supplementary)
+def without_supplementary_tables(done: Ran) -> Callable[[str], pl.LazyFrame]:
+    kept = [name for name in done.run.tables() if not TABLES[name].supplementary]
+    return Run(done.run.path, {**done.run.manifest, "tables": kept}).table
 
 
-def test_an_earlier_run_with_spam_has_no_honest_figures(calm: Ran, spammed: Ran) -> None:
-    with pytest.raises(NotRecorded, match="an older version"):
-        Outcomes(as_of_an_earlier_version(spammed), honest=True)
-    requests = Outcomes(as_of_an_earlier_version(calm), honest=True).of("transaction")
+def test_spam_that_was_not_recorded_apart_leaves_no_honest_figures(calm: Ran, spammed: Ran) -> None:
+    with pytest.raises(NotRecorded, match="'attack_traffic' was not recorded"):
+        Outcomes(without_supplementary_tables(spammed), honest=True)
+    requests = Outcomes(without_supplementary_tables(calm), honest=True).of("transaction")
     assert requests.count("served") == calm.metric("transactions_served")
 
 

@@ -104,14 +104,9 @@ def test_cost_and_export_warn_of_an_overloaded_machine(overloaded, tmp_path: Pat
 
 
 @pytest.mark.integration
-@pytest.mark.parametrize("lacks_a_table", [False, True])
-def test_a_bill_lacks_no_traffic_if_the_run_did_not_slow_down(
-    lacks_a_table: bool, tmp_path: Path
-) -> None:
+def test_a_bill_lacks_no_traffic_if_the_run_did_not_slow_down(tmp_path: Path) -> None:
     scenario = clients("pbft", "validators.max_connections=2")
     path = sim.run(scenario, tmp_path, progress=False).path
-    if lacks_a_table:
-        next(path.rglob("waiting.parquet")).write_bytes(b"")
     run = sim.open_run(path)
     machine = run.diagnosis().load.findings[0]
     assert (machine.reason, machine.is_too_good) == ("machine", True)

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import polars as pl
 import pytest
 
@@ -58,13 +56,6 @@ def test_invalid_signatures_name_their_sender(run):
     rejected = run.frame("rejections").filter(reason="invalid_signature")["count"].sum()
     senders = run.frame("invalid_signatures").group_by("sender").agg(pl.sum("count"))
     assert senders.rows() == [(FORGER, rejected)]
-
-
-def test_a_run_of_an_earlier_version_does_not_claim_that_no_view_failed(run):
-    earlier = replace(run, manifest={**run.manifest, "versions": {"creto-sim": "0.5.0"}})
-    assert "failed_views" not in earlier.tables()
-    with pytest.raises(sim.RunError, match="from an older version"):
-        earlier.table("failed_views")
 
 
 def test_receipts_add_up_to_the_delivered_messages(run):

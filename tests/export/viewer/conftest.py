@@ -110,7 +110,7 @@ adversaries:
     "markup": f"""\
 title: '{MARKUP}'
 network: {{delays: {{kind: constant, delay: 5 ms}}}}
-validators: {{file: validators.csv}}
+validators: {{file: validators.csv, keep_labels: [hoster]}}
 faults: [{{kind: crash, nodes: {{ids: [2, 3]}}, at: 1 s}}]
 record: {{window: {{from: 0 s, to: 600 ms}}}}
 """,

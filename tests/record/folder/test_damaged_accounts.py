@@ -51,6 +51,14 @@ def test_show_is_right_or_names_the_file(intact, damage, tmp_path):
     assert {"blocks", "faults", "scenario", "result"} <= refused
 
 
+def test_a_file_whose_middle_is_lost_is_named(intact, tmp_path):
+    file = shutil.copytree(intact, tmp_path / "run") / "replicate=000/blocks.parquet"
+    content = file.read_bytes()
+    file.write_bytes(content[:4] + bytes(len(content) // 2) + content[4 + len(content) // 2 :])
+    with pytest.raises(sim.RunError, match=r"blocks\.parquet: not a complete"):
+        sim.open_run(tmp_path / "run").card()
+
+
 @pytest.mark.parametrize("table", ["blocks", "faults"])
 @pytest.mark.parametrize("reader", ["card", "report", "view", "diagnosis", "timeline"])
 def test_an_account_fails_without_a_table_that_it_needs(intact, reader, table, tmp_path):

@@ -92,6 +92,7 @@ def test_a_long_search_finds_nothing(runs: int) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", PLANTS)
+@pytest.mark.interpreted
 def test_each_known_fault_is_found(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     PLANTS[name](monkeypatch)
     # The room fills only if a flood arrives whole.

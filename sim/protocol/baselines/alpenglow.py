@@ -94,7 +94,9 @@ class Alpenglow(Rules):
 
     def thresholds_of(self, phase: Phase) -> list[int] | None:
         if phase is Vote:
-            return [(percent * self.total + 99) // 100 for percent in (20, 40, 60, 80)]
+            # A validator of `explore` can hear votes before it has started.
+            total = getattr(self, "total", None) or self.weight(range(self.n))
+            return [(percent * total + 99) // 100 for percent in (20, 40, 60, 80)]
         return [] if phase in (Finalize, Ready) else None
 
     def upon(self) -> None:

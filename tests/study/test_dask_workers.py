@@ -137,7 +137,7 @@ def test_a_worker_with_another_data_file_gets_no_work(cluster, spawn, tmp_path, 
 
 @pytest.mark.slow
 def test_workers_are_added_killed_and_replaced(cluster, spawn, tmp_path):
-    scenario = study(tmp_path, duration="100 s", replicates=3)
+    scenario = study(tmp_path, duration="200 s", replicates=3)
     saved = tmp_path / "study" / "latest" / "checkpoints"
 
     def simulating(at):

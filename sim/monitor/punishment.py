@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from typing import TypeAlias
 
 from sim.monitor.base import NOBODY, Monitor, MonitorContext, OffenceRules, first, remember
-from sim.protocol.effects import Accused, Certified, Committed, Dropped, ViewChanged
+from sim.protocol.effects import Accused, Certified, Committed, Dropped, Rejected, ViewChanged
 from sim.protocol.evidence import has_room
 from sim.protocol.messages import Message, VoteMessage
 from sim.protocol.stake_manager import StakeState
@@ -53,6 +53,9 @@ class DoubleVotersConvicted(OffenceMonitor):
     votes, and that formed the view's certificate, which proves that they were its collector. An
     accusation by any honest validator suffices. The check is skipped after a violation of
     agreement, because validators then halt, and for a collector whose evidence pool was full.
+
+    With leader reputation or secret leaders, a validator may learn only shortly before a view that
+    it is the collector. A vote that it has rejected until then was never counted, and is ignored.
     """
 
     name = "conviction"
@@ -66,6 +69,8 @@ class DoubleVotersConvicted(OffenceMonitor):
         self._due: dict[OffenceKey, tuple[int, int]] = {}
         self._convicted: dict[OffenceKey, None] = {}
         self._full = 0
+        self._latest: tuple[int, int, Vote] | None = None
+        """The receiver and the time of the last vote that was recorded, and that vote."""
 
     @classmethod
     def applies(cls, context: MonitorContext) -> bool:
@@ -86,12 +91,24 @@ class DoubleVotersConvicted(OffenceMonitor):
         if vote.epoch != epoch or not view - _BEHIND <= vote.view <= view + _AHEAD:
             return
         votes = self._votes[node]
-        if first(votes, (vote.epoch, vote.view, vote.voter), vote.block) == vote.block:
+        place = (vote.epoch, vote.view, vote.voter)
+        self._latest = None if place in votes else (node, now_ns, vote)
+        if first(votes, place, vote.block) == vote.block:
             return
         pinned = self._context.epoch(epoch)
         if pinned is not None and pinned.weights.weights[vote.voter]:
             key = ("double_vote", vote.voter, vote.epoch, vote.view)
             first(self._due, key, (node, now_ns))
+
+    def _on_rejected(self, node: int, now_ns: int, seen: Rejected) -> None:
+        latest = self._latest
+        if seen.reason != "not_the_collector" or latest is None or latest[:2] != (node, now_ns):
+            return
+        ledger = self._context.ledger
+        # Under a fixed schedule, a collector knows its turn for the whole epoch.
+        if ledger and (ledger.parameters.leader_window or ledger.parameters.secret_leaders):
+            vote = latest[2]
+            self._votes[node].pop((vote.epoch, vote.view, vote.voter), None)
 
     def _on_accused(self, node: int, now_ns: int, seen: Accused) -> None:
         self._convicted[seen.evidence.key()] = None

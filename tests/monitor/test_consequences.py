@@ -11,11 +11,13 @@ from sim.monitor.base import OffenceRules, Violation
 from sim.monitor.monitors import Monitors
 from sim.monitor.pinned import drift, overlap_exceeds_third
 from sim.protocol.adaptive_quorum import quorum_weight
-from sim.protocol.effects import Certified, Dropped, Reconciled, ViewChanged
+from sim.protocol.effects import Certified, Dropped, Reconciled, Rejected, ViewChanged
 from sim.protocol.fork_detector import BlockTree
+from sim.protocol.ledger import Ledger
 from sim.protocol.messages import VoteMessage
 from sim.protocol.types import QC, Block, EpochParameters, Evidence, Vote, WeightTable
 from tests.monitor.test_monitors import ROOT, Chain, accuse, commit, only, parameters
+from tests.protocol.harness import accounts, rules
 
 pytestmark = pytest.mark.interpreted
 
@@ -138,6 +140,28 @@ def test_an_accusation_by_anybody_is_enough() -> None:
     collected(watched)
     watched.observe(2, 9, accuse(3))
     assert watched.finish(10) == ()
+
+
+@pytest.mark.parametrize(
+    ("election", "later_votes", "is_violated"),
+    [
+        ({"leader_window": 2}, 1, False),
+        ({"secret_leaders": True}, 1, False),
+        ({"leader_window": 2}, 2, True),
+        ({}, 1, True),
+    ],
+)
+def test_a_vote_counts_once_its_receiver_can_know_that_it_is_the_collector(
+    election: dict[str, Any], later_votes: int, is_violated: bool
+) -> None:
+    watched = watch(Chain(), ledger=Ledger(rules(**election), accounts(4)))
+    watched.observe(0, 1, ViewChanged(0, 1, "epoch"))
+    watched.on_received(0, 2, VoteMessage(Vote(0, 5, ROOT, 3)))
+    watched.observe(0, 2, Rejected(3, "vote", "not_the_collector"))
+    for block in (b"\x01", b"\x02")[:later_votes]:
+        watched.on_received(0, 3, VoteMessage(Vote(0, 5, block * 32, 3)))
+    watched.observe(0, 4, Certified(QC(0, 5, b"\x01" * 32, 0b0111), 30))
+    assert [each.monitor for each in watched.finish(10)] == ["conviction"] * is_violated
 
 
 def test_what_a_collector_cannot_have_noticed_is_excused() -> None:

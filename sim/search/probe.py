@@ -4,6 +4,7 @@ Within the protocol's fault tolerance, any broken invariant is a failure. If mor
 equivocate than two quorums have in common, conflicting commits and their consequences are excused.
 All other invariants must still hold: enough offenders are convicted, and no honest validator is.
 Faults outside the protocol's declared fault model excuse a loss of safety or liveness too.
+A stall is also excused if so many validators have lost their state that no snapshot can be trusted.
 """
 
 from __future__ import annotations
@@ -15,10 +16,13 @@ from typing import Any
 from sim.engine.build import Replicate
 from sim.engine.judging.explanation import explanation_of
 from sim.engine.probe import Probe
+from sim.engine.transport.node import state_machine_of
 from sim.monitor.base import Violation
 from sim.monitor.progress import Liveness as LivenessMonitor
 from sim.monitor.verdict import CONFLICT, SAFETY
 from sim.protocol.rules import AuthorError
+from sim.protocol.state_sync.trust import vouching_weight
+from sim.protocol.validator import Validator
 from sim.record.tables.recorder import NullRecorder
 from sim.scenario.model import Scenario, validate
 from sim.scenario.notes.fault_model import fault_model_of
@@ -94,8 +98,11 @@ def probe(plain: Mapping[str, Any]) -> ProbeResult:
     explanation = explanation_of(replicate, violations)
     if explanation.excuse:
         excused |= SAFETY | {LivenessMonitor.name}
-    breaches = [_breach(v, explanation.stall) for v in violations if v.monitor not in excused]
     behind = [row["node"] for row in rejoins if row["outcome"] == "behind"]
+    if (violations or behind) and _too_few_can_vouch(replicate):
+        excused |= {LivenessMonitor.name}
+        behind = []
+    breaches = [_breach(v, explanation.stall) for v in violations if v.monitor not in excused]
     if behind and not conflicts and ALL_REJOIN in plain["expect"]:
         text = f"validator {behind[0]} needed a snapshot and has not rejoined"
         breaches.append(BrokenInvariant(REJOIN, scenario.duration_ns, text))
@@ -111,6 +118,27 @@ def _breach(violation: Violation, stall: str) -> BrokenInvariant:
 
 def _asks_for_conflict(scenario: Scenario) -> bool:
     return any(isinstance(c, Safety) and c.safety == "violated" for c in scenario.expect)
+
+
+def _too_few_can_vouch(replicate: Replicate) -> bool:
+    """Return True if faults beyond an epoch's tolerance have left too few to vouch for a snapshot.
+
+    Within the tolerance W - Q, enough signers of the epoch's last block still have their state. An
+    adaptive quorum lowers that tolerance during the run, so the scenario alone does not tell.
+    """
+    cores = [state_machine_of(node) for node in replicate.nodes]
+    chains = {core.me: core.chain for core in cores if isinstance(core, Validator)}
+    lowest = max((chain.tree.lowest_height for chain in chains.values()), default=0)
+    behind = {who: c.epoch.epoch for who, c in chains.items() if c.tree.final.height + 1 < lowest}
+    accountable = replicate.monitors.accountable
+    for epoch in replicate.chain_rows.epochs() if behind else ():
+        weights = epoch.weights.weights
+        faulty = sum(w for who, w in enumerate(weights) if not accountable >> who & 1)
+        current = sum(w for who, w in enumerate(weights) if who not in behind)
+        is_needed = epoch.epoch >= min(behind.values())
+        if is_needed and faulty > sum(weights) - epoch.quorum and current < vouching_weight(epoch):
+            return True
+    return False
 
 
 def may_disagree(replicate: Replicate) -> bool:

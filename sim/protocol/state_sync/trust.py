@@ -21,8 +21,9 @@ def vouching_weight(epoch: EpochParameters) -> int:
     """Return the weight that must make the same claim before it is trusted.
 
     This is the overlap of two quorums, 2Q - W. Attackers with that weight can fork the chain
-    anyway, and of the quorum that committed a block, at least that weight is neither down nor
-    faulty. It always exceeds the faulty weight W - Q that the protocol tolerates.
+    anyway. It always exceeds the faulty weight W - Q that the protocol tolerates, and within that
+    tolerance, enough of the quorum that committed a block can vouch for it. A validator that has
+    lost its state counts as faulty.
     """
     total = epoch.weights.total
     return max(2 * epoch.quorum - total, total - epoch.quorum + 1)

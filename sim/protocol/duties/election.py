@@ -11,6 +11,9 @@ Validators may have seen different tickets, and a view may end in both a QC and 
 thus have two leaders. That may waste it, but is safe, since a validator votes once in any view. To
 make it rare, the winner waits for the remaining tickets and for the successor's proposal, and a
 successor that has entered the view through the TC waits for the winner's.
+
+Nobody can prove that a TC omits a better ticket, so a lottery is fair only if the voters receive
+the timeouts before the proposal. `sim/docs/model/defences.md` says what an attacker gains if not.
 """
 
 from __future__ import annotations

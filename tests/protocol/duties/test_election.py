@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from dataclasses import replace
+from math import comb
 
 import pytest
 
@@ -91,6 +92,48 @@ def test_a_late_timeout_with_a_better_ticket_outbids_the_best_of_the_tc():
         core.handle(MessageReceived(who, TimeoutMessage(timeouts[who])), 0)
     assert hear(core, blocks[second]) == [Rejected(second, "proposal", "outbid")]
     assert voted_for(hear(core, blocks[best])) == [blocks[best].id]
+
+
+def test_a_successor_that_adds_a_tc_must_win_the_lottery_too():
+    """The TC would get the parent's proposer suspended, so it must not be a free choice."""
+    sample = started(0)
+    root = sample.chain.epoch.root
+    parent = first_block(sample, sample.leader(1))
+    qc = QC(1, 1, parent.id, 127, (b"",) * 7)
+    tc = TC(1, 1, tuple(Timeout(1, 1, 0, root, who) for who in range(7)))
+    for who in range(7):
+        core = started((who + 1) % 7)
+        hear(core, parent)
+        assert not voted_for(hear(core, Block(1, 2, 2, who, parent.id, qc, TC(1, 1, ()))))
+        has_won = who == ranking(root, core.chain.epoch, 1)[0]
+        assert bool(voted_for(hear(core, Block(1, 2, 2, who, parent.id, qc, tc)))) == has_won
+
+
+@pytest.mark.parametrize("skip", [0, 1])
+def test_the_signers_of_a_tc_affect_no_later_leader(skip):
+    def after(*signers: int) -> tuple:
+        chain = Chain(replace(UNCAPPED, secret_leaders=True, leader_window=1, epoch_blocks=1_000))
+        chain.grow(2)
+        view = chain.tip.view + skip
+        timeouts = tuple(Timeout(1, view, 0, b"", who) for who in signers)
+        chain.add(replace(chain.block(skip=skip), tc=TC(1, view, timeouts)))
+        state = chain.ledger.state(chain.tip.id)
+        return state.mix, state.suspensions
+
+    assert after(0, 1, 2) == after(1, 2, 3)
+
+
+def test_a_coalition_wins_more_lotteries_if_voters_have_not_seen_every_timeout():
+    """Check the figures in `defences.md`. The coalition has the first 24 of 100 equal members."""
+    epoch = EpochParameters(2, b"", 0, WeightTable((1,) * 100, 100), 0, 67, 33, b"beacon")
+    lotteries = [ranking(b"", epoch, view) for view in range(400)]
+    all_seen = [each[0] for each in lotteries]
+    quorum_seen = [next(who for who in each if who < 67) for each in lotteries]
+    three_delayed = [min(each[:4]) for each in lotteries]
+    won = [sum(who < 24 for who in each) / 400 for each in (all_seen, quorum_seen, three_delayed)]
+    exact = [24 / 100, 24 / 67, 1 - comb(76, 4) / comb(100, 4)]
+    # The tolerance is three standard errors.
+    assert won == pytest.approx(exact, abs=0.075)
 
 
 def test_a_false_proposal_does_not_displace_the_one_that_waits_for_the_same_parent():

@@ -288,9 +288,9 @@ def test_a_load_that_fails_only_if_cut_off_says_so(fails_if_down, monkeypatch):
 @pytest.mark.integration
 @pytest.mark.parametrize(
     ("messages", "field", "runs"),
-    [(16_000, "doubts", 1), (2_500_000, "doubts", 2), (16_000, "findings", 2)],
+    [(2_000, "doubts", 1), (16_000, "doubts", 2), (16_000, "findings", 2)],
 )
-def test_a_run_is_repeated_if_it_can_get_further_or_failed_too_early(
+def test_an_open_run_is_repeated_if_the_reserve_takes_it_further(
     messages, field, runs, monkeypatch
 ):
     monkeypatch.setattr(budget, "MESSAGES", messages)
@@ -314,12 +314,10 @@ def test_a_run_is_repeated_if_it_can_get_further_or_failed_too_early(
         }
     )
     goes_on = LossSurvival(down="goes on", basis="run", left_ppm=857_000, quorum_ppm=670_000)
-    left = budget.Budget()
-    LoadTrials(scenario, (), left).follow(Loss("one", frozenset({0})), goes_on, also_cut_off=False)
+    trials = LoadTrials(scenario, (), budget.Budget())
+    trials.follow(Loss("one", frozenset({0})), goes_on, also_cut_off=False)
     assert len(ends_ns) == runs
-    assert ends_ns == sorted(ends_ns)
-    assert left.affords(scenario, 0)
-    assert (left.take_reserve() is None) == (field == "findings")
+    assert ends_ns == sorted(set(ends_ns))
 
 
 @pytest.mark.slow

@@ -9,7 +9,7 @@ from sim.scenario.model import Scenario
 MESSAGES = 2_500_000
 """The budget in consensus messages. With 150 validators, that is about 150 views that time out."""
 _RESERVE = 2
-"""The number of budgets that one longer run may use to overturn a shorter run's failure."""
+"""The number of further budgets for a question that short runs leave open."""
 _SPARE = 100_000
 """Until this much is spent, even runs whose result follows from another run are made."""
 
@@ -26,16 +26,14 @@ _PER_OTHER_MESSAGE = 3
 class Budget:
     """The work that runs may still do. `spares` scales the part for optional runs."""
 
-    def __init__(self, spares: int = 1, multiple: int = 1) -> None:
+    def __init__(self, spares: int = 1) -> None:
         self._spent = 0
         self._spares = spares
-        self._limit = multiple * MESSAGES
-        self._has_reserve = True
+        self._limit = MESSAGES
 
-    def take_reserve(self) -> Budget | None:
-        """Return a separate budget for one longer run, or None if it has already been taken."""
-        had_reserve, self._has_reserve = self._has_reserve, False
-        return Budget(multiple=_RESERVE) if had_reserve else None
+    def add_reserve(self) -> None:
+        """Make room for longer runs. Further calls add nothing."""
+        self._limit = (1 + _RESERVE) * MESSAGES
 
     @property
     def is_ample(self) -> bool:
@@ -46,10 +44,6 @@ class Budget:
         """Return whether so many views may time out, in each of which all validators broadcast."""
         messages = timeouts * scenario.validators.count**2
         return self._spent + messages * _per_message(scenario) < self._limit
-
-    def outlasts(self, replicate: Replicate) -> bool:
-        """Return whether a repetition of a finished run could get further than that did."""
-        return not self.is_spent_by(replicate)
 
     def is_spent_by(self, replicate: Replicate) -> bool:
         """Return whether a run that is under way has used up the rest."""

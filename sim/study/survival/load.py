@@ -103,13 +103,12 @@ class LoadTrials:
         faults = loss.faults(_LOSS_NS, cut_off=cut_off)
         lossy = replace(scenario, faults=faults)
         if not is_judged:
-            probe, agents = self._run(lossy, 0, self._budget)
+            probe, agents = self._run(lossy, 0)
             probe.world.end_program()
             return _LossRun(agents, LoadJudgement(), 0, 0)
         longer_ns = max(_AGAIN * self._span_ns, _AGAIN_NS)
-        budget = self._budget
         for span_ns in (self._span_ns, longer_ns):
-            probe, agents = self._run(lossy, span_ns, budget)
+            probe, agents = self._run(lossy, span_ns)
             end_ns = probe.world.now_ns
             account = MachineAccount(lossy, probe.tables, end_ns)
             after = after_loss(account, _LOSS_NS, self._checks)
@@ -117,11 +116,9 @@ class LoadTrials:
             may_change = after.may_improve or may_be_served
             if not may_change or end_ns >= longer_ns or span_ns == longer_ns:
                 break
-            if not budget.outlasts(probe.world):
-                has_failed = after.judgement.state == "overloaded"
-                if (reserve := budget.take_reserve() if has_failed else None) is None:
-                    break
-                budget = reserve
+            self._budget.add_reserve()
+            if self._budget.is_spent_by(probe.world):
+                break  # A repetition would get no further.
         recovery_ns = overall(probe.tables).recovery_ns if scenario.agents else 0
         return _LossRun(
             agents,
@@ -131,7 +128,7 @@ class LoadTrials:
             after.is_unserved_throughout,
         )
 
-    def _run(self, scenario: Scenario, span_ns: int, budget: Budget) -> tuple[Probe, _Agents]:
+    def _run(self, scenario: Scenario, span_ns: int) -> tuple[Probe, _Agents]:
         """Run for `span_ns` after the loss, and further until the agents have moved and retried."""
         failover = scenario.agents and scenario.agents.failover
         moving_ns = failover.detection_ns + failover.jitter_ns + _AGENTS_NS if failover else 0
@@ -147,10 +144,10 @@ class LoadTrials:
             back_ns = agents.back_ns() if agents.peak else 0
             now_ns = replicate.now_ns
             has_retried = back_ns is not None and now_ns >= _LOSS_NS + back_ns + retrying_ns
-            return (now_ns >= least_ns and has_retried) or budget.is_spent_by(replicate)
+            return (now_ns >= least_ns and has_retried) or self._budget.is_spent_by(replicate)
 
         probe.run(may_end, every_ns=SECOND_NS)
-        budget.charge(probe.world)
+        self._budget.charge(probe.world)
         return probe, agents
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field, replace
-from functools import cache
+from functools import cache, partial
 from typing import Any
 
 from sim.attacks.base import OwnAttack, ValidatorAttack
@@ -67,6 +67,8 @@ class StatedAttack:
     peers: int = 0
     is_own: bool = field(default=False, compare=False)
     """Whether it comes from the scenario that is searched."""
+    buys_seats: bool = False
+    """Whether `IDS` stands for validators, and not for peers without stake."""
 
 
 def rewritten(value: Any, change: Callable[[str, Any], Any], key: str = "") -> Any:
@@ -166,12 +168,13 @@ def _read(
         moves.append(move)
     held = sum(census.stakes[who] for who in members if who < count)
     stake_ppm = -(-held * PPM // sum(census.stakes))
-    if stake_ppm and "seats" not in request.powers:
+    buys_seats = bool(held) and "seats" in request.powers
+    if held and not buys_seats:
         newcomers = Sybils(identities=len(members), stake_ppm=stake_ppm)
         moves = rewritten(moves, lambda _, value: newcomers if value == _BY_IDS else value)
     stake_ppm += sum(group.stake_ppm for group in groups_of(source.adversaries))
     peers = 0 if held else len(members)
-    return StatedAttack(name, tuple(moves), stake_ppm, agents_ppm, peers, is_own)
+    return StatedAttack(name, tuple(moves), stake_ppm, agents_ppm, peers, is_own, buys_seats)
 
 
 def _share_of_agents(attack: Any, source: Scenario) -> int:
@@ -236,7 +239,8 @@ def _on_service(design: Scenario) -> Iterator[StatedAttack]:
             yield StatedAttack(move["kind"], (move | {"nodes": AGENTS},), agents_ppm=share_ppm)
     elif nodes == design.validators.count and getattr(routing, "nodes", None) == GatewayNodes():
         by_seats["lookup_drop"] = {"kind": "lookup_drop", "nodes": {"gateways": IDS}}
-    yield from (StatedAttack(name, (move,), _SEATS_PPM) for name, move in by_seats.items())
+    seated = partial(StatedAttack, stake_ppm=_SEATS_PPM, buys_seats=True)
+    yield from (seated(name, (move,)) for name, move in by_seats.items())
     if agents.failover is not None:
         crash = {"kind": "crash", "nodes": _BY_IDS, "at": "0 s"}
-        yield StatedAttack("crash during a flood", (crash, flood), _SEATS_PPM, _FEW_PPM)
+        yield seated("crash during a flood", (crash, flood), agents_ppm=_FEW_PPM)

@@ -156,7 +156,7 @@ class Replays:
         if not replay.stake_ppm or self._request.stake_ppm is not None:
             return self._cast_all(replay, self._request.stake_ppm or 0)
         design = self._strategy.full.baseline
-        if _buys_seats(replay):
+        if replay.buys_seats:
             dealt = stakes(design.validators, Chance(design.seed, 0))
             least_ppm = max(least_ppm, min(dealt) * PPM // sum(dealt) + 1)
         elif self._strategy.full.is_main:
@@ -201,10 +201,6 @@ class Replays:
         return attempt
 
 
-def _buys_seats(replay: StatedAttack) -> bool:
-    return bool(replay.stake_ppm) and IDS in repr(replay.moves)
-
-
 def cast_attack(
     replay: StatedAttack, network: BaselineNetwork, design: Scenario, stake_ppm: int, seed: int
 ) -> tuple[AttackedNetwork, Attempt] | None:
@@ -212,7 +208,7 @@ def cast_attack(
     market = Market(replace(network.baseline, seed=seed))
     own = list(range(network.count, network.count + replay.peers))
     bought = 0.0
-    if _buys_seats(replay):
+    if replay.buys_seats:
         own, bought = market.buy_members(stake_ppm / PPM)
     agents = ceil(replay.agents_ppm * design.agents.count / PPM) if design.agents else 0
     dealt = stakes(network.baseline.validators, Chance(seed, 0))
@@ -234,7 +230,7 @@ def cast_attack(
             return {"random": agents}
         return sorted(own) if value == IDS else value
 
-    if _buys_seats(replay) and not own:
+    if replay.buys_seats and not own:
         return None
     moves = list(rewritten(replay.moves, filled))
     faults = [*network.plain.get("faults", ()), *(each for each in moves if "at" in each)]

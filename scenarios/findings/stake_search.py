@@ -107,7 +107,7 @@ class StakeSearch:
             # A stretch wins the value below its end, less the value below its start.
             value_below = value_of_lowest[np.searchsorted(places, honest_before[who] + offsets)]
             by_start = best - value_below
-            allowed = self.allowed_units[who]
+            allowed = [units for units in self.allowed_units[who] if units <= total_units]
             candidates = np.full((len(allowed), total_units + 1), -np.inf)
             for row, units in enumerate(allowed):
                 starts = total_units + 1 - units

@@ -68,6 +68,13 @@ def test_an_attack_acts_once_on_a_vote_that_is_sent_twice(kind: str, message: st
     assert len(heard) == len(set(heard)) > 2
 
 
+def test_one_attacker_can_move_its_stake() -> None:
+    kind = f"{ROOT}/scenarios/findings/moved_weights.py:MoveTheWeights"
+    changes = {"duration": "1500 ms", "consensus.epoch_blocks": 6}
+    world = attacked(owned(kind, 5), **changes).world
+    assert world.resolved.validator_attacks[5][0].attack.attacked_epoch is not None
+
+
 def turns_after_moving_stakes() -> tuple[int, int]:
     """Return how many views of an epoch attackers lead with their new stakes, and with the old."""
     kind = f"{ROOT}/scenarios/findings/moved_weights.py:MoveTheWeights"

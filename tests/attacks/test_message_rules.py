@@ -289,6 +289,12 @@ def test_all_wrong_rules_are_reported_at_once() -> None:
         stated(PASS, consensus={"first_leader": {"ids": [0]}})
 
 
+def test_a_rule_for_transaction_relays_is_directed_to_batch() -> None:
+    agents = {"count": 10, "placement": [WEST], "transaction_relays": {}}
+    with pytest.raises(sim.ScenarioErrors, match=r"use `batch` for `agents\.transaction_relays`"):
+        stated({"action": "drop", "message": "relayed"}, agents=agents)
+
+
 LATE = {"action": "delay", "amount": "1 ms", "message": "proposals"}
 NO_VOTES = {"action": "drop", "message": "votes"}
 

@@ -87,7 +87,10 @@ def _traffic_exists(
         elif kind == kinds.TRANSACTIONS and agents is None and clients is None:
             yield where, "there are no transactions: add `clients` or `agents`"
         elif kind == kinds.RELAYED and consensus.dissemination.kind == "star":
-            yield where, "`star` has no relays: choose another `consensus.dissemination`"
+            advice = "choose another `consensus.dissemination`"
+            if agents is not None and agents.transaction_relays is not None:
+                advice += ", or use `batch` for `agents.transaction_relays`"
+            yield where, f"`star` has no relays: {advice}"
 
 
 @needs("expect", "adversaries", "clients", "agents")

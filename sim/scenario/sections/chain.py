@@ -507,7 +507,8 @@ class OperationSettings:
 
     kind: Literal["register", "top_up", "unbond", "unjail"]
     """`register` makes a candidate a member, `top_up` adds stake, `unbond` withdraws stake, and
-    `unjail` asks to return from jail."""
+    `unjail` asks to return from jail. An operation waits in the mempool while it is invalid, such
+    as an `unbond` that would leave some stake, but less than `ledger.min_stake`."""
     validator: ValidatorIndex
     """Validator id. The `validators.candidates`, which may join later, are numbered after the
     genesis validators."""

@@ -1,4 +1,4 @@
-"""Six cheap attacks on the service of the recommended design, at full size under three seeds."""
+"""Attacks on the recommended design's service at full size: six cheap ones, and a search."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ import polars as pl
 import sim
 from notebooks.evidence import fingerprints
 from notebooks.evidence.fingerprints import Fingerprint
-from notebooks.evidence.measurement import Measurement
+from notebooks.evidence.measurement import ROOT, Measurement
 from notebooks.evidence.targets import LYING_HOSTS, RECOMMENDED, SEEDS, side_by_side
 from sim.analysis.formatting import time_text
 from sim.engine.probe import Probe
@@ -133,10 +133,32 @@ def table(rows: pl.DataFrame) -> str:
     return "\n".join(lines)
 
 
+def _search() -> pl.DataFrame:
+    """Return the cheapest denial of service, and every attack that ran under load.
+
+    The runs are kept in `results`, so repeating the measurement continues the search.
+    """
+    found = sim.worst(RECOMMENDED, "deny", out=ROOT / "results")
+    assert found.best is not None, found
+    loaded = found.frame("tried").filter(~pl.col("aims_at_halt"))
+    return loaded.select(
+        "name", "stake_percent", "identities", "spammers", "damage_percent", "runs", "reached"
+    ).with_columns(
+        pl.col("damage_percent").round(2),
+        cheapest_stake=found.stake,
+        cheapest_halts=found.best.aims_at_halt,
+        tried=len(found.tried) + found.rules_tried,
+        is_complete=found.is_complete,
+    )
+
+
 def _fingerprint() -> Fingerprint:
     inputs = [(name, each.settings, each.figures) for name, each in ATTACKS.items()]
     design = fingerprints.of_settings(sim.load_scenario(RECOMMENDED))
     return fingerprints.of(design, inputs, runs=fingerprints.of_designs(RECOMMENDED))
 
 
-MEASUREMENTS = (Measurement("service_attacks", _rows, _fingerprint, "about 25 CPU-minutes"),)
+MEASUREMENTS = (
+    Measurement("service_attacks", _rows, _fingerprint, "about 25 CPU-minutes"),
+    Measurement("service_search", _search, _fingerprint, "15 minutes, three times over"),
+)

@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 from dataclasses import fields
-from typing import Annotated, Any, Literal, TypeAlias
+from typing import Annotated, Any, ClassVar, Literal, TypeAlias
 
 from sim.protocol.rules import FaultModel, Rules
 from sim.readers.load.tables import LoadProfile, LoadTable, read_load
@@ -20,9 +20,32 @@ from sim.world.network.latency_tables import LatencyTable
 from sim.world.network.paths import FIRST_EDITION, LATEST_EDITION, MIXED_EDITION
 
 
+class ProtocolFeatures:
+    """What a protocol has besides consensus on blocks. Ask for these instead of its `kind`."""
+
+    __slots__ = ()
+
+    has_ledger: ClassVar[bool] = False
+    """Whether its blocks carry a state of stakes, with a minimum stake, evidence and jailing."""
+    has_registration: ClassVar[bool] = False
+    """Whether anyone who stakes may join the validators, through `operations`."""
+    has_epochs: ClassVar[bool] = False
+    """Whether it renews its weights and leaders every `consensus.epoch_blocks` blocks."""
+    has_weight_formula: ClassVar[bool] = False
+    """Whether `weights` turns stake into voting weight. Otherwise they are the same."""
+    has_quorum_levels: ClassVar[bool] = False
+    """Whether `quorum` sets its quorum. Otherwise its rules fix it."""
+    has_backup_leaders: ClassVar[bool] = False
+    """Whether `consensus.leader_reputation` gives each view a backup, which is sent the votes too,
+    and suspends a failed leader for a number of blocks."""
+
+
 @settings
-class Creto:
+class Creto(ProtocolFeatures):
     """The main protocol: weighted two-phase BFT with an adaptive quorum, epochs and a ledger."""
+
+    has_ledger = has_registration = has_epochs = True
+    has_weight_formula = has_quorum_levels = has_backup_leaders = True
 
     kind: Literal["creto"] = "creto"
 
@@ -31,7 +54,7 @@ CRETO = Creto()
 
 
 @settings
-class PbftSettings:
+class PbftSettings(ProtocolFeatures):
     """PBFT, in which every validator sends `prepare` and `commit` to all others."""
 
     kind: Literal["pbft"]
@@ -51,7 +74,7 @@ class PbftSettings:
 
 
 @settings
-class HotStuffSettings:
+class HotStuffSettings(ProtocolFeatures):
     """Chained HotStuff, with one vote per view. A block is final after three certificates."""
 
     kind: Literal["hotstuff"]
@@ -108,7 +131,7 @@ class TendermintOverride(TendermintTimers):
 
 
 @settings
-class TendermintSettings(TendermintTimers):
+class TendermintSettings(TendermintTimers, ProtocolFeatures):
     """Tendermint, in which every validator sends prevotes and precommits to all others."""
 
     kind: Literal["tendermint"]
@@ -118,21 +141,21 @@ class TendermintSettings(TendermintTimers):
 
 
 @settings
-class StreamletSettings:
+class StreamletSettings(ProtocolFeatures):
     """Streamlet, whose epochs follow the clock and last `consensus.timer_base` each."""
 
     kind: Literal["streamlet"]
 
 
 @settings
-class SimplexSettings:
+class SimplexSettings(ProtocolFeatures):
     """Simplex, in which every validator sends a vote and a finalize message to all others."""
 
     kind: Literal["simplex"]
 
 
 @settings
-class AlpenglowSettings:
+class AlpenglowSettings(ProtocolFeatures):
     """Alpenglow's Votor. A block is final after one round of votes of 80 % of the stake, or two
     rounds of 60 %. Its block time is `consensus.min_block_interval`."""
 
@@ -142,7 +165,7 @@ class AlpenglowSettings:
 
 
 @settings
-class AutobahnSettings:
+class AutobahnSettings(ProtocolFeatures):
     """Autobahn, in which each validator has a lane of batches and a block is a cut across lanes."""
 
     kind: Literal["autobahn"]
@@ -163,7 +186,7 @@ GcDepth: TypeAlias = Annotated[int, Count(8, 64)]
 
 
 @settings
-class MysticetiSettings:
+class MysticetiSettings(ProtocolFeatures):
     """Mysticeti-C, whose uncertified DAG commits a leader's block after three message delays."""
 
     kind: Literal["mysticeti"]
@@ -183,7 +206,7 @@ class MysticetiSettings:
 
 
 @settings
-class BullsharkSettings:
+class BullsharkSettings(ProtocolFeatures):
     """The partially synchronous Bullshark, which orders Narwhal's certified DAG."""
 
     kind: Literal["bullshark"]
@@ -193,7 +216,7 @@ class BullsharkSettings:
 
 
 @settings
-class TuskSettings:
+class TuskSettings(ProtocolFeatures):
     """Tusk, which orders Narwhal's certified DAG without waiting for leaders."""
 
     kind: Literal["tusk"]
@@ -203,7 +226,7 @@ class TuskSettings:
 
 
 @settings
-class OwnProtocol:
+class OwnProtocol(ProtocolFeatures):
     """A custom protocol: a subclass of `sim.protocol.rules.Rules`."""
 
     kind: ClassName
@@ -228,7 +251,7 @@ class ProgramTwin:
 
 
 @settings
-class ProgramSettings:
+class ProgramSettings(ProtocolFeatures):
     """An external program in any language that responds to each event with its effects in JSON."""
 
     kind: Literal["program"]

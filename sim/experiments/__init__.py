@@ -25,11 +25,9 @@ if TYPE_CHECKING:
     from sim.experiments.targets import measure_targets
     from sim.experiments.validation.rows import validation_table
     from sim.experiments.validation.suite import measure_validation, plot_validation
-    from sim.experiments.validation.systems import compare_with_reference
     from sim.plots.attacks import plot_attacks
 
 __all__ = [
-    "compare_with_reference",
     "example",
     "measure_attacks",
     "measure_dht",

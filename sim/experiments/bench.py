@@ -24,7 +24,6 @@ from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
 from sim.attacks.leading import DelayProposals
 from sim.engine.agents.parameters import agent_model_inputs
 from sim.engine.probe import Probe
-from sim.engine.reference.model import Reference
 from sim.engine.run import Progress, rare_collections, run
 from sim.protocol.units import SECOND_NS
 from sim.record.machine import peak_memory_bytes
@@ -48,8 +47,6 @@ GRID_NS = 100_000_000
 COMMIT_NS = 500_000_000
 """The simulated time between two commits when agents are measured without validators."""
 SIZES = (10_000, 100_000, 1_000_000, 10_000_000)
-REFERENCE_AGENTS = 10_000
-"""The number of agents in the reference model, which is about a hundred times slower."""
 WARM_UP_S = 2
 VALIDATORS = 150
 MAIN_AGENTS = 1_000_000
@@ -110,20 +107,14 @@ def bench(agents: Sequence[int] = SIZES, seconds: int = 10) -> Iterator[BenchFig
 
     `agents` lists the populations. `seconds` is the simulated time that is measured after a
     warm-up. Undisturbed validators get six times as long, because they have little to do and are a
-    tenth slower after a minute than at first. The reference model simulates `REFERENCE_AGENTS` for
-    at most 3 s.
+    tenth slower after a minute than at first.
     """
     steady = run_isolated(measure_consensus, 6 * seconds)
     yield from _consensus_figures("steady", steady)
     yield from _consensus_figures("view-change storm", run_isolated(measure_storm, seconds))
     yield from _consensus_figures("PBFT", run_isolated(measure_pbft, seconds))
-    reference = run_isolated(measure_reference, min(seconds, 3))
-    name = f"SimPy reference, {reference.agents:,} agents"
-    yield BenchFigure(f"{name}: delivered", reference.messages_per_cpu_s, "messages/CPU-s")
     for count in agents:
-        yield from _agent_model_figures(
-            run_isolated(measure_agent_model, count, seconds), reference
-        )
+        yield from _agent_model_figures(run_isolated(measure_agent_model, count, seconds))
         if count == MAIN_AGENTS:
             yield from _bare_figures(*run_isolated(measure_beside_bare_loop, 4 * seconds))
     count = min(max(agents), MAIN_AGENTS)
@@ -136,16 +127,9 @@ def _consensus_figures(state: str, speed: ConsensusSpeed) -> Iterator[BenchFigur
     yield BenchFigure(f"{name}: peak memory", speed.peak_memory_bytes >> 20, "MiB")
 
 
-def _agent_model_figures(
-    model: AgentModelSpeed, reference: AgentModelSpeed
-) -> Iterator[BenchFigure]:
+def _agent_model_figures(model: AgentModelSpeed) -> Iterator[BenchFigure]:
     name = f"agent model, {model.agents:,} agents"
     yield BenchFigure(f"{name}: delivered", model.messages_per_cpu_s, "messages/CPU-s")
-    # Copying batches among the gateways costs about the same for any population. Spread over more
-    # messages, it would flatter a larger one.
-    if model.agents == reference.agents:
-        times = model.messages_per_cpu_s // max(1, reference.messages_per_cpu_s)
-        yield BenchFigure(f"{name}: against the reference", times, "times")
     yield BenchFigure(f"{name}: peak memory", model.peak_memory_bytes >> 20, "MiB")
 
 
@@ -242,19 +226,35 @@ def measure_validators(asked: Scenario, seconds: int, warm_up_s: int) -> Consens
 
 
 def measure_agent_model(
-    agents: int, seconds: int = 10, *, warm_up_s: int = WARM_UP_S
+    agents: int,
+    seconds: int = 10,
+    *,
+    warm_up_s: int = WARM_UP_S,
+    implementation: type[AgentModel] | None = None,
 ) -> AgentModelSpeed:
-    """Measure the agent model with sessions, lookups and transactions, at 150 gateways."""
+    """Measure the agent model alone, with sessions, lookups and transactions, at 150 gateways.
+
+    Pending transactions are committed twice per second. `implementation` replaces `AgentModel`.
+    """
     from sim.world.agents.model import AgentModel
 
-    return _agents(AgentModel, agents, seconds, warm_up_s)
-
-
-def measure_reference(
-    seconds: int = 3, *, agents: int = REFERENCE_AGENTS, warm_up_s: int = 1
-) -> AgentModelSpeed:
-    """Measure the reference model, which has one SimPy process per message."""
-    return _agents(Reference, agents, seconds, warm_up_s)
+    streams = Chance(1, 0)
+    inputs = agent_model_inputs(_with_agents(agents), streams)
+    model = (implementation or AgentModel)(*inputs, streams)
+    _drive(model, 0, warm_up_s)
+    before = model.counters()
+    with rare_collections():
+        cpu_ns = _cpu_ns(_drive, model, warm_up_s, warm_up_s + seconds)
+    after = model.counters()
+    return AgentModelSpeed(
+        agents=agents,
+        simulated_ns=seconds * SECOND_NS,
+        offered=sum(after.offered) - sum(before.offered),
+        messages=sum(after.delivered) - sum(before.delivered),
+        conserved=after.conserved(),
+        cpu_ns=cpu_ns,
+        peak_memory_bytes=peak_memory_bytes(),
+    )
 
 
 def measure_beside_bare_loop(seconds: int = 40) -> tuple[Speed, Speed]:
@@ -321,29 +321,7 @@ def _with_agents(count: int) -> Scenario:
     return replace(job, agents=replace(job.agents, count=count))
 
 
-def _agents(
-    make: type[AgentModel | Reference], agents: int, seconds: int, warm_up_s: int
-) -> AgentModelSpeed:
-    """Measure an agent model alone. Pending transactions are committed twice per second."""
-    streams = Chance(1, 0)
-    model = make(*agent_model_inputs(_with_agents(agents), streams), streams)
-    _drive(model, 0, warm_up_s)
-    before = model.counters()
-    with rare_collections():
-        cpu_ns = _cpu_ns(_drive, model, warm_up_s, warm_up_s + seconds)
-    after = model.counters()
-    return AgentModelSpeed(
-        agents=agents,
-        simulated_ns=seconds * SECOND_NS,
-        offered=sum(after.offered) - sum(before.offered),
-        messages=sum(after.delivered) - sum(before.delivered),
-        conserved=after.conserved(),
-        cpu_ns=cpu_ns,
-        peak_memory_bytes=peak_memory_bytes(),
-    )
-
-
-def _drive(model: AgentModel | Reference, from_s: int, to_s: int) -> None:
+def _drive(model: AgentModel, from_s: int, to_s: int) -> None:
     for now_ns in range(from_s * SECOND_NS + GRID_NS, to_s * SECOND_NS + 1, GRID_NS):
         model.advance(now_ns)
         if now_ns % COMMIT_NS == 0:

@@ -13,10 +13,10 @@ from sim.experiments.bench import (
     measure_beside_bare_loop,
     measure_consensus,
     measure_pbft,
-    measure_reference,
     measure_storm,
     run_isolated,
 )
+from tests.world.agents.reference.model import Reference
 
 pytestmark = pytest.mark.benchmark
 
@@ -62,7 +62,7 @@ def test_pbft() -> None:
 
 def test_agent_model_against_its_reference() -> None:
     """Target: 3 million messages a CPU-second at 1M agents, 100 times the reference."""
-    reference = run_isolated(measure_reference, 2)
+    reference = run_isolated(measure_agent_model, 10_000, 2, warm_up_s=1, implementation=Reference)
     tell(f"SimPy reference, {reference.agents:,} agents", reference)
     speeds = [
         run_isolated(measure_agent_model, agents, 5) for agents in (reference.agents, 1_000_000)
@@ -91,4 +91,4 @@ def test_all_figures_of_the_command() -> None:
     assert all(isinstance(figure, BenchFigure) and figure.value > 0 for figure in figures)
     for figure in figures:
         print(f"\n{figure.what:<60} {figure.value:>14,} {figure.unit}", end="")
-    assert len({figure.what for figure in figures}) == len(figures) == 13
+    assert len({figure.what for figure in figures}) == len(figures) == 11

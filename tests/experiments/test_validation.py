@@ -6,8 +6,14 @@ import polars as pl
 import pytest
 
 from sim.analysis.stats import theory
+from sim.engine.agents.parameters import agent_model_inputs
 from sim.experiments.validation import components, plots, systems
 from sim.experiments.validation.rows import COLUMNS, SIGMAS, ComparedValue, frame, judged, table
+from sim.world.agents.model import AgentModel
+from sim.world.agents.settings import Ingress
+from sim.world.chance import Chance
+from tests.world.agents import scripts
+from tests.world.agents.reference.model import Reference
 
 
 def test_closed_forms_have_their_textbook_values() -> None:
@@ -76,9 +82,17 @@ def test_a_block_takes_the_papers_delays_and_messages() -> None:
 
 @pytest.mark.integration
 def test_columns_and_one_process_a_message_give_the_same_rows() -> None:
-    found = systems.compare_with_reference()
-    assert (found["rows"] == found["equal"]).all()
-    assert found.filter(table="samples")["rows"][0] > 3_000
+    """The gateways are at 90 % utilisation, the highest that the suite compares with theory."""
+    ingress = Ingress(servers=1, service_ns=systems.INGRESS_NS)
+    asked = systems._population(systems.RATES_NHZ[-1], ingress, 10)
+    chance = Chance(asked.seed, 0)
+    tables = []
+    for implementation in (AgentModel, Reference):
+        model = implementation(*agent_model_inputs(asked, chance), chance)
+        model.advance(asked.duration_ns)
+        tables.append(scripts.rows(model.drain(final=True)))
+    assert tables[0] == tables[1]
+    assert tables[0]["samples"].total() > 3_000
 
 
 @pytest.mark.integration

@@ -1,1 +1,1 @@
-"""Compare the simulator with theory, with its reference model and with published results."""
+"""Compare the simulator with theory and with published results."""

@@ -1,7 +1,7 @@
-"""Compare whole simulations with papers, closed forms and the reference model.
+"""Compare whole simulations with papers and closed forms.
 
 The comparisons cover each protocol's delays and messages per block, HotStuff as a queue, chain
-growth under attack, waits at gateways, and the agent model. Validators have equal weights.
+growth under attack, and waits at gateways. Validators have equal weights.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 import tempfile
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from math import sqrt
 from pathlib import Path
@@ -20,9 +20,7 @@ import polars as pl
 from sim.analysis.stats import theory
 from sim.attacks.leading import Forking
 from sim.attacks.silence import Silent
-from sim.engine.agents.parameters import agent_model_inputs
 from sim.engine.probe import Probe
-from sim.engine.reference.model import Reference
 from sim.experiments.protocols import (
     ProtocolComparison,
     epoch_ns,
@@ -33,7 +31,6 @@ from sim.experiments.protocols import (
 from sim.experiments.validation.components import SEED
 from sim.experiments.validation.rows import ComparedValue, frame
 from sim.record.tables.recorder import NullRecorder
-from sim.scenario.loading.load import scenario_of
 from sim.scenario.model import Scenario
 from sim.scenario.sections.chain import Consensus, Crypto, NetworkSettings
 from sim.scenario.sections.checks import Safety
@@ -53,8 +50,6 @@ from sim.settings.fields import Placement
 from sim.settings.selection import Random
 from sim.world.agents.kinds import STATIONS
 from sim.world.agents.settings import Agents, Ingress, Messages, Poisson, Workload
-from sim.world.agents.tables import DrainedTables
-from sim.world.chance import Chance
 
 NS = 1_000_000_000
 MS = 1_000_000
@@ -392,53 +387,3 @@ def _population(rate_nhz: int, ingress: Ingress, seconds: int) -> Scenario:
         ),
         expect=(Safety(safety="held"),),
     )
-
-
-# -- the reference model -----------------------------------------------------------------------
-
-TWIN_SECONDS = 10
-EQUAL = {"table": pl.String, "rows": pl.Int64, "equal": pl.Int64}
-
-
-def compare_with_reference(scenario: Scenario | str | Path | None = None) -> pl.DataFrame:
-    """Simulate agents with both the fast and the reference model, and count identical rows.
-
-    The reference model uses one SimPy process per message, so this simulates at most 2,000 agents
-    for 10 s, without validators, faults or attacks.
-
-    Args:
-        scenario: The scenario that supplies the agents and network. The default is a small network
-            with gateways at 90 % utilisation.
-
-    Returns:
-        For each `table`, the number of `rows` and how many are `equal`, including timestamps.
-    """
-    # Kernels compile when they are first imported.
-    from sim.world.agents.model import AgentModel
-
-    asked = _population(RATES_NHZ[-1], Ingress(servers=1, service_ns=INGRESS_NS), TWIN_SECONDS)
-    if scenario is not None:
-        asked = scenario_of(scenario)
-        if asked.agents is None:
-            raise ValueError(f"{asked.name} has no agents, so there is nothing to compare")
-        asked = replace(asked, agents=replace(asked.agents, count=min(asked.agents.count, PEOPLE)))
-    streams = Chance(asked.seed, 0)
-    parameters, tables = agent_model_inputs(asked, streams)
-    drained = []
-    for make in (AgentModel, Reference):
-        model = make(parameters, tables, streams)
-        model.advance(TWIN_SECONDS * NS)
-        drained.append(model.drain(final=True))
-    return pl.DataFrame(list(_equal(*drained)), schema=EQUAL)
-
-
-def _equal(columns: DrainedTables, reference: DrainedTables) -> Iterator[dict[str, Any]]:
-    for name in DrainedTables._fields:
-        left, right = (_rows(getattr(each, name)) for each in (columns, reference))
-        if left or right:
-            equal = sum((left & right).values())
-            yield {"table": name, "rows": max(left.total(), right.total()), "equal": equal}
-
-
-def _rows(table: dict[str, Any]) -> Counter[tuple[int, ...]]:
-    return Counter(zip(*(column.tolist() for column in table.values()), strict=True))

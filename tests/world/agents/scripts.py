@@ -8,7 +8,6 @@ from typing import Any, NamedTuple, Protocol
 import numpy as np
 import pytest
 
-from sim.engine.reference.model import Reference
 from sim.protocol.types import PayloadRef
 from sim.protocol.units import PPM, SECOND_NS
 from sim.world.agents import changes
@@ -17,6 +16,7 @@ from sim.world.agents.model import AgentModel
 from sim.world.agents.tables import Counters, DrainedTables
 from sim.world.chance import Chance, mix
 from tests.world.agents.cases import MS, Case, fixed_cases
+from tests.world.agents.reference.model import Reference
 
 
 class Held(NamedTuple):

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from sim.engine.reference.parts import Lost, Message, at_priority
 from sim.protocol.units import PPM
 from sim.world.agents import draws, kinds
 from sim.world.agents.changes import Disconnect
@@ -16,9 +15,10 @@ from sim.world.agents.kinds import GRID_NS
 from sim.world.agents.population import session_tables
 from sim.world.agents.tables import HELD_TOO_LONG, RELEASED
 from sim.world.chance import mix
+from tests.world.agents.reference.parts import Lost, Message, at_priority
 
 if TYPE_CHECKING:
-    from sim.engine.reference.model import Reference
+    from tests.world.agents.reference.model import Reference
 
 
 class SessionsReference:

@@ -7,11 +7,11 @@ from __future__ import annotations
 
 from itertools import chain
 
-from sim.engine.reference.lanes import DOWN, UP, MeterReference
-from sim.engine.reference.parts import Clock, Ledgers, ReferenceStation
 from sim.world.agents import kinds
 from sim.world.agents.parameters import AgentParameters, Link, Workers, per_node
 from sim.world.agents.tables import RECEIVED_BYTES, SENT_BYTES
+from tests.world.agents.reference.lanes import DOWN, UP, MeterReference
+from tests.world.agents.reference.parts import Clock, Ledgers, ReferenceStation
 
 # The order within one instant. SimPy's own events have the priorities 0 (urgent) and 1 (normal).
 INGRESS, DESK, CACHE, SHARD, BATCH, BATCH_TIMER, UPLINK, DOWNLINK = range(11, 19)

@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import simpy
 
-from sim.engine.reference.parts import Lost, Message, OrderedStage, QueuedJob, Steps, at_priority
 from sim.protocol.types import PayloadRef
 from sim.world.agents import draws
 from sim.world.agents.kernels.copies import pull_attempt
@@ -21,9 +20,17 @@ from sim.world.agents.kinds import CRASH, GRID_NS, NEVER, UNDER_WAY
 from sim.world.agents.parameters import per_node
 from sim.world.agents.tables import DELIVERED, DROPPED, OFFERED, PULLED, RESENT, SENT
 from sim.world.chance import I64, mix
+from tests.world.agents.reference.parts import (
+    Lost,
+    Message,
+    OrderedStage,
+    QueuedJob,
+    Steps,
+    at_priority,
+)
 
 if TYPE_CHECKING:
-    from sim.engine.reference.model import Reference
+    from tests.world.agents.reference.model import Reference
 
 
 @dataclass(eq=False, slots=True)

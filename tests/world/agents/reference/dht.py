@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from sim.engine.reference.parts import Lost, Query, Steps, second_of
 from sim.protocol.units import PPM, SECOND_NS
 from sim.world.agents import kinds, tables
 from sim.world.agents.dht_nodes import DhtNodes
@@ -23,9 +22,10 @@ from sim.world.routing import nodes
 from sim.world.routing.nodes import HANDOVER, PAST_DRAW, REPLICATE, REPUBLISH, UNDIALABLE_NS
 from sim.world.routing.parameters import AIMED, FOUND, ITERATIVE, OUTCOMES, QUORUM, WRITE
 from sim.world.routing.paths import Lookup, Paths
+from tests.world.agents.reference.parts import Lost, Query, Steps, second_of
 
 if TYPE_CHECKING:
-    from sim.engine.reference.model import Reference
+    from tests.world.agents.reference.model import Reference
 
 
 def _route_all(dht: nodes.Bundle, requests: Any) -> Any:

@@ -1,6 +1,6 @@
 """The reference agent model, with one SimPy process per message: slow, but written to be read.
 
-It implements `sim/engine/reference/README.md` a second time, with the interface of
+It implements `sim/world/agents/README.md` a second time, with the interface of
 `sim.world.agents.model.AgentModel`. The two share their parameters, workload, population and keyed
 draws, but none of the code that simulates them.
 """
@@ -11,44 +11,6 @@ from collections.abc import Sequence
 
 import simpy
 
-from sim.engine.reference.attempts import AttemptsReference
-from sim.engine.reference.failover import FailoverReference
-from sim.engine.reference.flows import FlowsReference
-from sim.engine.reference.gates import GatesReference
-from sim.engine.reference.lanes import MeterReference
-from sim.engine.reference.parts import (
-    HELD,
-    Cache,
-    Clock,
-    Ledgers,
-    Lost,
-    Message,
-    OrderedStage,
-    Query,
-    QueuedJob,
-    ReferenceLinks,
-    Request,
-    Steps,
-    at_priority,
-)
-from sim.engine.reference.payload import PayloadReference
-from sim.engine.reference.registry import RegistryReference
-from sim.engine.reference.service import ServiceReference
-from sim.engine.reference.sessions import SessionsReference
-from sim.engine.reference.stations import (
-    BATCH,
-    BATCH_TIMER,
-    CACHE,
-    DESK,
-    FAULTS,
-    PAYLOAD,
-    PAYLOAD_TIMER,
-    REBATCH,
-    REBATCH_TIMER,
-    STORE,
-    StationsReference,
-)
-from sim.engine.reference.transit import TransitReference
 from sim.protocol.types import PayloadRef
 from sim.protocol.units import PPM, SECOND_NS
 from sim.world.agents import draws, kinds, tables
@@ -78,6 +40,44 @@ from sim.world.agents.workload import WorkloadDraws
 from sim.world.chance import I64, Chance, mix
 from sim.world.network.stations import serialisation_ns
 from sim.world.network.tables import NetworkTables
+from tests.world.agents.reference.attempts import AttemptsReference
+from tests.world.agents.reference.failover import FailoverReference
+from tests.world.agents.reference.flows import FlowsReference
+from tests.world.agents.reference.gates import GatesReference
+from tests.world.agents.reference.lanes import MeterReference
+from tests.world.agents.reference.parts import (
+    HELD,
+    Cache,
+    Clock,
+    Ledgers,
+    Lost,
+    Message,
+    OrderedStage,
+    Query,
+    QueuedJob,
+    ReferenceLinks,
+    Request,
+    Steps,
+    at_priority,
+)
+from tests.world.agents.reference.payload import PayloadReference
+from tests.world.agents.reference.registry import RegistryReference
+from tests.world.agents.reference.service import ServiceReference
+from tests.world.agents.reference.sessions import SessionsReference
+from tests.world.agents.reference.stations import (
+    BATCH,
+    BATCH_TIMER,
+    CACHE,
+    DESK,
+    FAULTS,
+    PAYLOAD,
+    PAYLOAD_TIMER,
+    REBATCH,
+    REBATCH_TIMER,
+    STORE,
+    StationsReference,
+)
+from tests.world.agents.reference.transit import TransitReference
 
 
 def job(m: Message, station: Workers, added_ns: int = 0) -> QueuedJob:

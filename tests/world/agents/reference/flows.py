@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Sequence
 
-from sim.engine.reference.parts import ReferenceLinks
 from sim.world.network.stations import serialisation_ns
 from sim.world.network.tcp import window_bits_per_s
+from tests.world.agents.reference.parts import ReferenceLinks
 
 
 class FlowsReference:

@@ -8,16 +8,16 @@ from typing import TYPE_CHECKING
 
 import simpy
 
-from sim.engine.reference.parts import Lost, Message, OrderedStage, Request, Steps
-from sim.engine.reference.stations import SETTLE
 from sim.protocol.units import PPM
 from sim.world.agents import kinds
 from sim.world.agents.kinds import GRID_NS
 from sim.world.agents.tables import RETRIED
 from sim.world.chance import mix
+from tests.world.agents.reference.parts import Lost, Message, OrderedStage, Request, Steps
+from tests.world.agents.reference.stations import SETTLE
 
 if TYPE_CHECKING:
-    from sim.engine.reference.model import Reference
+    from tests.world.agents.reference.model import Reference
 
 
 class AttemptsReference:

@@ -5,15 +5,15 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, NamedTuple
 
-from sim.engine.reference.parts import Message, Request, Steps
 from sim.protocol.units import PPM
 from sim.world.agents import kinds, tables
 from sim.world.agents.kinds import GRID_NS
 from sim.world.agents.settings import Failover
 from sim.world.chance import mix
+from tests.world.agents.reference.parts import Message, Request, Steps
 
 if TYPE_CHECKING:
-    from sim.engine.reference.model import Reference
+    from tests.world.agents.reference.model import Reference
 
 
 @dataclass(slots=True)

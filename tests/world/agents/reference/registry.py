@@ -13,8 +13,6 @@ from typing import TYPE_CHECKING, Any
 
 import simpy
 
-from sim.engine.reference.dht import DhtReference
-from sim.engine.reference.parts import Lost, Message, OrderedStage, Query, QueuedJob, Steps
 from sim.world.agents import kinds, tables
 from sim.world.agents.changes import CopiesLost, LinkChange
 from sim.world.agents.draws import jittered_ns, scaled
@@ -26,9 +24,11 @@ from sim.world.chance import mix
 from sim.world.registry.limits import ADMITTED, RegistrationMeter
 from sim.world.registry.placement import Placement, coordinator, hand_over, repair_placement
 from sim.world.registry.quorum import DOWN_NS, quorum_wait_ns
+from tests.world.agents.reference.dht import DhtReference
+from tests.world.agents.reference.parts import Lost, Message, OrderedStage, Query, QueuedJob, Steps
 
 if TYPE_CHECKING:
-    from sim.engine.reference.model import Reference
+    from tests.world.agents.reference.model import Reference
 
 EVERYONE = -1
 

@@ -10,11 +10,11 @@ from typing import Any
 
 import simpy
 
-from sim.engine.reference.parts import Clock, Ledgers, Lost, Message, QueuedJob
-from sim.engine.reference.stations import StationsReference
 from sim.protocol.units import PPM
 from sim.world.agents import kinds
 from sim.world.agents.changes import MachineBacklogs
+from tests.world.agents.reference.parts import Clock, Ledgers, Lost, Message, QueuedJob
+from tests.world.agents.reference.stations import StationsReference
 
 
 @dataclass(eq=False, slots=True)

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections import Counter
 from typing import TYPE_CHECKING, NamedTuple
 
-from sim.engine.reference.parts import Message, second_of
 from sim.world.agents import kinds, tables
 from sim.world.agents.kinds import GRID_NS
 from sim.world.agents.state.model import retry_waits
+from tests.world.agents.reference.parts import Message, second_of
 
 if TYPE_CHECKING:
-    from sim.engine.reference.model import Reference
+    from tests.world.agents.reference.model import Reference
 
 
 class EndedRequest(NamedTuple):

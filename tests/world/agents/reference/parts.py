@@ -10,7 +10,6 @@ from typing import Any, Generic, TypeVar, cast
 import numpy as np
 import simpy
 
-from sim.engine.reference.lanes import MeteredTransmission, MeterReference
 from sim.protocol.units import PPM, SECOND_NS
 from sim.world.agents import kinds, tables
 from sim.world.agents.changes import LinkChange
@@ -22,6 +21,7 @@ from sim.world.agents.tables import Counters, DrainedTables, capped_bucket
 from sim.world.chance import I64, mix
 from sim.world.network.jitter import shape_table
 from sim.world.network.tables import NetworkTables
+from tests.world.agents.reference.lanes import MeteredTransmission, MeterReference
 
 Steps = Generator[simpy.Event, Any, None]
 T = TypeVar("T")

@@ -6,7 +6,12 @@ from typing import TYPE_CHECKING
 
 import simpy
 
-from sim.engine.reference.parts import (
+from sim.protocol.units import PPM
+from sim.world.agents import draws
+from sim.world.agents.kinds import CRASH
+from sim.world.agents.parameters import per_node
+from sim.world.chance import mix
+from tests.world.agents.reference.parts import (
     Lost,
     Message,
     OpenBatch,
@@ -15,14 +20,9 @@ from sim.engine.reference.parts import (
     Steps,
     at_priority,
 )
-from sim.protocol.units import PPM
-from sim.world.agents import draws
-from sim.world.agents.kinds import CRASH
-from sim.world.agents.parameters import per_node
-from sim.world.chance import mix
 
 if TYPE_CHECKING:
-    from sim.engine.reference.model import Reference
+    from tests.world.agents.reference.model import Reference
 
 
 class TransitReference:

@@ -18,7 +18,7 @@ from sim.analysis.replicate import RunData
 from sim.analysis.stated_quorum import StatedQuorum
 from sim.analysis.stats.intervals import F64
 from sim.engine.judging.utilisation import per_server, station_loads
-from sim.engine.validators.servers import Servers
+from sim.engine.stations.servers import Servers
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.folder.runs import NotRecorded
 from sim.record.metrics.asked import metric_named

@@ -14,9 +14,9 @@ import numpy as np
 
 from sim.engine.events.row_stream import RowStream
 from sim.engine.recording.chain_rows import ChainRows
+from sim.engine.stations.servers import Servers
 from sim.engine.transport.node import Node
 from sim.engine.validators.impairment import ImpairedValidator
-from sim.engine.validators.servers import Servers
 from sim.monitor.alerts import GRID_NS, AlertEvaluator, Sample
 from sim.monitor.monitors import Monitors
 from sim.protocol.chain import Chain

@@ -29,21 +29,22 @@ from sim.engine.clients.clients import ClientPayload
 from sim.engine.clients.payload import AgentPayload
 from sim.engine.clients.queues import QueuedPayload
 from sim.engine.clouds.services import CloudServices
-from sim.engine.clouds.standby import Standby
 from sim.engine.clouds.tunnels import TunnelTraffic
 from sim.engine.events.row_stream import RowStream
 from sim.engine.faults.injector import FaultInjector, change_times, fault_recorder
 from sim.engine.faults.on_agents import AgentModelFaults
-from sim.engine.faults.rollouts import turning_points as rollout_points
 from sim.engine.machines.lending import Lending
 from sim.engine.programs.clients import ProgramClients
+from sim.engine.protocol_parameters import consensus_parameters, ledger_parameters
 from sim.engine.recording.chain_rows import ChainRows
 from sim.engine.recording.conduct import ConductRows
 from sim.engine.recording.idle import IdlePeriods
 from sim.engine.recording.machine_rows import MachineRows
 from sim.engine.recording.pauses import PauseRows
-from sim.engine.recording.stations import StationRows, stations_of
 from sim.engine.resolved import ResolvedScenario
+from sim.engine.rollouts import turning_points as rollout_points
+from sim.engine.standby.failover import Standby
+from sim.engine.stations.rows import StationRows, stations_of
 from sim.engine.transport.accounts import MessageTrace
 from sim.engine.transport.node import Chained, Node, state_machine_of
 from sim.engine.transport.order import MessageOrder
@@ -56,7 +57,6 @@ from sim.engine.validators.execution_gate import ExecutionGate
 from sim.engine.validators.lockstep import LockstepValidator
 from sim.engine.validators.peer_limits import limits_of, strangers_of
 from sim.engine.validators.processes import ProcessTransport
-from sim.engine.validators.protocol_parameters import consensus_parameters, ledger_parameters
 from sim.engine.validators.scripted_batches import ScriptedBatches
 from sim.faults.base import Injection
 from sim.faults.kinds import Rollout

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from numpy.random import Generator
 
-from sim.engine.validators.protocol_parameters import ledger_parameters
+from sim.engine.protocol_parameters import ledger_parameters
 from sim.faults.places import in_place
 from sim.protocol.ledger import GenesisAccount, Ledger
 from sim.protocol.units import PPM

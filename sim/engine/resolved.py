@@ -17,21 +17,21 @@ from sim.engine.attacks.resolve import validator_attacks
 from sim.engine.attacks.sybils import with_numbered_attackers
 from sim.engine.events.loop import Loop
 from sim.engine.faults.resolve import fault_injections
-from sim.engine.faults.rollouts import RolloutState, rollout_states
 from sim.engine.faults.triggered import TriggeredFault, triggered_faults
 from sim.engine.genesis import Census, leader_seed, ledger_of, stakes, validator_regions
 from sim.engine.links.access import links_of
-from sim.engine.persistence import EarlierRun, read_earlier_run
+from sim.engine.network import ResolvedNetwork
+from sim.engine.persistence import read_earlier_run
 from sim.engine.programs.core import ProgramHost
+from sim.engine.protocol_parameters import consensus_parameters
+from sim.engine.rollouts import RolloutState, rollout_states
 from sim.engine.transport.node import Node, StateMachine
 from sim.engine.validators.lockstep import LockstepValidator
-from sim.engine.validators.protocol_parameters import consensus_parameters
 from sim.engine.variation import UNVARIED, Variation
 from sim.faults.base import Injection
 from sim.protocol.events import Started
 from sim.protocol.hosting.electorate import Electorate
 from sim.protocol.hosting.replica import Replica
-from sim.protocol.ledger import Ledger
 from sim.protocol.types import EpochParameters
 from sim.protocol.validator import Validator
 from sim.scenario.hardware import hardware_of
@@ -40,42 +40,21 @@ from sim.scenario.notes.fault_model import fault_model_of
 from sim.scenario.sections import protocols
 from sim.settings.user_code.own import forget_used_files
 from sim.world.chance import Chance, mix
-from sim.world.crypto.costs import CostModel, load_costs
+from sim.world.crypto.costs import load_costs
 from sim.world.network.stations import Cpu
-from sim.world.network.tables import NetworkTables
 
 _MOST_SCHEDULES = 200_000
 """The most leader schedules that are sampled to find one with the wanted first leader."""
 
 
 @dataclass(frozen=True, slots=True)
-class ResolvedScenario:
-    """A scenario with all its random choices and defaults resolved, ready for `build`."""
+class ResolvedScenario(ResolvedNetwork):
+    """A resolved network with its faults, attacks and external program, ready for `build`."""
 
-    scenario: Scenario
-    streams: Chance
-    env: Loop
-    regions: list[str]
-    tables: NetworkTables
-    costs: CostModel
-    ledger: Ledger | None
-    """None for any protocol but the main one."""
-    chained: bool
-    """Whether each block has one parent."""
-    first: EpochParameters
-    """The parameters of the first epoch."""
-    later: tuple[EpochParameters, ...]
-    """The epochs that `validators.changes` begins. Each follows the block of its `root_height`."""
-    census: Census
-    new_state_machine: Callable[[int], StateMachine]
-    """Returns a new protocol state machine for a validator."""
-    nodes: list[Node]
     rollouts: tuple[RolloutState, ...]
     triggered: tuple[TriggeredFault, ...]
     validator_attacks: dict[int, list[TimedAttack]]
     agent_attacks: tuple[TimedAgentAttack, ...]
-    past: EarlierRun | None
-    """The run that this one continues, if any."""
     program: ProgramHost | None = None
     """What the validators share if they run an external program."""
     variation: Variation = UNVARIED
@@ -144,6 +123,7 @@ def resolve(
         if scenario.lockstep is not None:
             node.validator = LockstepValidator(node.validator, len(nodes), scenario.lockstep)
     rollouts = rollout_states(scenario, census)
+    versions = {each.index: each.course for each in rollouts}
     begun = (e for e in rollouts if variation.begins("faults", e.index, e.settings.at_ns))
     return ResolvedScenario(
         scenario=scenario,
@@ -161,7 +141,7 @@ def resolve(
         nodes=nodes,
         rollouts=tuple(begun),
         triggered=tuple(triggered_faults(scenario, census, variation)),
-        validator_attacks=validator_attacks(scenario, unvaried, census, streams, rollouts),
+        validator_attacks=validator_attacks(scenario, unvaried, census, streams, versions),
         agent_attacks=agent_attacks(scenario, tables, census, streams),
         past=past,
         program=program,

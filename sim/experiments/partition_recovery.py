@@ -14,7 +14,7 @@ import polars as pl
 
 from sim.analysis.formatting import thousands
 from sim.engine.probe import Probe
-from sim.engine.validators.protocol_parameters import consensus_parameters
+from sim.engine.protocol_parameters import consensus_parameters
 from sim.faults.kinds import Crash, Partition
 from sim.plots.style import SERIES, new_figure, style
 from sim.protocol.effects import Effect, SetTimer

@@ -24,8 +24,8 @@ from sim.analysis.formatting import number_text, time_text
 from sim.analysis.splitting_groups import MOST_GROUPS, SplittingSearch
 from sim.answers.answer import Answer
 from sim.answers.errors import Unworkable
+from sim.engine.protocol_parameters import level_by_stability
 from sim.engine.resolved import resolve
-from sim.engine.validators.protocol_parameters import level_by_stability
 from sim.experiments.fewest_losses import loss_of
 from sim.experiments.graph_losses import CutOff, cut_groupings
 from sim.protocol.adaptive_quorum import quorum_weight

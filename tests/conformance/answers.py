@@ -7,7 +7,7 @@ from functools import cache
 from typing import Any
 
 from sim import load_scenario
-from sim.engine.validators.protocol_parameters import ledger_parameters
+from sim.engine.protocol_parameters import ledger_parameters
 from sim.protocol import reputation_tracker as reputation
 from sim.protocol import stake_manager as stakes
 from sim.protocol.adaptive_quorum import LevelState, next_level, quorum_weight

@@ -10,7 +10,7 @@ import polars as pl
 import pytest
 
 import sim
-from sim.engine.validators.protocol_parameters import ledger_parameters
+from sim.engine.protocol_parameters import ledger_parameters
 from sim.monitor.verdict import judge
 from sim.protocol import reputation_tracker as reputation
 from sim.protocol.effects import Reconciled

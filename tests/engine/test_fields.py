@@ -562,7 +562,7 @@ def test_every_field_of_a_scenario_is_read(tmp_path: Path) -> None:
 
 def read_elsewhere(kind: type[Any], module: str) -> bool:
     """Count reads of a parameter by anybody but the dataclass's own checks."""
-    return module.startswith("sim.") and module != "sim.engine.validators.protocol_parameters"
+    return module.startswith("sim.") and module != "sim.engine.protocol_parameters"
 
 
 PROTOCOL = (

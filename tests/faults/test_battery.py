@@ -13,8 +13,8 @@ import pytest
 
 from sim import load_scenario
 from sim.engine.faults.resolve import fault_injections
-from sim.engine.faults.rollouts import rollout_states
 from sim.engine.genesis import Census
+from sim.engine.rollouts import rollout_states
 from sim.faults.base import Injection, OwnFault
 from sim.faults.kinds import AgentFault, AnyFault, Incidents
 from sim.world.chance import Chance

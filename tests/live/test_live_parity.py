@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from sim.engine.build import build
-from sim.engine.validators.protocol_parameters import consensus_parameters, ledger_parameters
+from sim.engine.protocol_parameters import consensus_parameters, ledger_parameters
 from sim.protocol.effects import Committed, Observation, Rejected, ViewChanged
 from sim.protocol.ledger import GenesisAccount
 from sim.protocol.types import Block, Operation, PayloadRef

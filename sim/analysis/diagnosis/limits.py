@@ -21,7 +21,7 @@ from sim.engine.judging.utilisation import (
     limited_graph,
     machine_loads,
 )
-from sim.engine.validators.servers import LEADER, WHOLE, Servers
+from sim.engine.stations.servers import LEADER, WHOLE, Servers
 from sim.protocol.units import PPM, SECOND_NS
 from sim.scenario.model import Scenario
 from sim.settings.quantities import BANDWIDTH, SHARE, SIZE

@@ -25,7 +25,7 @@ from sim.analysis.diagnosis.causes import (
 from sim.analysis.diagnosis.course import RunCourse
 from sim.analysis.formatting import DIGITS, time_text
 from sim.analysis.results import metric_of
-from sim.engine.validators.servers import Servers
+from sim.engine.stations.servers import Servers
 from sim.scenario.geography import parts_of
 from sim.scenario.notes.data_notes import parts_text
 from sim.scenario.sizing import cloud_links

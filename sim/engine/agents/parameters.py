@@ -11,7 +11,7 @@ from typing import Any
 
 from sim.engine.availability.stated import certificate_costs
 from sim.engine.genesis import Census, census_of, validator_regions
-from sim.engine.validators.servers import GATEWAY_STATIONS, Servers
+from sim.engine.stations.servers import GATEWAY_STATIONS, Servers
 from sim.protocol.units import PPM
 from sim.scenario import geography
 from sim.scenario.hardware import Hardware, hardware_of, lane_bits_per_s

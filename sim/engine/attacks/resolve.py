@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping
 from copy import copy
 from dataclasses import replace
 from functools import partial
@@ -17,9 +17,9 @@ from sim.engine.attacks.attach import AttackedValidator, TimedAttack
 from sim.engine.attacks.coalitions import join_coalitions, stream_name
 from sim.engine.faults.injector import record_attack
 from sim.engine.faults.resolve import members_of, version_of
-from sim.engine.faults.rollouts import RolloutState
 from sim.engine.genesis import Census
 from sim.engine.validators.driver import Driver
+from sim.faults.rollout import RolloutProgress
 from sim.monitor.monitors import Monitors
 from sim.protocol.validator import Validator
 from sim.record.tables.recorder import Sink
@@ -39,16 +39,15 @@ def validator_attacks(
     unvaried: Scenario,
     census: Census,
     streams: Chance,
-    releases: Sequence[RolloutState],
+    versions: Mapping[int, RolloutProgress],
 ) -> dict[int, list[TimedAttack]]:
     """Return the attacks of each Byzantine validator, in ascending order of validators.
 
     `unvaried` is the scenario before a `Variation` has changed the times of some entries, which
-    must not change who shares an attack object. `releases` are the rollouts, since an attack may
-    belong to a software version.
+    must not change who shares an attack object. `versions` has the rollouts by their index among
+    the faults, since an attack may belong to a software version.
     """
     objects = _attack_objects(unvaried, census)
-    courses = {release.index: release.course for release in releases}
     found: dict[int, list[TimedAttack]] = {}
     for index, attack in enumerate(scenario.adversaries):
         if not isinstance(attack, ValidatorAttack):
@@ -60,7 +59,7 @@ def validator_attacks(
             attack.start_ns,
             FOREVER_NS if attack.end_ns is None else attack.end_ns,
             trigger_of(attack.when, streams, stream_name(scenario, census, index)),
-            None if place is None else courses[place],
+            None if place is None else versions[place],
         )
         for member in members_of(scenario, census, index):
             found.setdefault(member, []).append(timed)

@@ -7,17 +7,18 @@ The victims are the honest validators that some attack names under `victims`, `v
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from math import inf
 from typing import TYPE_CHECKING, Any, cast
 
 from sim.attacks.message_rules import MessageRules
 from sim.attacks.omission import Censor
 from sim.attacks.victims import victim_selections
+from sim.engine.attacks.attach import TimedAttack
 from sim.engine.attacks.waits import HonestWaits
 from sim.engine.faults.resolve import ends
+from sim.engine.network import ResolvedNetwork
 from sim.engine.recording.chain_rows import ChainRows
-from sim.engine.resolved import ResolvedScenario
 from sim.engine.transport.node import Chained
 from sim.monitor.base import NOBODY
 from sim.protocol.ledger import Ledger
@@ -46,15 +47,18 @@ def burned_stake(ledger: Ledger, tip: BlockId, validators: Collection[int]) -> i
     return sum(before[who] - after[who] for who in validators)
 
 
-def _named_victims(resolved: ResolvedScenario) -> list[int]:
-    attacks = {t.place: t.attack for each in resolved.validator_attacks.values() for t in each}
+def _named_victims(
+    resolved: ResolvedNetwork, attackers: Mapping[int, Sequence[TimedAttack]]
+) -> list[int]:
+    """Return the validators that attacks aim at, without the attackers themselves."""
+    attacks = {t.place: t.attack for each in attackers.values() for t in each}
     found: set[int] = set()
     for attack in attacks.values():
         for end in victim_selections(attack):
             found.update(ends(end, resolved.census))
         if getattr(attack, "victims", ()) is None:
             found.update(range(len(resolved.nodes)))
-    return sorted(found.difference(resolved.validator_attacks))
+    return sorted(found.difference(attackers))
 
 
 class Victims:
@@ -62,15 +66,17 @@ class Victims:
 
     def __init__(
         self,
-        resolved: ResolvedScenario,
+        resolved: ResolvedNetwork,
+        attackers: Mapping[int, Sequence[TimedAttack]],
         chain: ChainRows,
         agent_model: AgentModel | None,
         payload: Payload,
     ) -> None:
         self._resolved = resolved
+        self._attackers = attackers
         self._chain = chain
         self._agent_model = agent_model
-        self._validators = _named_victims(resolved)
+        self._validators = _named_victims(resolved, attackers)
         censors = [each for each in resolved.scenario.adversaries if isinstance(each, Censor)]
         self._agents = {who for each in censors if each.agents for who in each.agents.ids}
         self._committed = self._longest_ns = 0
@@ -88,7 +94,6 @@ class Victims:
         self.waits: HonestWaits | None = None
         """The waits of honest users. Only a run with the attack `message_rules` measures them."""
         if any(isinstance(each, MessageRules) for each in resolved.scenario.adversaries):
-            attackers = resolved.validator_attacks
             self.waits = HonestWaits(attackers, chain, payload, agent_model)
         if self._agents:
             # The agent model forgets who sent a transaction as soon as it learns of the commit.
@@ -122,7 +127,7 @@ class Victims:
 
     def metrics(self, now_ns: int, operations: Iterable[dict[str, Any]]) -> Metrics:
         """Return the metrics about attackers and victims, given the rows of `operations`."""
-        attackers = list(self._resolved.validator_attacks)
+        attackers = list(self._attackers)
         victims = self._validators
         ledger = self._resolved.ledger
         tip = self._chain.tip
@@ -175,7 +180,7 @@ class Victims:
         """Return the attackers, without validators that could be corrupted but are not now."""
         return [
             who
-            for who, attacks in self._resolved.validator_attacks.items()
+            for who, attacks in self._attackers.items()
             if not all(each.attack.corrupts and each.attack.is_dormant(who) for each in attacks)
         ]
 

@@ -16,7 +16,7 @@ import numpy as np
 
 from sim.engine.availability.stated import certificates_of
 from sim.engine.availability.store import BatchStore
-from sim.engine.resolved import ResolvedScenario
+from sim.engine.network import ResolvedNetwork
 from sim.engine.transport.node import Chained, Node
 from sim.protocol.types import PayloadRef
 from sim.protocol.units import SECOND_NS
@@ -144,7 +144,7 @@ class BatchFetches:
         self._store.fetch(refs, validators, signers)
 
 
-def fetches_of(store: BatchStore, resolved: ResolvedScenario) -> BatchFetches:
+def fetches_of(store: BatchStore, resolved: ResolvedNetwork) -> BatchFetches:
     """Return the fetches of a run whose batches have certificates."""
     scenario = resolved.scenario
     stated = certificates_of(scenario)

@@ -16,7 +16,7 @@ from sim.engine.availability.fetching import BatchFetches, fetches_of
 from sim.engine.availability.of_agents import CertifiedAgentPayload
 from sim.engine.clients.first_commits import FirstCommits
 from sim.engine.events.loop import LAST
-from sim.engine.resolved import ResolvedScenario
+from sim.engine.network import ResolvedNetwork
 from sim.engine.transport.node import Chained
 from sim.engine.transport.transport import Transport
 from sim.protocol.types import QC, Block, BlockId, EpochParameters, PayloadRef
@@ -83,7 +83,7 @@ class VotedAgentPayload(CertifiedAgentPayload):
         self,
         agent_model: AgentModel,
         horizon: Callable[[int], int],
-        resolved: ResolvedScenario,
+        resolved: ResolvedNetwork,
         epoch_of: Callable[[int], EpochParameters | None],
     ) -> None:
         super().__init__(agent_model, horizon, resolved, epoch_of)

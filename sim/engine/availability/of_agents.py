@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from sim.engine.availability.quorum_store import QuorumStore
 from sim.engine.clients.payload import AgentPayload
-from sim.engine.resolved import ResolvedScenario
+from sim.engine.network import ResolvedNetwork
 from sim.engine.transport.transport import Transport
 from sim.protocol.types import Block, EpochParameters, PayloadRef
 from sim.world.chance import I64
@@ -27,7 +27,7 @@ class CertifiedAgentPayload:
         self,
         agent_model: AgentModel,
         horizon: Callable[[int], int],
-        resolved: ResolvedScenario,
+        resolved: ResolvedNetwork,
         epoch_of: Callable[[int], EpochParameters | None],
     ) -> None:
         self._agent_model = agent_model

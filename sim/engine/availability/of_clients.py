@@ -13,7 +13,7 @@ from sim.engine.availability.stated import certificate_costs
 from sim.engine.clients.batches import BatchedPayload
 from sim.engine.clients.copies import ClientBatch
 from sim.engine.events.row_stream import RowStream
-from sim.engine.resolved import ResolvedScenario
+from sim.engine.network import ResolvedNetwork
 from sim.engine.transport.transport import Transport
 from sim.protocol.types import Block, EpochParameters, PayloadRef
 from sim.scenario.sections.protocols import Clients
@@ -27,7 +27,7 @@ class CertifiedClientPayload(BatchedPayload):
     def __init__(
         self,
         clients: Clients,
-        resolved: ResolvedScenario,
+        resolved: ResolvedNetwork,
         rows: RowStream,
         epoch_of: Callable[[int], EpochParameters | None],
     ) -> None:

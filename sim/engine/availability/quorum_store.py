@@ -12,9 +12,9 @@ from sim.engine.availability.stated import certificate_costs
 from sim.engine.availability.store import BatchStore
 from sim.engine.clients.first_commits import FirstCommits
 from sim.engine.events.loop import LAST
-from sim.engine.resolved import ResolvedScenario
+from sim.engine.network import ResolvedNetwork
+from sim.engine.stations.servers import Servers
 from sim.engine.transport.transport import Transport
-from sim.engine.validators.servers import Servers
 from sim.protocol.types import Block, EpochParameters, PayloadRef
 from sim.world.agents.kinds import GRID_NS, NEVER
 
@@ -25,7 +25,7 @@ class QuorumStore:
     def __init__(
         self,
         store: BatchStore,
-        resolved: ResolvedScenario,
+        resolved: ResolvedNetwork,
         transport: Transport,
         epoch_of: Callable[[int], EpochParameters | None],
     ) -> None:

@@ -15,7 +15,7 @@ from sim.engine.clients.copies import BatchCopies, ClientBatch
 from sim.engine.clients.flooding import FloodedCopies
 from sim.engine.clients.queues import InlinePayload, QueuedPayload
 from sim.engine.events.row_stream import RowStream
-from sim.engine.resolved import ResolvedScenario
+from sim.engine.network import ResolvedNetwork
 from sim.engine.transport.node import Node
 from sim.engine.transport.transport import Transport
 from sim.protocol.types import Block, EpochParameters, PayloadRef
@@ -37,7 +37,7 @@ class BatchedPayload(QueuedPayload):
         self,
         clients: Clients,
         batches: ClientBatches,
-        resolved: ResolvedScenario,
+        resolved: ResolvedNetwork,
         rows: RowStream,
         epoch_of: Callable[[int], EpochParameters | None],
     ) -> None:
@@ -194,7 +194,7 @@ class BatchedPayload(QueuedPayload):
 
 
 def client_payload(
-    resolved: ResolvedScenario, rows: RowStream, epoch_of: Callable[[int], EpochParameters | None]
+    resolved: ResolvedNetwork, rows: RowStream, epoch_of: Callable[[int], EpochParameters | None]
 ) -> Payload:
     """Return the source of transactions of a scenario without agents."""
     clients = resolved.scenario.clients

@@ -8,11 +8,11 @@ from dataclasses import dataclass
 from typing import Any, Generic, NamedTuple, TypeVar
 
 from sim.engine.clients.first_commits import FirstCommits
-from sim.engine.clients.work import Stage
-from sim.engine.recording.stations import StationSums
-from sim.engine.resolved import ResolvedScenario
+from sim.engine.network import ResolvedNetwork
+from sim.engine.stations.rows import StationSums
+from sim.engine.stations.servers import EXECUTION, Servers
+from sim.engine.stations.stage import Stage
 from sim.engine.transport.node import Node
-from sim.engine.validators.servers import EXECUTION, Servers
 from sim.protocol.types import BlockId
 from sim.scenario.demand import execution_of
 from sim.world.agents.kinds import GRID_NS
@@ -50,7 +50,7 @@ class Execution(Generic[Parts]):
     """
 
     def __init__(
-        self, resolved: ResolvedScenario, answer: Callable[[Parts], None], delay_ns: int = 0
+        self, resolved: ResolvedNetwork, answer: Callable[[Parts], None], delay_ns: int = 0
     ) -> None:
         self._env = resolved.env
         self._count = len(resolved.nodes)

@@ -12,12 +12,12 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from sim.engine.clients.execution import Execution
+from sim.engine.network import ResolvedNetwork
 from sim.protocol.types import Block, BlockId, PayloadRef
 from sim.world.agents.kinds import GRID_NS, NEVER, UNDER_WAY
 from sim.world.payload import FinalTx
 
 if TYPE_CHECKING:
-    from sim.engine.resolved import ResolvedScenario
     from sim.world.agents.model import AgentModel
 
 _EVEN_TIMEOUTS = 10
@@ -62,7 +62,7 @@ class AgentPayload:
         self,
         agent_model: AgentModel,
         horizon: Callable[[int], int],
-        resolved: ResolvedScenario,
+        resolved: ResolvedNetwork,
         pull_after_ns: int | None,
     ) -> None:
         self._agent_model = agent_model

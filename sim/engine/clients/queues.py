@@ -16,11 +16,12 @@ from sim.engine.clients.clients import BLOCKS_AHEAD, ClientPayload
 from sim.engine.clients.copies import ClientBatch
 from sim.engine.clients.execution import Execution
 from sim.engine.clients.submissions import Submissions
-from sim.engine.clients.work import Intake, Stage, TransactionCosts
+from sim.engine.clients.work import Intake, TransactionCosts
 from sim.engine.events.row_stream import RowStream
-from sim.engine.recording.stations import StationRows, StationSums
-from sim.engine.resolved import ResolvedScenario
-from sim.engine.validators.servers import Servers
+from sim.engine.network import ResolvedNetwork
+from sim.engine.stations.rows import StationRows, StationSums
+from sim.engine.stations.servers import Servers
+from sim.engine.stations.stage import Stage
 from sim.protocol.types import Block, PayloadRef
 from sim.scenario.sections.protocols import Clients
 from sim.world.agents.kinds import NEVER
@@ -36,7 +37,7 @@ _BATCHES_PER_BLOCK = 16
 class QueuedPayload(ClientPayload):
     """The transactions of all validators, from their submission to their execution."""
 
-    def __init__(self, clients: Clients, resolved: ResolvedScenario, rows: RowStream) -> None:
+    def __init__(self, clients: Clients, resolved: ResolvedNetwork, rows: RowStream) -> None:
         scenario = resolved.scenario
         nodes = resolved.nodes
         given = clients, scenario.consensus, resolved.regions, rows, resolved.streams
@@ -215,7 +216,7 @@ class InlinePayload(QueuedPayload):
     and in a DAG by itself. The other validators check the transactions when the block reaches them.
     """
 
-    def __init__(self, clients: Clients, resolved: ResolvedScenario, rows: RowStream) -> None:
+    def __init__(self, clients: Clients, resolved: ResolvedNetwork, rows: RowStream) -> None:
         super().__init__(clients, resolved, rows)
         limits = self._limits
         gateways = len(self._nodes) if resolved.chained else 1

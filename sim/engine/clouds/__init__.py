@@ -1,1 +1,1 @@
-"""The cloud services of a run: key services, audit trails, replication and standby sites."""
+"""The cloud services of a run: key services, audit trails and the tunnels between clouds."""

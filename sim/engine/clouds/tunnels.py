@@ -13,7 +13,7 @@ import numpy as np
 from simpy.events import URGENT
 
 from sim.engine.links.tunnels import Tunnel, TunnelRoutes
-from sim.engine.resolved import ResolvedScenario
+from sim.engine.network import ResolvedNetwork
 from sim.protocol.units import SECOND_NS
 from sim.record.tables.definitions import table_of
 from sim.record.tables.recorder import Sink
@@ -35,7 +35,7 @@ class TunnelTraffic:
     def __init__(
         self,
         links: list[CloudLink],
-        resolved: ResolvedScenario,
+        resolved: ResolvedNetwork,
         agent_model: AgentModel | None,
         rows: Sink,
     ) -> None:

@@ -14,7 +14,7 @@ from typing import Any
 import numpy as np
 
 from sim.engine.events.loop import Loop
-from sim.engine.resolved import ResolvedScenario
+from sim.engine.network import ResolvedNetwork
 from sim.engine.transport.node import Node
 from sim.engine.transport.transport import Transport
 from sim.protocol.units import SECOND_NS
@@ -38,7 +38,7 @@ Steps = Generator[Any, Any, None]
 class ComplianceNetwork:
     """The hosts of the compliance services in each region, and the messages between them."""
 
-    def __init__(self, resolved: ResolvedScenario, transport: Transport, transit: Transit) -> None:
+    def __init__(self, resolved: ResolvedNetwork, transport: Transport, transit: Transit) -> None:
         self._env = resolved.env
         self.nodes = resolved.nodes
         self.regions = resolved.regions

@@ -25,7 +25,7 @@ from sim.engine.compliance.personal_data import REQUESTS, DataSubjects, Processi
 from sim.engine.compliance.staff import LOG, OpenIncidents, Staff
 from sim.engine.compliance.tree_heads import TreeHeads
 from sim.engine.genesis import Census
-from sim.engine.resolved import ResolvedScenario
+from sim.engine.network import ResolvedNetwork
 from sim.engine.transport.transport import Transport
 from sim.monitor.compliance import AuditLogIntact, ErasureComplete
 from sim.monitor.monitors import Monitors
@@ -64,7 +64,7 @@ REFUSING = (NOT_REGISTERED, RATE_LIMITED, GATEWAY_REGISTRATIONS, ALL_REGISTRATIO
 
 
 def _build_context(
-    resolved: ResolvedScenario, rows: Sink, transport: Transport
+    resolved: ResolvedNetwork, rows: Sink, transport: Transport
 ) -> ComplianceContext:
     settings = resolved.scenario.compliance
     assert settings is not None
@@ -100,7 +100,7 @@ class ComplianceRuntime(CompliancePart):
 
     def __init__(
         self,
-        resolved: ResolvedScenario,
+        resolved: ResolvedNetwork,
         rows: Sink,
         monitors: Monitors,
         transport: Transport,

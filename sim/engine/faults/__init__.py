@@ -1,1 +1,1 @@
-"""Faults in a run: which validators they affect, when they begin and end, and rollouts."""
+"""Faults in a run: which validators they affect, and when they begin and end."""

@@ -9,7 +9,7 @@ import polars as pl
 
 from sim.engine.judging.machine_use import MachineAccount
 from sim.engine.judging.token_buckets import BUCKETS
-from sim.engine.validators.servers import LEADER
+from sim.engine.stations.servers import LEADER
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.metrics.asked import asked_metric, in_region
 from sim.record.metrics.measures import SharedFigure

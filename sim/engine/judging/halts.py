@@ -17,9 +17,9 @@ from sim.attacks.message_rules import RuleAttack
 from sim.attacks.triggers import ByProbability, ByReputation, ByViews, Trigger
 from sim.engine.attacks.attach import TimedAttack
 from sim.engine.build import Replicate
-from sim.engine.faults.rollouts import RolloutState
 from sim.engine.judging.coming_halt import ComingHalt, projected_halt
 from sim.engine.judging.least_quorum import least_quorum
+from sim.engine.rollouts import RolloutState
 from sim.engine.transport.node import Node, state_machine_of
 from sim.faults.effects import NOT_RUNNING, NOT_SIGNING, FaultEffects
 from sim.protocol.hosting.replica import Replica

@@ -24,7 +24,7 @@ from sim.engine.judging.utilisation import (
     records_batches,
     resource_name,
 )
-from sim.engine.validators.servers import WHOLE
+from sim.engine.stations.servers import WHOLE
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.folder.runs import ReplicateResult, Run
 from sim.scenario.model import Scenario

@@ -19,7 +19,7 @@ import polars as pl
 
 from sim.engine.genesis import validator_regions
 from sim.engine.judging.token_buckets import TokenBuckets
-from sim.engine.validators.servers import LEADER, WHOLE, Servers
+from sim.engine.stations.servers import LEADER, WHOLE, Servers
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.metrics.outcomes import Tables, has_rows, known_rows, summed
 from sim.scenario.geography import peer_source

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 import numpy as np
 import polars as pl
 
-from sim.engine.validators.servers import Servers
+from sim.engine.stations.servers import Servers
 from sim.protocol.units import PPM, SECOND_NS
 from sim.scenario.demand import request_sizes
 from sim.scenario.model import Scenario

@@ -20,7 +20,7 @@ import polars as pl
 
 from sim.engine.judging import token_buckets
 from sim.engine.judging.machine_use import MachineAccount, ResourceUse
-from sim.engine.validators.servers import LEADER, WHOLE, Servers
+from sim.engine.stations.servers import LEADER, WHOLE, Servers
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.folder.runs import Run
 from sim.scenario.geography import network_tables, peers_of

@@ -16,7 +16,7 @@ import numpy as np
 from numpy.typing import NDArray
 from simpy.events import URGENT
 
-from sim.engine.resolved import ResolvedScenario
+from sim.engine.network import ResolvedNetwork
 from sim.protocol.units import PPM, SECOND_NS
 from sim.world.agents.kinds import GRID_NS
 
@@ -32,7 +32,7 @@ class Lending:
     Without agents or clients' batches, the second lane stays idle, so the first loan is final.
     """
 
-    def __init__(self, resolved: ResolvedScenario, agent_model: AgentModel | None) -> None:
+    def __init__(self, resolved: ResolvedNetwork, agent_model: AgentModel | None) -> None:
         scenario = resolved.scenario
         nodes = resolved.nodes
         self._env = env = resolved.env

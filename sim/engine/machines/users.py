@@ -16,9 +16,9 @@ from sim.engine.events.row_stream import RowStream
 from sim.engine.genesis import validator_regions
 from sim.engine.machines.meters import Spread, ValidatorMeter, lane_bytes
 from sim.engine.machines.queues import MachineQueues, Users
-from sim.engine.resolved import ResolvedScenario
+from sim.engine.network import ResolvedNetwork
+from sim.engine.stations.servers import Servers
 from sim.engine.transport.node import Node
-from sim.engine.validators.servers import Servers
 from sim.faults.effects import stated_effects, with_own_classes
 from sim.protocol.units import PPM, SECOND_NS
 from sim.scenario.demand import execution_of
@@ -126,7 +126,7 @@ class ClientUsers:
 
 
 def build_machine_queues(
-    resolved: ResolvedScenario, agent_model: AgentModel | None, payload: Payload, rows: RowStream
+    resolved: ResolvedNetwork, agent_model: AgentModel | None, payload: Payload, rows: RowStream
 ) -> MachineQueues | None:
     """Return the queues of the machines, or None if the users cannot fill any part of one."""
     scenario = resolved.scenario

@@ -12,8 +12,8 @@ from typing import Any
 
 from sim.engine.events.loop import LAST
 from sim.engine.events.row_stream import RowStream
+from sim.engine.network import ResolvedNetwork
 from sim.engine.recording.chain_rows import ChainRows
-from sim.engine.resolved import ResolvedScenario
 from sim.monitor.monitors import Monitors
 from sim.protocol.types import Block
 from sim.world.agents.kinds import NEVER
@@ -25,7 +25,7 @@ class IdlePeriods:
 
     def __init__(
         self,
-        resolved: ResolvedScenario,
+        resolved: ResolvedNetwork,
         payload: Payload,
         chain_rows: ChainRows,
         monitors: Monitors,

@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from sim.engine.events.row_stream import RowStream
-from sim.engine.recording.stations import done_ns
+from sim.engine.stations.rows import done_ns
 from sim.engine.transport.node import Node
 from sim.protocol.types import Block
 from sim.protocol.units import PPM, SECOND_NS

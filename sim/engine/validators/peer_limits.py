@@ -5,8 +5,8 @@ from __future__ import annotations
 from functools import lru_cache
 
 from sim.engine.availability.stated import certificate_costs, certificates_of
-from sim.engine.resolved import ResolvedScenario
-from sim.engine.validators.protocol_parameters import consensus_parameters
+from sim.engine.network import ResolvedNetwork
+from sim.engine.protocol_parameters import consensus_parameters
 from sim.protocol.limits import PEER_SHARE_PPM, Limits
 from sim.protocol.messages import Proposal, Sizes, VoteMessage
 from sim.protocol.pacemaker import ConsensusParameters
@@ -19,7 +19,7 @@ from sim.world.crypto import schemes
 _UNLIMITED_PPM = 10**12
 
 
-def limits_of(resolved: ResolvedScenario) -> Limits:
+def limits_of(resolved: ResolvedNetwork) -> Limits:
     """Return the limits that all validators of a run apply."""
     scenario = resolved.scenario
     sizes, _, _ = schemes.sizes_and_costs(scenario.signatures, resolved.costs)
@@ -46,7 +46,7 @@ def limits_of(resolved: ResolvedScenario) -> Limits:
     return limits
 
 
-def strangers_of(resolved: ResolvedScenario) -> tuple[int, ...]:
+def strangers_of(resolved: ResolvedNetwork) -> tuple[int, ...]:
     """Return the identities that `members_first` sends nothing, since they can never vote.
 
     They own less than the minimum stake at genesis, and no operation moves stake to another owner.

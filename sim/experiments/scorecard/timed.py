@@ -8,7 +8,7 @@ from math import ceil
 
 from sim.analysis.formatting import plural
 from sim.engine.lifecycle.garbage import no_collections
-from sim.engine.validators.servers import Servers
+from sim.engine.stations.servers import Servers
 from sim.experiments.scorecard import timings
 from sim.experiments.scorecard.timings import SIGNERS, median_ns, p99_ns
 from sim.experiments.scorecard.verdicts import Figure

@@ -20,8 +20,8 @@ from sim.analysis.formatting import number_text
 from sim.answers.errors import Unworkable
 from sim.engine.judging import token_buckets
 from sim.engine.judging.utilisation import CONGESTION_WINDOW, CUT, MEMPOOL, SEND_BUFFER
-from sim.engine.validators.servers import LEADER, Servers
-from sim.engine.validators.servers import WHOLE as ALL_LANES
+from sim.engine.stations.servers import LEADER, Servers
+from sim.engine.stations.servers import WHOLE as ALL_LANES
 from sim.protocol.units import PPM, SECOND_NS
 from sim.scenario import demand, sizing
 from sim.scenario.hardware import lane_bits_per_s

@@ -19,7 +19,7 @@ from sim.engine.judging.utilisation import (
     ClassLoad,
     bottleneck,
 )
-from sim.engine.validators.servers import LEADER
+from sim.engine.stations.servers import LEADER
 from sim.protocol.units import PPM
 from sim.scenario.model import Scenario
 from sim.scenario.spikes import spikes_of

@@ -15,7 +15,7 @@ from sim.engine.judging.load.bursts import lasting_uses
 from sim.engine.judging.machine_use import MachineAccount
 from sim.engine.judging.token_buckets import ADMISSION, BUDGET
 from sim.engine.judging.utilisation import ceiling_ppm, resource_name
-from sim.engine.validators.servers import LEADER, WHOLE
+from sim.engine.stations.servers import LEADER, WHOLE
 from sim.protocol.units import PPM
 from sim.record.metrics.outcomes import Tables
 from sim.scenario.model import Scenario

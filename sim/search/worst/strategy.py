@@ -20,7 +20,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from sim.answers.errors import OutOfTime
-from sim.engine.validators.protocol_parameters import quorum_parameters
+from sim.engine.protocol_parameters import quorum_parameters
 from sim.extras import missing_library
 from sim.protocol.units import PPM
 from sim.search.worst.ladder import STAKES_PPM, lowest_success

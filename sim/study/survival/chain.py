@@ -12,7 +12,7 @@ from math import isqrt
 from sim.engine.build import Replicate
 from sim.engine.judging.halts import chain_state
 from sim.engine.probe import Probe
-from sim.engine.validators.protocol_parameters import level_by_stability, quorum_parameters
+from sim.engine.protocol_parameters import level_by_stability, quorum_parameters
 from sim.protocol.adaptive_quorum import LevelState, next_level
 from sim.protocol.types import Block
 from sim.protocol.units import PPM, SECOND_NS

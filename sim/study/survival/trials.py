@@ -11,8 +11,8 @@ from dataclasses import replace
 
 from sim.analysis.connected_weight import ConnectedWeight, bitmap_of
 from sim.analysis.stated_quorum import StatedQuorum
+from sim.engine.protocol_parameters import quorum_parameters
 from sim.engine.resolved import resolve
-from sim.engine.validators.protocol_parameters import quorum_parameters
 from sim.protocol.adaptive_quorum import quorum_weight
 from sim.protocol.units import PPM
 from sim.scenario.geography import peers_of

@@ -10,7 +10,7 @@ import pytest
 
 import sim
 from sim.engine.judging.utilisation import station_loads
-from sim.engine.validators.servers import GATEWAY_STATIONS
+from sim.engine.stations.servers import GATEWAY_STATIONS
 from sim.export.deploy import plans
 from sim.scenario import sizing
 from sim.scenario.hardware import hardware_of

@@ -9,7 +9,7 @@ import polars as pl
 import pytest
 
 from sim.engine import run as running
-from sim.engine.validators.servers import servers_of
+from sim.engine.stations.servers import servers_of
 from sim.settings.errors import ScenarioErrors
 from tests.engine.worlds import AGENTS, EAST, EUROPE, MS, WEST, Ran, crash, on_disk, scenario
 

@@ -15,7 +15,7 @@ from sim.cli.main import app
 from sim.engine.judging.machine_use import MachineAccount
 from sim.engine.judging.utilisation import class_loads
 from sim.engine.probe import Probe
-from sim.engine.validators.servers import Servers
+from sim.engine.stations.servers import Servers
 from sim.record.tables.closed import ClosedTables
 from sim.scenario.model import Scenario
 from sim.search.capacity.resources import upgrade_of

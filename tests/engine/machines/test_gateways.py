@@ -9,7 +9,7 @@ import pytest
 
 import sim
 from sim.engine.probe import Probe
-from sim.engine.validators.servers import Servers
+from sim.engine.stations.servers import Servers
 from tests.engine.worlds import simple_with
 from tests.tiers import slow_after
 

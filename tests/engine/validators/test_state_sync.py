@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 
 from sim.analysis.story.headlines import headlines
+from sim.engine.protocol_parameters import consensus_parameters
 from sim.engine.run import ReplicateIndex, StopRequest, replicate
-from sim.engine.validators.protocol_parameters import consensus_parameters
 from sim.protocol.ledger import LedgerState
 from sim.protocol.state_sync import download
 from sim.protocol.state_sync.encoding import decode

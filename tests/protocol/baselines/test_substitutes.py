@@ -9,7 +9,7 @@ from functools import partial
 import pytest
 
 import sim
-from sim.engine.validators.protocol_parameters import consensus_parameters
+from sim.engine.protocol_parameters import consensus_parameters
 from sim.protocol.baselines.alpenglow import Alpenglow
 from sim.protocol.baselines.autobahn import Autobahn
 from sim.protocol.baselines.bullshark import Bullshark

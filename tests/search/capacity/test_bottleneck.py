@@ -17,7 +17,7 @@ from sim.analysis.diagnosis.limits import RunLimits
 from sim.analysis.replicate import RunData
 from sim.cli.answers import print_card
 from sim.engine.judging.utilisation import class_loads
-from sim.engine.validators.servers import Servers
+from sim.engine.stations.servers import Servers
 from sim.plots import run as figures
 from sim.scenario.model import Scenario
 from sim.search.capacity.resources import upgrade_of

@@ -9,7 +9,7 @@ import sim
 from sim.analysis.diagnosis.limits import RunLimits
 from sim.engine.judging.machine_use import MachineAccount
 from sim.engine.probe import Probe
-from sim.engine.validators.servers import WHOLE
+from sim.engine.stations.servers import WHOLE
 from tests.support.simple import simple_scenario
 
 REGIONS = [f"aws:eu-{each}" for each in ("north-1", "south-1", "west-3", "west-1")]

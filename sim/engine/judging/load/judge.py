@@ -27,7 +27,7 @@ from sim.engine.judging.load.trend import (
     growth,
 )
 from sim.engine.judging.utilisation import MEMPOOL, NEVER_IDLE_PPM, ClassLoad, never_idle
-from sim.engine.validators.servers import LEADER
+from sim.engine.stations.servers import LEADER
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.folder.runs import NotRecorded, Run
 from sim.record.metrics.outcomes import Outcomes, RequestCounts, has_attack_traffic

@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
-from sim.engine.validators.protocol_parameters import ledger_parameters, level_by_stability
+from sim.engine.protocol_parameters import ledger_parameters, level_by_stability
 from sim.protocol.units import PPM
 from sim.scenario.model import Scenario
 from sim.scenario.notes.fault_model import fault_model_of

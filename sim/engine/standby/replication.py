@@ -17,13 +17,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, NamedTuple, TypeAlias, cast
+from typing import NamedTuple, TypeAlias, cast
 
 from simpy.events import URGENT
 
 from sim.engine.events.loop import LAST
 from sim.engine.links.downlinks import Downlink
 from sim.engine.links.transfers import CallbackTransfer, Delivery
+from sim.engine.network import ResolvedNetwork
 from sim.engine.transport.node import Chained, Node
 from sim.engine.transport.transport import Transport
 from sim.protocol.chain import Chain
@@ -38,9 +39,6 @@ from sim.world.cloud.settings import Clouds
 from sim.world.crypto.suites import SIGNATURE_BYTES
 from sim.world.network.links import added_ns, is_lost
 from sim.world.network.stations import NS, serialisation_ns
-
-if TYPE_CHECKING:
-    from sim.engine.resolved import ResolvedScenario
 
 RETRY_NS = NS
 """The delay before a broken link is tried again (assumed: about TCP's retransmission timeout)."""
@@ -103,7 +101,7 @@ class Replication:
 
     def __init__(
         self,
-        resolved: ResolvedScenario,
+        resolved: ResolvedNetwork,
         pairs: Sequence[Pair],
         transport: Transport,
         clouds: Clouds,

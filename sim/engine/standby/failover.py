@@ -19,11 +19,12 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, cast
+from typing import cast
 
-from sim.engine.clouds.replication import Copy, Pair, Replication, chain_of
 from sim.engine.faults.injector import FaultInjector
+from sim.engine.network import ResolvedNetwork
 from sim.engine.recording.chain_rows import ChainRows
+from sim.engine.standby.replication import Copy, Pair, Replication, chain_of
 from sim.engine.transport.node import Node
 from sim.engine.transport.transport import Transport
 from sim.faults.base import Injection
@@ -42,9 +43,6 @@ from sim.world.cloud.settings import Clouds
 from sim.world.crypto.suites import SIGNATURE_BYTES
 from sim.world.network.links import is_lost
 from sim.world.network.regions import provider_of
-
-if TYPE_CHECKING:
-    from sim.engine.resolved import ResolvedScenario
 
 CAUGHT_UP_NS = 100_000_000
 """Time between two checks whether a validator that moved home has caught up."""
@@ -78,7 +76,7 @@ class Standby:
 
     def __init__(
         self,
-        resolved: ResolvedScenario,
+        resolved: ResolvedNetwork,
         replication: Replication,
         clouds: Clouds,
         injector: FaultInjector,

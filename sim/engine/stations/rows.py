@@ -6,9 +6,9 @@ station for one class of traffic: consensus, agents or clients' batches.
 
 from __future__ import annotations
 
-from sim.engine.clients.work import Stage
 from sim.engine.events.row_stream import RowStream
 from sim.engine.links.lanes import Lane
+from sim.engine.stations.stage import Stage
 from sim.engine.transport.node import Node
 from sim.protocol.units import SECOND_NS
 from sim.record.tables.definitions import table_of

@@ -3,21 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING
 
-from sim.engine.clouds.replication import HighWaterMarks, Pair, Replication, piece_bytes
-from sim.engine.clouds.standby import Standby
 from sim.engine.events.event_queue import EventQueue
 from sim.engine.faults.injector import FaultInjector
 from sim.engine.links.access import downlink_of, links_of
+from sim.engine.network import ResolvedNetwork
 from sim.engine.recording.chain_rows import ChainRows
+from sim.engine.standby.failover import Standby
+from sim.engine.standby.replication import HighWaterMarks, Pair, Replication, piece_bytes
 from sim.engine.transport.transport import Transport
 from sim.record.tables.recorder import Sink
 from sim.scenario.model import Scenario
 from sim.world.cloud.replication import ReplicatedRecord, Stream
-
-if TYPE_CHECKING:
-    from sim.engine.resolved import ResolvedScenario
 
 
 def pairs_of(scenario: Scenario, sites: Sequence[str], queue: EventQueue) -> list[Pair]:
@@ -53,7 +50,7 @@ def pairs_of(scenario: Scenario, sites: Sequence[str], queue: EventQueue) -> lis
 
 
 def open_standby(
-    resolved: ResolvedScenario,
+    resolved: ResolvedNetwork,
     injector: FaultInjector,
     transport: Transport,
     observer: ChainRows,

@@ -9,7 +9,7 @@ network: {bandwidth: 10 Gbit/s}
 validators:
   count: 7
   placement: [aws:us-east-1, aws:eu-north-1, aws:ap-southeast-2, aws:us-west-1, aws:ap-northeast-1]
-consensus: {timer_base: 600 ms, leader: round_robin}
+consensus: {timer_base: 600 ms, leader: reshuffled}
 
 expect:
   - safety: held

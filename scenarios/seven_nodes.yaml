@@ -17,7 +17,7 @@ consensus:
   timer_base: 500 ms
   min_block_interval: 100 ms
   epoch_blocks: 20
-  leader: round_robin
+  leader: reshuffled
 
 # The liveness guard would not do. It considers only past epochs, so it lets the quorum rise if an
 # epoch ends between the two crashes.

@@ -38,7 +38,7 @@ _SMALL_WITH_FAULTS = {
     "consensus.timer_base": "600 ms",
     "consensus.epoch_blocks": 8,
     # Sampled leaders depend on block hashes, so one nanosecond would change the whole schedule.
-    "consensus.leader": "round_robin",
+    "consensus.leader": "reshuffled",
     "faults": [{"kind": "crash", "nodes": {"ids": [1]}, "at": "1 s", "until": "4 s"}],
     "adversaries": [{"kind": "equivocate", "nodes": {"ids": [5]}, "start": "2 s"}],
     "operations": [],

@@ -25,7 +25,7 @@ consensus:
   min_block_interval: 50 ms
   epoch_blocks: 1000
   timer_backoff: 1
-  leader: round_robin
+  leader: reshuffled
 quorum: {cooldown_epochs: 1000}
 
 faults:

@@ -16,7 +16,7 @@ validators:
   count: 21
   placement: {aws:us-gov-west-1: 7, aws:us-gov-east-1: 7, az:usgovvirginia: 7}
 
-consensus: {timer_base: 2 s, min_block_interval: 100 ms, epoch_blocks: 50, leader: round_robin}
+consensus: {timer_base: 2 s, min_block_interval: 100 ms, epoch_blocks: 50, leader: reshuffled}
 quorum: {cooldown_epochs: 1000, missed: [90 %, 95 %]}
 
 agents:

@@ -13,7 +13,7 @@ duration: 44 s
 validators: {count: 9, placement: {aws:us-gov-west-1: 3, aws:us-gov-east-1: 3, az:usgovvirginia: 3}}
 # With CUBIC, both the delay and the loss would stall the chain, and so raise the same alerts.
 network: {bandwidth: 1 Gbit/s, connections: {congestion_control: bbr}}
-consensus: {timer_base: 4 s, min_block_interval: 50 ms, epoch_blocks: 6, leader: round_robin}
+consensus: {timer_base: 4 s, min_block_interval: 50 ms, epoch_blocks: 6, leader: reshuffled}
 quorum: {cooldown_epochs: 1000, missed: [90 %, 95 %]}
 
 agents:

@@ -16,7 +16,7 @@ validators:
   placement: {aws:us-gov-west-1: 6, aws:us-gov-east-1: 3, az:usgovvirginia: 3}
   workers: {consensus: 1}
 network: {bandwidth: 20 Mbit/s}
-consensus: {timer_base: 8 s, min_block_interval: 50 ms, epoch_blocks: 6, leader: round_robin}
+consensus: {timer_base: 8 s, min_block_interval: 50 ms, epoch_blocks: 6, leader: reshuffled}
 quorum: {cooldown_epochs: 1000, missed: [90 %, 95 %]}
 
 faults:

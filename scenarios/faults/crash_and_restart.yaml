@@ -9,7 +9,7 @@ duration: 8 s
 
 validators: {count: 7, placement: [aws:us-gov-west-1]}
 network: {bandwidth: 1 Gbit/s}
-consensus: {timer_base: 400 ms, min_block_interval: 50 ms, epoch_blocks: 10, leader: round_robin}
+consensus: {timer_base: 400 ms, min_block_interval: 50 ms, epoch_blocks: 10, leader: reshuffled}
 quorum: {cooldown_epochs: 1000, missed: [90 %, 95 %]}
 
 faults:

@@ -12,7 +12,7 @@ validators:
   count: 12
   placement: {aws:us-gov-west-1: 6, aws:us-gov-east-1: 3, az:usgovvirginia: 3}
 network: {bandwidth: 1 Gbit/s}
-consensus: {timer_base: 2 s, min_block_interval: 50 ms, epoch_blocks: 10, leader: round_robin}
+consensus: {timer_base: 2 s, min_block_interval: 50 ms, epoch_blocks: 10, leader: reshuffled}
 quorum: {cooldown_epochs: 1000, missed: [90 %, 95 %]}
 
 faults:

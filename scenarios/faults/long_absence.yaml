@@ -14,7 +14,7 @@ consensus:
   timer_base: 200 ms
   min_block_interval: 50 ms
   epoch_blocks: 20
-  leader: round_robin
+  leader: reshuffled
   leader_reputation: {}
   store_blocks: 32
   state_sync: {application_state: 100 MB}

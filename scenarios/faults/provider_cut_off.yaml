@@ -16,7 +16,7 @@ consensus:
   timer_backoff: 1.2
   min_block_interval: 50 ms
   epoch_blocks: 10
-  leader: round_robin
+  leader: reshuffled
 quorum: {cooldown_epochs: 1000, missed: [90 %, 95 %]}
 
 faults:

@@ -14,7 +14,7 @@ duration: 30 s
 validators: {file: hosted_validators.csv, keep_labels: [client]}
 quorum: {adaptive: false}
 signatures: {kind: bls}
-consensus: {timer_base: 600 ms, min_block_interval: 200 ms, leader: round_robin}
+consensus: {timer_base: 600 ms, min_block_interval: 200 ms, leader: reshuffled}
 clients: {rate: 100 /s}
 
 faults:

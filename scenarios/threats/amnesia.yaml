@@ -14,7 +14,7 @@ consensus:
   timer_base: 400 ms
   min_block_interval: 50 ms
   epoch_blocks: 1000
-  leader: round_robin
+  leader: reshuffled
   timer_backoff: 1
 
 network:

@@ -15,7 +15,7 @@ consensus:
   timer_base: 400 ms
   min_block_interval: 50 ms
   epoch_blocks: 30
-  leader: round_robin
+  leader: reshuffled
 
 adversaries:
   - {kind: any_message, nodes: {ids: [0, 1]}, every: 10 ms}

@@ -15,7 +15,7 @@ consensus:
   timer_base: 400 ms
   min_block_interval: 50 ms
   epoch_blocks: 10
-  leader: round_robin
+  leader: reshuffled
 
 quorum: {liveness_guard: true}
 

@@ -14,7 +14,7 @@ validators: {count: 10, placement: [aws:us-gov-west-1]}
 consensus:
   timer_base: 400 ms
   min_block_interval: 50 ms
-  leader: round_robin
+  leader: reshuffled
   dissemination: {kind: coded, chunks: 9, redundancy: 1.125, repair_after: 50 ms}
 
 adversaries:

@@ -14,7 +14,7 @@ consensus:
   timer_base: 400 ms
   min_block_interval: 50 ms
   epoch_blocks: 10
-  leader: round_robin
+  leader: reshuffled
 
 adversaries:
   # The leader schedule is public, and with this seed it begins with validator 5.

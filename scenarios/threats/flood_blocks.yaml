@@ -15,7 +15,7 @@ consensus:
   timer_base: 400 ms
   min_block_interval: 50 ms
   epoch_blocks: 60
-  leader: round_robin
+  leader: reshuffled
 
 adversaries:
   - {kind: flood_blocks, nodes: {ids: [3]}, start: 1 s, blocks: 2000}

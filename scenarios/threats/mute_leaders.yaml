@@ -14,7 +14,7 @@ consensus:
   timer_base: 200 ms
   min_block_interval: 50 ms
   epoch_blocks: 1000
-  leader: round_robin
+  leader: reshuffled
 
 adversaries:
   - {kind: mute_leader, nodes: {ids: [3]}}

@@ -17,7 +17,7 @@ consensus:
   epoch_blocks: 10
   timer_backoff: 1
   # A random schedule can go a long time without the consecutive live leaders that a commit needs.
-  leader: round_robin
+  leader: reshuffled
 
 quorum: {cooldown_epochs: 1000, missed: [90 %, 95 %], timeouts_per_block: [90, 100]}
 

@@ -14,7 +14,7 @@ consensus:
   timer_base: 400 ms
   min_block_interval: 50 ms
   epoch_blocks: 10
-  leader: round_robin
+  leader: reshuffled
 
 adversaries:
   - {kind: delay_proposals, nodes: {ids: [1, 3, 5]}, start: 1 s}

@@ -15,7 +15,7 @@ consensus:
   timer_base: 400 ms
   min_block_interval: 50 ms
   epoch_blocks: 10
-  leader: round_robin
+  leader: reshuffled
 
 adversaries:
   - {kind: timeout_spam, nodes: {ids: [4, 5, 6]}, ahead: 1, start: 2 s}

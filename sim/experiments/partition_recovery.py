@@ -51,7 +51,7 @@ MESSAGE_NS = 250 * MS
 TIMEOUT_NS = 600 * NS
 LENGTHS_NS = tuple(round(10 ** (9 + step / 16)) for step in range(49))
 """The lengths of the partitions, from 1 s to 1,000 s."""
-CONSENSUS = Consensus(timer_base_ns=2 * NS, min_block_interval_ns=250 * MS, leader="round_robin")
+CONSENSUS = Consensus(timer_base_ns=2 * NS, min_block_interval_ns=250 * MS, leader="reshuffled")
 
 
 class GrowingPause:

@@ -38,6 +38,7 @@ _TURNS_PER_SPAN: Final = 16_384
 _SPANS_KEPT: Final = 2
 PROPORTIONAL_SCHEDULES: Final = ("weighted", "by_stake")
 """The leader schedules that give out turns in proportion to weight, and not one per member."""
+_SCHEDULES: Final = (*PROPORTIONAL_SCHEDULES, "round_robin", "reshuffled", "shuffled")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -52,7 +53,7 @@ class ConsensusParameters:
     """Factor by which the view timer grows with each consecutive view that times out."""
     timer_max_ns: int = LONGEST_TIMER * SECOND_NS
     leader: str = "weighted"
-    """The leader schedule: weighted, by_stake, round_robin or shuffled."""
+    """The leader schedule: weighted, by_stake, round_robin, reshuffled or shuffled."""
     leader_window: int = 0
     """The `blocks` of leader reputation, or 0 without it."""
     late_vote_leaders: int = LATE_VOTE_LEADERS
@@ -85,10 +86,8 @@ class ConsensusParameters:
     """The rule that ranks branches, if it is not `LongestBranch`."""
 
     def __post_init__(self) -> None:
-        if self.leader not in ("weighted", "by_stake", "round_robin", "shuffled"):
-            raise ValueError(
-                f"leader must be weighted, by_stake, round_robin or shuffled, not {self.leader!r}"
-            )
+        if self.leader not in _SCHEDULES:
+            raise ValueError(f"leader must be one of {', '.join(_SCHEDULES)}, not {self.leader!r}")
         if self.on_safety_violation not in ("halt", "reconcile"):
             raise ValueError(
                 f"on_safety_violation must be halt or reconcile, not {self.on_safety_violation!r}"
@@ -112,10 +111,10 @@ def leader(parameters: EpochParameters, view: int, kind: str) -> ValidatorId:
     """Return the leader of `view`, as a pure function of the epoch's weights and seed.
 
     - weighted: a member is drawn in proportion to its weight, by SHA-256 of (seed, epoch, view).
-    - round_robin: members take turns from a random offset, and a new order is drawn after every
-      second rotation. A commit needs three consecutive leaders that are up, and a fixed order might
-      never have them.
-    - shuffled: members take turns in one random order for the entire epoch, with that risk.
+    - round_robin: members take turns by id, from a random offset. A commit needs three consecutive
+      leaders that are up, and this order might never have them if a third of the members are down.
+    - reshuffled: as round_robin, but a new order is drawn after every second rotation.
+    - shuffled: members take turns in one random order for the entire epoch, with the same risk.
     - by_stake: members take turns in proportion to their weights, also with that risk.
 
     The members and their weights are those of `draw_table`. One that has left since is replaced.
@@ -139,8 +138,8 @@ def _scheduled_leader(parameters: EpochParameters, view: int, kind: str) -> Vali
         return drawn_by_weight(parameters, draw)
     if kind == "by_stake":
         return _leader_by_priority(parameters, view)
-    if kind == "shuffled":
-        order = _leader_order(parameters, 1)
+    if kind != "reshuffled":
+        order = _leader_order(parameters, 0 if kind == "round_robin" else 1)
         return order[view % len(order)]
     number, place = divmod(view, _ROTATIONS_PER_ORDER * len(_leader_candidates(parameters)))
     order = _leader_order(parameters, number)
@@ -325,9 +324,10 @@ def healing_ns(parameters: ConsensusParameters, lost_views: int, message_ns: int
     validators enter it a timer late. Three consecutive leaders that are up then commit a block.
 
     `lost_views` counts the views until then whose leader or vote collector is down. If d members
-    are down, fewer than a third by number, `round_robin` loses at most 4 d views: 2 d in one order,
-    and as many in the next if it starts meanwhile. Leaders drawn by weight lose (1 + a) / a^3 - 2
-    views on average, where a is the share of the weight that is up, with no upper bound.
+    are down, fewer than a third by number, a rotation loses at most 4 d views: 2 d in one order,
+    and as many after a new epoch or a reshuffle meanwhile. Leaders drawn by weight lose
+    (1 + a) / a^3 - 2 views on average, where a is the share of the weight that is up, with no upper
+    bound.
     """
     interval = parameters.min_block_interval_ns
     grows = parameters.timer_backoff_ppm > PPM

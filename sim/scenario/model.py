@@ -60,7 +60,7 @@ from sim.world.crypto.schemes import Scheme
 
 __all__ = ["Point", "Scenario", "checked_points", "validate"]
 
-FORMAT: Final = "creto-sim/3"
+FORMAT: Final = "creto-sim/4"
 DURATION_NS = 60_000_000_000
 
 
@@ -68,7 +68,7 @@ DURATION_NS = 60_000_000_000
 class Scenario:
     """One question, and everything that a run needs to answer it."""
 
-    schema_version: Literal["creto-sim/1", "creto-sim/2", "creto-sim/3"] = FORMAT
+    schema_version: Literal["creto-sim/1", "creto-sim/2", "creto-sim/3", "creto-sim/4"] = FORMAT
     """File format version. It may be omitted, and selects no defaults. Scenarios are written in
     the latest format."""
     name: Annotated[

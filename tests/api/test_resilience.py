@@ -169,7 +169,7 @@ def test_the_check_counts_values_as_the_groups_do_and_names_the_key_for_places(c
 @pytest.mark.slow
 def test_each_loss_is_the_run_of_that_fault(network):
     short = network.set(
-        {"duration": "5 s", "consensus.timer_base": "300 ms", "consensus.leader": "round_robin"}
+        {"duration": "5 s", "consensus.timer_base": "300 ms", "consensus.leader": "reshuffled"}
     )
     found = sim.resilience(
         short.with_fault("crash", nodes={"count": 5}, at="1 s"), by="hoster", workers=0

@@ -145,7 +145,7 @@ CASES: dict[str, Case] = {
         lambda ran: {row["proposer"] for row in ran.rows("blocks", status="committed")},
         lambda a, c: c == {0, 1, 2, 4, 5, 6} and len(c - a) == 1,
         control=[owned("withhold", 3, what=["proposals"])],
-        world={"consensus": {"epoch_blocks": 1000, "leader": "round_robin"}, "duration": "2 s"},
+        world={"consensus": {"epoch_blocks": 1000, "leader": "reshuffled"}, "duration": "2 s"},
     ),
     "selective_send": Case(
         [owned("selective_send", 5, 6, reach="40 %")],
@@ -279,7 +279,7 @@ CASES["hide_certificate"] = Case(
     lambda ran: ran.reasons("rejected").get("justification_below_tc", 0),
     lambda a, c: a > c == 0,
     control=[owned("silent", 2)],
-    world={"consensus": {"leader": "round_robin", "epoch_blocks": 1000}},
+    world={"consensus": {"leader": "reshuffled", "epoch_blocks": 1000}},
 )
 CASES["bad_chunks"] = Case(
     [owned("bad_chunks", 3, how="inconsistent")],

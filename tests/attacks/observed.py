@@ -44,7 +44,7 @@ SLOW_SPELL = {"kind": "link_delay", "from": {"ids": [0]}, "amount": "200 ms", "a
 def network(protocol: str, broadcast: str = "star", **more: Any) -> Settings:
     """Return four validators under a light load. `more` replaces sections, or None omits one."""
     consensus: Settings = {"timer_base": "150 ms", "dissemination": BROADCASTS[broadcast]}
-    consensus |= {"leader": "round_robin"} | more.pop("consensus", {})
+    consensus |= {"leader": "reshuffled"} | more.pop("consensus", {})
     if protocol != "streamlet":
         consensus["min_block_interval"] = "60 ms"
     if protocol == "pbft":

@@ -28,7 +28,7 @@ def attacked(*attacks: dict[str, Any], **changes: Any) -> Probe:
     sections = {
         "duration": "3 s",
         "validators": {"count": 7, "placement": [WEST]},
-        "consensus": consensus | {"leader": "round_robin", "leader_reputation": {}},
+        "consensus": consensus | {"leader": "reshuffled", "leader_reputation": {}},
     }
     return Probe(
         sim.load_scenario(simple(sections), changes | {"adversaries": list(attacks)})

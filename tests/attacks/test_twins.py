@@ -210,7 +210,7 @@ def test_a_late_twin_is_not_convicted_for_the_time_before_its_attack(tmp_path: P
         validators={"count": 7},
         clients={"rate": "20 /s"},
         quorum={"adaptive": False},
-        consensus={"timer_base": "300 ms", "min_block_interval": "200 ms", "leader": "round_robin"},
+        consensus={"timer_base": "300 ms", "min_block_interval": "200 ms", "leader": "reshuffled"},
         adversaries=[owned("twins", 0, 1, 2, 3, 4, start="1 s")],
         expect=VIOLATED,
     )

@@ -13,6 +13,7 @@ from typer.testing import CliRunner
 
 import sim
 from sim.cli.main import app
+from sim.scenario.model import FORMAT
 from sim.scenario.sections.connections import PLAIN
 from sim.settings.document import yaml_text
 
@@ -123,3 +124,31 @@ def test_a_default_that_refused_the_file_is_not_listed(tmp_path):
     keys = restoring(tmp_path, {"validators": {"file": "v.csv"}})
     assert "min_stake" not in keys["ledger"]
     assert keys["weights"] == {}
+
+
+def stored_rotation(folder, schema, **more):
+    """Return the leader schedules of the points of a `round_robin` scenario in a run's folder."""
+    text = sim.load_scenario(FOUR | {"consensus": {"leader": "round_robin"}} | more).to_yaml()
+    (folder / "scenario.yaml").write_text(text.replace(FORMAT, schema))
+    points = sim.load_scenario(folder / "scenario.yaml").points()
+    return [point.scenario.consensus.leader for point in points]
+
+
+@pytest.mark.parametrize("schema", ["creto-sim/2", "creto-sim/3"])
+def test_a_stored_round_robin_of_the_main_protocol_is_still_reshuffled(schema, tmp_path):
+    assert stored_rotation(tmp_path, schema) == ["reshuffled"]
+    assert stored_rotation(tmp_path, schema, protocol={"kind": "pbft"}) == ["round_robin"]
+    sweep = {"grid": {"consensus.leader": ["weighted", "round_robin"]}}
+    assert stored_rotation(tmp_path, schema, sweep=sweep) == ["weighted", "reshuffled"]
+    sweep = {"grid": {"protocol.kind": ["creto"]}}
+    other = {"kind": "simplex"}
+    assert stored_rotation(tmp_path, schema, protocol=other, sweep=sweep) == ["reshuffled"]
+
+
+def test_a_round_robin_that_is_stored_today_stays_one(tmp_path):
+    assert stored_rotation(tmp_path, FORMAT) == ["round_robin"]
+
+
+def test_the_upgrade_of_a_round_robin_names_the_reshuffled_one(tmp_path):
+    keys = restoring(tmp_path, FOUR | {"consensus": {"leader": "round_robin"}})
+    assert keys["consensus"]["leader"] == "reshuffled"

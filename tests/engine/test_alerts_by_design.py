@@ -45,7 +45,7 @@ NETWORK: dict[str, Any] = {
     "validators.count": 7,
     "validators.placement": [WEST, EAST],
     "consensus.timer_base": "400 ms",
-    "consensus.leader": "round_robin",
+    "consensus.leader": "reshuffled",
 }
 
 

@@ -44,7 +44,7 @@ BASE: dict[str, Any] = {
         "timer_base": "400 ms",
         "min_block_interval": "50 ms",
         "epoch_blocks": 10,
-        "leader": "round_robin",
+        "leader": "reshuffled",
     },
     "quorum": {"liveness_guard": True},
     "expect": [{"safety": "held"}],

@@ -15,7 +15,7 @@ pbft_options: {kind: pbft, empty_blocks: [true, false], one_at_a_time: [true, fa
 consensus:
   timer_base: [300 ms, 400 ms, 600 ms]
   min_block_interval: [100 ms, 150 ms, 200 ms]
-  leader: [weighted, round_robin]
+  leader: [weighted, reshuffled]
 
 plain:  # the scenario to which the features of a pair are added
   duration: [2 s, 3 s]

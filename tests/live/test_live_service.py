@@ -324,7 +324,7 @@ def test_bad_frames_and_requests_end_only_their_connection(tmp_path):
 @pytest.mark.integration
 def test_a_validator_reports_missed_votes_and_burned_stake_under_a_fixed_quorum(tmp_path):
     settings = EPOCHS, "quorum.adaptive=false", "ledger.min_signed=50 %"
-    leaders = "consensus.leader=round_robin", "consensus.timer_base=200 ms"
+    leaders = "consensus.leader=reshuffled", "consensus.timer_base=200 ms"
     scenario = scenario_in(tmp_path, *settings, *leaders)
 
     async def story():

@@ -20,7 +20,7 @@ WHALE: dict[str, Any] = {
         "placement": ["aws:us-gov-west-1"],
         "stake": {"kind": "listed", "amounts": [7_000_000, 1_000_000, 1_000_000, 1_000_000]},
     },
-    "consensus": {"timer_base": "60 ms", "leader": "round_robin"},
+    "consensus": {"timer_base": "60 ms", "leader": "reshuffled"},
     "network": {"delays": {"kind": "constant", "delay": "15 ms"}},
     "expect": [{"safety": "held"}],
 }

@@ -182,7 +182,7 @@ def draw(seed: int, number: int) -> Schedule:
         count=count,
         stakes=tuple(stakes),
         terms=terms,
-        leader=rng.choice(("weighted", "round_robin")),
+        leader=rng.choice(("weighted", "reshuffled")),
         interval_ms=rng.choice((0, 0, 0, 40)),
         sync_blocks=rng.choice((16, 16, 2)),
         store_blocks=6 if number % 4 == 3 else 1_024,

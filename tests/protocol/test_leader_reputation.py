@@ -25,7 +25,7 @@ from tests.protocol.harness import MS, Network, rules, settings
 from tests.protocol.test_design_options import UNCAPPED
 from tests.protocol.test_ledger import Chain, L, accuse
 
-SCHEDULES = ["weighted", "round_robin", "shuffled"]
+SCHEDULES = ["weighted", "reshuffled", "shuffled"]
 
 
 def failed_views(blocks: int, schedule: str) -> int:

@@ -28,22 +28,27 @@ def test_weighted_leaders_come_up_in_proportion_and_strangers_never() -> None:
         assert abs(count[who] - views * share) <= band
 
 
-def test_round_robin_gives_every_member_its_turn() -> None:
-    chosen = [leader(epoch((5, 0, 1, 9, 2)), view, "round_robin") for view in range(40)]
+def test_round_robin_keeps_the_order_of_the_ids() -> None:
+    chosen = [leader(epoch((5, 0, 1, 9, 2)), view, "round_robin") for view in range(44)]
+    assert chosen[chosen.index(0) :][:40] == [0, 2, 3, 4] * 10
+
+
+def test_a_reshuffled_rotation_gives_every_member_its_turn() -> None:
+    chosen = [leader(epoch((5, 0, 1, 9, 2)), view, "reshuffled") for view in range(40)]
     for start in range(0, 40, 4):
         assert sorted(chosen[start : start + 4]) == [0, 2, 3, 4]
 
 
 def test_a_new_order_of_turns_ends_a_pattern_without_three_leaders_in_a_row() -> None:
     up = {0, 1, 3, 4, 6, 7}
-    chosen = [leader(epoch((1,) * 9), view, "round_robin") in up for view in range(9 * 8)]
+    chosen = [leader(epoch((1,) * 9), view, "reshuffled") in up for view in range(9 * 8)]
     runs = [at for at in range(9 * 8 - 2) if all(chosen[at : at + 3])]
     assert min(runs) >= 9 * 2 - 2
 
 
 def test_the_beacon_decides() -> None:
     one, other = epoch((1,) * 50), epoch((1,) * 50, b"c" * 32)
-    for kind in ("weighted", "round_robin"):
+    for kind in ("weighted", "round_robin", "reshuffled"):
         differ = [v for v in range(50) if leader(one, v, kind) != leader(other, v, kind)]
         assert len(differ) > 40
 

@@ -119,7 +119,7 @@ CARRIER_WORLDS: dict[str, World] = {
         {
             **SEVEN,
             "consensus.timer_base": "600 ms",
-            "consensus.leader": "round_robin",
+            "consensus.leader": "reshuffled",
             "consensus.dissemination": {"kind": "mesh", "flush": "5 ms", "graph": PEERS},
             "clients": {**CLIENTS, "batches": BATCHES},
             "faults": [CRASH, PARTITION],

@@ -60,7 +60,7 @@ class Electorate:
         zero = digest("equal", self.size, beacon)
         self.genesis = Block(0, 0, 0, 0, bytes(32), QC(0, 0, zero, 0))
         self._equal = max(self.weights) == min(self.weights)
-        self._leaders = leaders
+        self._leaders = "round_robin" if leaders == "reshuffled" else leaders
         self.order: tuple[ValidatorId, ...] = ()
         """The leaders of turns 0, 1, ..., repeated for ever, if a script has fixed them."""
         self._turns: dict[int, ValidatorId] = {}
@@ -108,8 +108,7 @@ class Electorate:
                 return order[turn % len(order)]
             if len(self._turns) >= _KEPT:
                 self._turns.clear()
-            place = turn % self.count if self._leaders == "round_robin" else turn
-            known = self._turns[turn] = leader(self.pinned, place, self._leaders)
+            known = self._turns[turn] = leader(self.pinned, turn, self._leaders)
         return known
 
     def weight(self, validators: Iterable[Unchecked[ValidatorId]]) -> int:

@@ -1,4 +1,4 @@
-"""The values that scenarios of the first two formats took for the keys that they left out.
+"""The values that a scenario of an earlier format needs today to mean what it did.
 
 A stored scenario gets them written in, and `check --upgrade` prints them for a user's file.
 """
@@ -67,10 +67,7 @@ def earlier_defaults(plain: Mapping[str, Any], regions: int = 3) -> dict[str, An
     `regions` is the number of regions with a gateway.
     """
     is_second = plain.get("schema") == _SECOND_FORMAT
-    designs = (
-        axes for axes in (_map_at(plain, "sweep") or {}).values() if isinstance(axes, Mapping)
-    )
-    swept = [path for axes in designs for path in axes]
+    swept = _swept_paths(plain)
     found = {}
     for key, value in ((_of_second(plain, regions) if is_second else _OF_FIRST) | _OF_BOTH).items():
         outer, _, last = key.rpartition(".")
@@ -88,7 +85,23 @@ def earlier_defaults(plain: Mapping[str, Any], regions: int = 3) -> dict[str, An
                 key, value = outer, {"kind": kinds[0], last: value}
         found[key] = value
         plain = with_value(plain, key, value)
-    return found
+    return found | earlier_rotation(plain)
+
+
+def earlier_rotation(plain: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the leader schedule that `round_robin` was in the main protocol up to format 3.
+
+    The result is empty if a scenario has another schedule, or cannot run that protocol.
+    """
+    is_swept = any(path in ("protocol", "protocol.kind") for path in _swept_paths(plain))
+    is_main = (_map_at(plain, "protocol") or {}).get("kind", "creto") == "creto"
+    rotates = (_map_at(plain, "consensus") or {}).get("leader") == "round_robin"
+    return {"consensus.leader": "reshuffled"} if rotates and (is_main or is_swept) else {}
+
+
+def _swept_paths(plain: Mapping[str, Any]) -> list[str]:
+    designs = (_map_at(plain, "sweep") or {}).values()
+    return [path for axes in designs if isinstance(axes, Mapping) for path in axes]
 
 
 def _of_second(plain: Mapping[str, Any], regions: int) -> dict[str, Any]:

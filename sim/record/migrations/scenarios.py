@@ -5,16 +5,22 @@ from __future__ import annotations
 import hashlib
 import json
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeAlias
 
-from sim.record.migrations.defaults import earlier_defaults, with_value
+from sim.record.migrations.defaults import earlier_defaults, earlier_rotation, with_value
 from sim.settings.document import NullValue, YamlNode, read_document
 from sim.settings.values import tree_of
 
 _OLD_KEY, _NEW_KEY = "small_stakes_last", "members_first"
-_EARLIER_FORMATS = ("creto-sim/1", "creto-sim/2")
+_Restore: TypeAlias = Callable[[Mapping[str, Any]], dict[str, Any]]
+_EARLIER_FORMATS: dict[str, _Restore] = {
+    "creto-sim/1": earlier_defaults,
+    "creto-sim/2": earlier_defaults,
+    "creto-sim/3": earlier_rotation,
+}
+"""For each format, the function that lists the values which keep a scenario's meaning."""
 _ALWAYS_WRITTEN = {"schema", "name", "title", "question", "seed", "replicates", "duration"} | {
     *("record", "network", "validators", "consensus", "weights", "quorum", "ledger", "operations"),
     *("crypto", "faults", "adversaries", "expect"),
@@ -38,8 +44,8 @@ def migrate_scenario(root: YamlNode) -> None:
             name = key.removesuffix(_OLD_KEY) + _NEW_KEY
             node.content[name] = node.content.pop(key)
             node.keys[name] = node.keys.pop(key)
-    if root.content["schema"].content in _EARLIER_FORMATS:
-        _write_earlier_defaults(root)
+    if restore := _EARLIER_FORMATS.get(str(root.content["schema"].content)):
+        _write_earlier_values(root, restore)
 
 
 def migrate_finding(root: YamlNode, file: Path) -> None:
@@ -52,29 +58,30 @@ def migrate_finding(root: YamlNode, file: Path) -> None:
     if not (_FOUND.fullmatch(file.name) and file.with_name("search.json").exists()):
         return
     text = searched.read_text(encoding="utf-8", errors="replace") if searched.is_file() else ""
-    is_earlier = any(f"schema: {each}" in text.splitlines() for each in _EARLIER_FORMATS)
     stated = root.content.get("schema")
-    if is_earlier and (stated is None or stated.content in _EARLIER_FORMATS):
-        _write_earlier_defaults(root)
+    is_current = stated is not None and str(stated.content) not in _EARLIER_FORMATS
+    for name, restore in _EARLIER_FORMATS.items():
+        if f"schema: {name}" in text.splitlines() and not is_current:
+            _write_earlier_values(root, restore)
 
 
-def _write_earlier_defaults(root: YamlNode) -> None:
-    """Write the earlier defaults into a tree, and into the values of its sweep that lack them."""
+def _write_earlier_values(root: YamlNode, restore: _Restore) -> None:
+    """Write the values that `restore` lists into a tree, and into the values of its sweep."""
     assert isinstance(root.content, dict)
     plain = plain_values(root)
     for path, node in _swept_values(root):
         if path in _OPENING and node.content != "null":
             point = with_value(plain, path, plain_values(node))
-            if earlier_defaults(point).keys() - earlier_defaults(plain).keys():
+            if restore(point).keys() - restore(plain).keys():
                 _write(root, path, plain_values(node))
                 plain = point
-    for key, value in earlier_defaults(plain).items():
+    for key, value in restore(plain).items():
         _write(root, key, value)
     for path, node in _swept_values(root):
         left_out = isinstance(node.content, NullValue) or node.content == "null"
-        found = earlier_defaults(with_value(plain, path, None if left_out else plain_values(node)))
+        found = restore(with_value(plain, path, None if left_out else plain_values(node)))
         if left_out and path not in _OFF_IF_NULL:
-            found = earlier_defaults(with_value(plain, path, {})) | found
+            found = restore(with_value(plain, path, {})) | found
         for key, value in found.items():
             if key == path and value is not None:
                 node.content = tree_of(value, node.place, []).content

@@ -164,14 +164,15 @@ class Consensus:
     epoch_blocks: Annotated[int, Count(3, 1_000_000)] = 100
     """Number of blocks in an epoch. Weights, membership and the quorum level change only between
     epochs."""
-    leader: Literal["weighted", "round_robin", "shuffled", "by_stake"] = "weighted"
+    leader: Literal["weighted", "round_robin", "reshuffled", "shuffled", "by_stake"] = "weighted"
     """How the leader of a view is chosen. `weighted` samples it by voting weight. `round_robin`
-    rotates through the validators, initially region by region. The main protocol then reshuffles
-    after every second rotation, since a fixed order might never have three working leaders in a
-    row. `shuffled` rotates in a random order that is fixed for an epoch, as sorted public keys
-    would be. `by_stake` rotates by CometBFT's proposer priorities, which give each validator its
-    share of the turns by voting weight. A new epoch or validator set enters that rotation at a
-    random turn."""
+    rotates through the validators by id, and thus region by region, in every protocol. If a third
+    of them are down, a fixed order might never have the three working leaders in a row that the
+    main protocol needs. With `reshuffled`, that protocol therefore draws a new order after every
+    second rotation, while the others keep that of `round_robin`. `shuffled` rotates in a random
+    order that is fixed for an epoch, as sorted public keys would be. `by_stake` rotates by
+    CometBFT's proposer priorities, which give each validator its share of the turns by voting
+    weight. Each epoch or validator set enters a rotation at a random turn."""
     first_leader: Selection | None = None
     """Restricts the leader schedule to start with one of these validators. This matters where a
     leader stays until it fails, as in PBFT. The main protocol does not support it. Default: any

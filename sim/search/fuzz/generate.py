@@ -133,7 +133,7 @@ def _draw_scenario(rng: Rng, seed: int, number: int, options: Sequence[str]) -> 
         consensus |= {"timer_base": "300 ms", "timer_max": "600 ms", "min_block_interval": "50 ms"}
         heal_ms += OUTAGE_MS
     if absent:
-        consensus["leader"] = "round_robin"
+        consensus["leader"] = "reshuffled"
     if over and "epoch_blocks" in consensus:
         consensus["epoch_blocks"] = max(consensus["epoch_blocks"], _long_enough(consensus, heal_ms))
     timer_max_ms = milliseconds(consensus["timer_max"])
@@ -236,7 +236,7 @@ def _can_spare_one(plain: Mapping[str, Any]) -> bool:
     guarded = plain.get("quorum") in ({"liveness_guard": True}, {"adaptive": False})
     guarded = guarded and "dissemination" not in consensus
     if plain.get("protocol", {}).get("kind", "creto") != "creto":
-        guarded = consensus.get("leader") == "round_robin"
+        guarded = consensus.get("leader") == "reshuffled"
     equal = not {"adversaries", "ledger", "operations", "weights"} & set(plain)
     return guarded and equal and "stake" not in plain["validators"]
 
@@ -267,7 +267,7 @@ def _consensus(rng: Rng, on: list[str], count: int, *, over: bool) -> Settings:
     if rng.flip(40):
         consensus["timer_backoff"] = rng.pick((1, Decimal("1.2"), 2))
     if rng.flip(40):
-        consensus["leader"] = "round_robin"
+        consensus["leader"] = "reshuffled"
     late = rng.whole(0, 3)
     if "epochs" in on:
         consensus |= {"epoch_blocks": rng.whole(late + 3, 20), "late_vote_leaders": late}

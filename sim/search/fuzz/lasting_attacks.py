@@ -96,7 +96,7 @@ def _consensus(rng: Rng, base_ms: int, longest_ms: int) -> Settings:
     if rng.flip(50):
         consensus["leader_reputation"] = {"blocks": rng.pick((2, 5, 20))}
     if rng.flip(30):
-        consensus["leader"] = "round_robin"
+        consensus["leader"] = "reshuffled"
     elif consensus["epoch_blocks"] == 6:
         consensus["leader_seed"] = "hash_chain"
     return consensus

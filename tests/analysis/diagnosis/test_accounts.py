@@ -1,6 +1,6 @@
 """The account of a pause, in scenarios whose failed views follow from the order of the leaders.
 
-With `round_robin`, neighbours lead one after the other. In the main protocol, a leader also
+With `reshuffled`, neighbours lead one after the other. In the main protocol, a leader also
 collects the votes of the view before its own, so k absent neighbours cost k + 1 views.
 """
 
@@ -28,7 +28,7 @@ from tests.tiers import slow_after
 
 pytestmark = [pytest.mark.fixed_leaders, pytest.mark.integration]
 
-IN_TURN = BASE["consensus"] | {"leader": "round_robin"}
+IN_TURN = BASE["consensus"] | {"leader": "reshuffled"}
 TWO = {"ids": [4, 5]}
 BACKLOG = {
     "duration": "5 s",

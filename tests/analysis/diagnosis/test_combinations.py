@@ -98,7 +98,7 @@ def test_a_halt_after_a_fork_names_the_crash_that_it_took_as_well() -> None:
     # Validator 3 loses its side when the second copies end, learns of the other branch, and stops.
     sides = [{"ids": [2]}, {"ids": [3]}]
     sections = {
-        "consensus": TIMERS | {"timer_base": "200 ms", "timer_backoff": 1, "leader": "round_robin"},
+        "consensus": TIMERS | {"timer_base": "200 ms", "timer_backoff": 1, "leader": "reshuffled"},
         "adversaries": [on("twins", 0, 1, start="1 s", end="4 s", sides=sides)],
         "faults": [on("crash", 2, at="5 s")],
     }

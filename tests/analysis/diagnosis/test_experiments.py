@@ -90,7 +90,7 @@ def test_a_delay_on_links_that_a_ring_lacks_is_no_cause() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("protocol", ["creto", "tendermint"])
 def test_a_lost_hub_is_not_blamed_on_leaders(protocol: str) -> None:
-    star = mesh(((0, i) for i in range(1, 7)), leader="round_robin")
+    star = mesh(((0, i) for i in range(1, 7)), leader="reshuffled")
     sections = {"protocol": {"kind": protocol}, "validators": {"count": 7}, "duration": "4 s"}
     run = run_of(sections, consensus=star, faults=[crash(0, at="1 s")])
     assert answer(run)[-1].endswith(

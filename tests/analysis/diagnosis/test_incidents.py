@@ -133,7 +133,7 @@ def test_other_protocols(kind: str, tmp_path: Path) -> None:
 def test_a_crash_that_strikes_no_primary_does_not_pause_pbft(tmp_path: Path) -> None:
     pbft = {
         "protocol": {"kind": "pbft"},
-        "consensus": BASE["consensus"] | {"leader": "round_robin"},
+        "consensus": BASE["consensus"] | {"leader": "reshuffled"},
     }
     pbft["validators"] = {**BASE["validators"], "count": 10}
     healthy = diagnosed(tmp_path, duration="300 ms", **pbft)

@@ -20,7 +20,7 @@ NINE = {
     "duration": "8 s",
     "validators": {"count": 9, "placement": ["aws:eu-west-1", "aws:eu-central-1"]},
     "quorum": {"adaptive": False},
-    "consensus": {"leader": "round_robin", "timer_base": "400 ms", "min_block_interval": "200 ms"},
+    "consensus": {"leader": "reshuffled", "timer_base": "400 ms", "min_block_interval": "200 ms"},
 }
 TWO = {"ids": [2, 3]}
 SELECTIVE = {"kind": "selective_send", "nodes": TWO, "reach": "20 %"}

@@ -21,7 +21,7 @@ from sim.record.folder.runs import open_run
 from sim.scenario.notes.warnings import warnings_of
 
 TRIANGLES = "a b\nb c\nc a\nd e\ne f\nf d\n"
-CONSENSUS = {"timer_base": "200 ms", "leader": "round_robin"}
+CONSENSUS = {"timer_base": "200 ms", "leader": "reshuffled"}
 LARGE_BLOCKS = {
     "duration": "12 s",
     "protocol": {"kind": "tendermint", "commit_wait": "200 ms"},

@@ -76,7 +76,7 @@ def test_one_lost_gateway_of_seven_is_seen_beside_pauses(users: str, tmp_path: P
         "duration": "12 s",
         "validators": {"count": 7, "placement": ["aws:us-east-1"]},
         "quorum": {"adaptive": False},
-        "consensus": {"timer_base": "1 s", "min_block_interval": "100 ms", "leader": "round_robin"},
+        "consensus": {"timer_base": "1 s", "min_block_interval": "100 ms", "leader": "reshuffled"},
         users: load,
         "faults": [cut],
         "expect": [

@@ -16,7 +16,7 @@ TINY = {
     "validators": {"count": 7, "placement": REGIONS[:1]},
     "clients": {"rate": "20 /s"},
     "quorum": {"adaptive": False},
-    "consensus": {"timer_base": "300 ms", "min_block_interval": "50 ms", "leader": "round_robin"},
+    "consensus": {"timer_base": "300 ms", "min_block_interval": "50 ms", "leader": "reshuffled"},
 }
 SMALL = {
     "duration": "20 s",

@@ -12,7 +12,7 @@ pytestmark = pytest.mark.integration
 TINY = {
     "duration": "2 s",
     "validators": {"count": 7, "placement": ["aws:us-east-1"]},
-    "consensus": {"timer_base": "300 ms", "min_block_interval": "50 ms", "leader": "round_robin"},
+    "consensus": {"timer_base": "300 ms", "min_block_interval": "50 ms", "leader": "reshuffled"},
 }
 CHEATED = TINY | {"adversaries": [{"kind": "double_vote", "nodes": {"ids": [1, 3]}}]}
 

@@ -12,7 +12,7 @@ NETWORK = {
     "duration": "6 s",
     "validators": {"count": 10, "placement": {"aws:us-east-1": 5, "aws:us-east-2": 5}},
     "quorum": {"adaptive": False},
-    "consensus": {"timer_base": "600 ms", "min_block_interval": "100 ms", "leader": "round_robin"},
+    "consensus": {"timer_base": "600 ms", "min_block_interval": "100 ms", "leader": "reshuffled"},
     "agents": {
         "count": 300,
         "transaction_relays": {"timeout": "200 ms"},

@@ -34,7 +34,7 @@ def test_a_long_wait_at_the_end_is_told_although_it_is_no_stall_yet(tmp_path):
         "duration": "12 s",
         "protocol": {"kind": "tendermint"},
         "network": {"delays": {"kind": "constant", "delay": "40 ms"}},
-        "consensus": {"timer_base": "600 ms", "leader": "round_robin"},
+        "consensus": {"timer_base": "600 ms", "leader": "reshuffled"},
         "validators": {"count": 7, "placement": ["aws:us-east-2"]},
     }
     run = sim.run(simple(FLAT | slow | {"clients": clients}), tmp_path)

@@ -140,7 +140,7 @@ def slow_messages(tmp_path, protocol, changes):
         "signatures": {"kind": "ed25519"},
         "network": {"flow_limit": "2 Mbit/s"},
         "validators": {"count": 4, "placement": ["aws:us-east-1"]},
-        "consensus": timers | {"leader": "round_robin", "min_block_interval": "500 ms"},
+        "consensus": timers | {"leader": "reshuffled", "min_block_interval": "500 ms"},
         "clients": {"size": "1 MiB", "arrivals": {"kind": "table", "file": str(load)}},
         "record": {"detail": "messages"},
     }

@@ -16,7 +16,7 @@ consensus: {timer_base: 300 ms, min_block_interval: 50 ms, epoch_blocks: 10, tim
 ONE_EPOCH = "consensus: {timer_base: 200 ms, min_block_interval: 50 ms, timer_backoff: 1%s}\n"
 OWN_SETTINGS = {
     "many": "duration: 3500 ms\n" + ONE_EPOCH % "",
-    "amnesia": "duration: 9 s\n" + ONE_EPOCH % ", leader: round_robin",
+    "amnesia": "duration: 9 s\n" + ONE_EPOCH % ", leader: reshuffled",
     "stopped": "duration: 5 s\n" + ONE_EPOCH % "",
     "undone": "duration: 6 s\n" + ONE_EPOCH % ", on_safety_violation: reconcile",
     "vrf": "duration: 4 s\nconsensus: {timer_base: 300 ms, min_block_interval: 50 ms, "

@@ -60,7 +60,7 @@ def test_a_default_keeps_its_value(key: str, value: object) -> None:
     assert at(AGENTS, key) == value
 
 
-@pytest.mark.parametrize("schema", ["creto-sim/1", "creto-sim/2", "creto-sim/3"])
+@pytest.mark.parametrize("schema", ["creto-sim/1", "creto-sim/2", "creto-sim/3", "creto-sim/4"])
 @pytest.mark.parametrize("base", [AGENTS, CLIENTS], ids=["agents", "clients"])
 def test_the_schema_selects_no_default(base: dict[str, Any], schema: str, tmp_path: Path) -> None:
     file = tmp_path / "scenario.yaml"  # The name that stored scenarios have too.

@@ -49,7 +49,7 @@ def _no_float(value: Any) -> None:
 
 def test_all_errors_come_at_once_at_their_places(errors_of: Errors) -> None:
     text = """\
-schema: creto-sim/4
+schema: creto-sim/5
 titel: Four
 question: 4
 duration: 10
@@ -69,7 +69,8 @@ expect: []
 """
     found = errors_of(text)
     expected = [
-        "1:9: schema: `creto-sim/4` is not one of: creto-sim/1, creto-sim/2 or creto-sim/3",
+        "1:9: schema: `creto-sim/5` is not one of: creto-sim/1, creto-sim/2, creto-sim/3 or "
+        "creto-sim/4",
         "2:1: titel: unknown key `titel`; did you mean `title`?",
         "3:11: question: expected text; quote the value if it is text",
         "4:11: duration: 10 has no unit; a duration needs one, as in `10 ms`",

@@ -25,7 +25,7 @@ def outage(*forgetful: int) -> dict[str, Any]:
             "timer_max": "100 ms",
             "min_block_interval": "10 ms",
             "store_blocks": 16,
-            "leader": "round_robin",
+            "leader": "reshuffled",
         },
         "quorum": {"adaptive": False, "initial_level": 2},
         "faults": [

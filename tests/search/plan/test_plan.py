@@ -46,7 +46,7 @@ SMALL = f"""\
 title: A <small> network
 duration: 5 s
 validators: {{count: 8, placement: [{REGIONS}]}}
-consensus: {{timer_base: 300 ms, min_block_interval: 150 ms, leader: round_robin}}
+consensus: {{timer_base: 300 ms, min_block_interval: 150 ms, leader: reshuffled}}
 quorum: {{adaptive: false}}
 agents:
   count: 100

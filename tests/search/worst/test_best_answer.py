@@ -15,7 +15,7 @@ ROTATING = {
     "protocol": {"kind": "tendermint"},
     "network": {"delays": {"kind": "constant", "delay": "15 ms"}},
     "validators": {"count": 4, "placement": [WEST]},
-    "consensus": {"timer_base": "400 ms", "min_block_interval": "50 ms", "leader": "round_robin"},
+    "consensus": {"timer_base": "400 ms", "min_block_interval": "50 ms", "leader": "reshuffled"},
     "clients": {"rate": "40 /s", "batches": {"size": "100 kB", "age": "50 ms"}},
 }
 PRIMARY = {

@@ -149,7 +149,7 @@ def test_a_success_is_tried_again_with_fewer_attackers(tmp_path: Path) -> None:
         "network": {"delays": {"kind": "constant", "delay": "15 ms"}},
         "signatures": {"kind": "ed25519"},
         "validators": {"count": 5, "placement": [WEST], "stake": stake},
-        "consensus": {"timer_base": "300 ms", "leader": "round_robin"},
+        "consensus": {"timer_base": "300 ms", "leader": "reshuffled"},
     }
     found = by_rules(scenario, tmp_path, rules=4)
     assert "For 2 validators with 20 %" in dict(found.scope)["rules"]

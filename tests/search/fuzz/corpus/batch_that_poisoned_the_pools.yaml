@@ -8,7 +8,7 @@ duration: 16450 ms
 network: {bandwidth: 1 Gbit/s}
 validators: {count: 7, placement: [aws:us-gov-west-1, aws:us-gov-east-1],
   candidates: {placement: {aws:us-gov-west-1: 3}}}
-consensus: {timer_base: 1 s, timer_max: 2 s, min_block_interval: 200 ms, leader: round_robin,
+consensus: {timer_base: 1 s, timer_max: 2 s, min_block_interval: 200 ms, leader: reshuffled,
   late_vote_leaders: 1}
 adversaries: [{kind: any_message, nodes: {ids: [4, 6]}, every: 5 ms, start: 0 s, end: 3250 ms}]
 operations: [{kind: top_up, validator: 0, at: 12400 ms, amount: 1000000}]

@@ -6,7 +6,7 @@ seed: 1
 duration: 9 s
 network: {bandwidth: 1 Gbit/s}
 validators: {count: 4, placement: [aws:us-gov-west-1]}
-consensus: {timer_base: 400 ms, timer_max: 400 ms, min_block_interval: 100 ms, leader: round_robin}
+consensus: {timer_base: 400 ms, timer_max: 400 ms, min_block_interval: 100 ms, leader: reshuffled}
 adversaries: [{kind: any_message, nodes: {ids: [0]}, every: 5 ms, end: 3 s}]
 agents: {count: 30, placement: {aws:us-gov-west-1: 100 %},
   workload: {transactions: {arrivals: {kind: poisson, rate: 5 /s}}}}

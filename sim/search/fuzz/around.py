@@ -95,7 +95,7 @@ def _synchronous(rng: Rng, drawn: Settings, model: FaultModel, bound_ns: int) ->
     timers = generate.TIMERS_MAX + generate.ABSENT_TIMERS
     within_ms = timers * 4 * max(_TIMER_MS, bound_ms) + generate.MOVE_MS
     live = {"commit_within": time_text(within_ms), "after": time_text(heal_ms)}
-    pace = {"timer_base": time_text(_TIMER_MS), "leader": "reshuffled"}
+    pace = {"timer_base": time_text(_TIMER_MS), "leader": "round_robin"}
     return drawn | {
         "duration": time_text(heal_ms + within_ms + 100),
         "network": {**generate.LINKS, "loss": "0 %", "delays": delays, "rules": [rule]},
@@ -156,7 +156,7 @@ def _draw_run(rng: Rng, drawn: Settings, model: FaultModel, outage: bool) -> Set
         "duration": time_text(heal_ms + within_ms + 100),
         "network": network,
         "validators": {"count": size, "placement": list(generate.REGIONS[: rng.whole(1, 2)])},
-        "consensus": pace | {"leader": "reshuffled"},
+        "consensus": pace | {"leader": "round_robin"},
         "faults": faults,
         "expect": [{"safety": "held"}, {"liveness": live}],
     }

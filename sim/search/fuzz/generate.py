@@ -236,7 +236,7 @@ def _can_spare_one(plain: Mapping[str, Any]) -> bool:
     guarded = plain.get("quorum") in ({"liveness_guard": True}, {"adaptive": False})
     guarded = guarded and "dissemination" not in consensus
     if plain.get("protocol", {}).get("kind", "creto") != "creto":
-        guarded = consensus.get("leader") == "reshuffled"
+        guarded = consensus.get("leader") == "round_robin"
     equal = not {"adversaries", "ledger", "operations", "weights"} & set(plain)
     return guarded and equal and "stake" not in plain["validators"]
 

@@ -33,7 +33,7 @@ from sim.world.network.tables import NetworkTables, build_tables
 from sim.world.routing import parameters as routing
 from sim.world.routing.nodes import (
     LOOKUP,
-    Bundle,
+    DhtArrays,
     agents,
     build,
     declare,
@@ -116,7 +116,7 @@ def network() -> NetworkTables:
     return build_tables(regions())
 
 
-def build_dht(count: int, streams: Chance, wires: NetworkTables, **settings: Any) -> Bundle:
+def build_dht(count: int, streams: Chance, wires: NetworkTables, **settings: Any) -> DhtArrays:
     """Build a DHT of `count` agents."""
     host = np.arange(HOSTS)
     rounds, site = np.divmod(host, len(regions()))
@@ -127,7 +127,7 @@ def build_dht(count: int, streams: Chance, wires: NetworkTables, **settings: Any
     return build(RoutingParameters(**settings), members, site, wires, streams, host_zone=zone)
 
 
-def ask(dht: Bundle, sources: Any, keys: Any, homes: Any | None = None, t_ns: int = 0) -> Any:
+def ask(dht: DhtArrays, sources: Any, keys: Any, homes: Any | None = None, t_ns: int = 0) -> Any:
     """Run one DHT lookup for each key, and return the results as LOOKUP records.
 
     If the DHT stores records, these must be their keys. Otherwise they count as just published.
@@ -145,7 +145,7 @@ def ask(dht: Bundle, sources: Any, keys: Any, homes: Any | None = None, t_ns: in
     return out
 
 
-def publish(dht: Bundle, keys: Any) -> Bundle:
+def publish(dht: DhtArrays, keys: Any) -> DhtArrays:
     """Return the DHT with a record for each key, as hourly republishing has left it."""
     from sim.world.routing.kernels.records import place_records
 
@@ -332,7 +332,7 @@ def churn(plan: StudySize) -> pl.DataFrame:
     return pl.DataFrame(rows)
 
 
-def equilibrium(dht: Bundle, streams: Chance, sessions: WeibullSessions = KAD) -> Bundle:
+def equilibrium(dht: DhtArrays, streams: Chance, sessions: WeibullSessions = KAD) -> DhtArrays:
     """Put all nodes into the steady state of an alternating renewal process.
 
     A node is up with the probability that the mean lengths give. The age of its state has the

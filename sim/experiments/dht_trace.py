@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import numpy as np
 import polars as pl
 
 from sim.answers.errors import Unworkable
@@ -11,7 +12,11 @@ from sim.world.agents.dht_nodes import DhtNodes
 from sim.world.agents.draws import keys_of
 from sim.world.agents.population import draw_population
 from sim.world.chance import Chance
-from sim.world.routing.paths import Paths
+from sim.world.kernels.compiler import interpreted
+from sim.world.kernels.shared import records
+from sim.world.routing.kernels.lookups import route
+from sim.world.routing.kernels.records import is_replica
+from sim.world.routing.nodes import LOOKUP, with_trail
 
 _RINGS = ("global", "region", "zone")
 _COLUMNS = {
@@ -24,8 +29,8 @@ _COLUMNS = {
 def trace_lookups(scenario: Scenario, lookups: int = 20) -> pl.DataFrame:
     """Trace lookups for random agents through a scenario's DHT, without faults or attacks.
 
-    This uses the slow reference model, so keep the DHT to a few thousand nodes. Scenarios that
-    differ only in routing get the same requesters and keys. All records are freshly published.
+    Scenarios that differ only in routing get the same requesters and keys. All records are freshly
+    published.
 
     Args:
         scenario: A scenario whose `agents.directory.routing` is a DHT.
@@ -46,20 +51,23 @@ def trace_lookups(scenario: Scenario, lookups: int = 20) -> pl.DataFrame:
     parameters, network = agent_model_inputs(scenario, streams)
     keys = keys_of(streams)
     population = draw_population(parameters, network, keys)
-    dht = DhtNodes(parameters, network, population, keys, streams).dht_arrays
-    paths = Paths(dht)
-    alive = list(filter(paths.up, range(len(dht.node))))
     rng = streams.stream("dht/trace")
     rows = []
-    for lookup in range(lookups if alive else 0):
-        source = int(rng.choice(alive))
-        record = dht.record[rng.integers(parameters.agents)]
-        key, home = int(record["key"]), int(record["home_region"])
-        paths.route(source, key, home, 0, lookup, 0)
-        replicas = [n for ring in paths.rings_of_record(home) for n in paths.targets(ring, key)]
-        for hop, (sender, node, ring) in enumerate([(source, source, paths.c.inner), *paths.trail]):
-            shared_bits = 64 - (paths.ids[node] ^ key).bit_length()
-            numbers = lookup, hop, node, sender, shared_bits, len(dht.node)
-            region = network.regions[dht.node["site"][node]]
-            rows.append((*numbers, region, _RINGS[ring], node in replicas))
+    # A few lookups take less time than compiling the kernels would.
+    with interpreted():
+        dht = with_trail(DhtNodes(parameters, network, population, keys, streams).dht_arrays)
+        alive = np.flatnonzero(dht.node["up"])
+        found = records(np.zeros(1, dtype=LOOKUP))
+        for lookup in range(lookups if len(alive) else 0):
+            source = int(rng.choice(alive))
+            record = dht.record[rng.integers(parameters.agents)]
+            dht.running["traced"] = 0
+            route(dht, source, record["key"], record["home_region"], 0, lookup, 0, found[0])
+            start = source, source, dht.constants["inner"][0]
+            requests = dht.trail[: dht.running["traced"][0]].tolist()
+            for hop, (sender, node, ring) in enumerate([start, *requests]):
+                shared_bits = 64 - int(dht.node["ident"][node] ^ record["key"]).bit_length()
+                numbers = lookup, hop, node, sender, shared_bits, len(dht.node)
+                region = network.regions[dht.node["site"][node]]
+                rows.append((*numbers, region, _RINGS[ring], is_replica(dht, dht.path[0], node)))
     return pl.DataFrame(rows, schema=_COLUMNS, orient="row")

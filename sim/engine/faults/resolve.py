@@ -122,7 +122,7 @@ def _link_ends(rule: OnLinks, census: Census) -> tuple[tuple[int, ...], ...]:
 def fault_injections(scenario: Scenario, census: Census) -> list[Injection]:
     """Return the faults of a scenario with the validators that they affect, and when.
 
-    Those whose course depends on the run are left out; see `rollouts.py` and `triggered.py`.
+    Those whose course depends on the run are left out; see `../rollouts.py` and `triggered.py`.
     """
     found: list[Injection] = []
     order = fault_order(scenario)

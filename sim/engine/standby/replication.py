@@ -2,7 +2,7 @@
 
 This module decides when records are written and who sends them, carries them over the part of the
 sender's uplink that is reserved for consensus, the network and the site's downlink, and records the
-replication lag. `standby.py` handles the loss and recovery of regions.
+replication lag. `failover.py` handles the loss and recovery of regions.
 
 A block becomes a record in every region when it is first committed anywhere, and the record holds
 the sender's state of the chain at that time. Records are sent one piece at a time, each of at most

@@ -1,7 +1,6 @@
 """The agent model: a million agents and their traffic, simulated as arrays.
 
-`sim/docs/model/agents.md` describes the model. `sim/engine/reference/README.md` states the
-exact rules, which the reference model in `sim.engine.reference` also follows, and explains the
+`sim/docs/model/agents.md` describes the model. `README.md` states the exact rules, and explains the
 names used in this package. The most frequent are:
 
 - step: a time step of 100 ms (`GRID_NS`).

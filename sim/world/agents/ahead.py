@@ -101,11 +101,13 @@ class WorkAhead:
             self._draw_until_done(self._solving.popleft())
 
     def _draw_until_done(self, work: Future[T]) -> T:
+        """Draw the workload of later steps while waiting for `work`; return its result."""
         while not work.done() and self._draw_next():
             pass
         return work.result()
 
     def _draw_while_idle(self, number: int) -> None:
+        """Draw the workload of later steps until the round with this `number` ends."""
         while self._round == number and self._draw_next():
             pass
 
@@ -123,6 +125,7 @@ class WorkAhead:
 
 
 def _run_step(halves: Halves, t0: int, submitted: Future[I64 | None]) -> None:
+    """Run the first half of the step at `t0`, report it in `submitted`, then run the second."""
     first, second = halves
     try:
         submitted.set_result(first(t0, t0 + GRID_NS))

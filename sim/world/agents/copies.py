@@ -235,6 +235,7 @@ class BatchNetwork:
             copies.solve(model, self._net, closed, places, t0, t1)
 
     def _replace_relays(self, model: AgentModelState, now_ns: int) -> None:
+        """Replace the relays of the batches that are overdue by `now_ns`, oldest first."""
         batches = np.asarray(self._net.batches)
         places = np.flatnonzero(batches["due_step"] <= now_ns // GRID_NS)
         if len(places):
@@ -265,6 +266,7 @@ class BatchNetwork:
         self._add_pulls_from(places[rows], validators.copy(), gateways[rows], copies.FROM_GATEWAY)
 
     def _add_pulls_from(self, places: I32, receivers: I64, senders: I64, asks: int) -> None:
+        """Let each of `receivers` pull the batch in its row (`places`) from its sender."""
         if len(places):
             self._make_room(len(places))
             copies.add_pulls_from(self._net, places, receivers, senders, asks)

@@ -45,15 +45,15 @@ class Router:
         self._requests = records(np.zeros(0, dtype=nodes.REQUEST))
         self._results = records(np.zeros(0, dtype=nodes.LOOKUP))
         self._thread = ThreadPoolExecutor(1, "lookups")
-        self._shared: nodes.Bundle | None = None
-        self._views: list[nodes.Bundle] = []
-        """Each thread's view of the caller's bundle, `_shared`."""
+        self._shared: nodes.DhtArrays | None = None
+        self._views: list[nodes.DhtArrays] = []
+        """Each thread's view of the caller's DHT, `_shared`."""
 
     def __reduce__(self) -> tuple[Any, ...]:
         return type(self), ()
 
     def route(
-        self, state: AgentModelState, dht_arrays: nodes.Bundle, askers: I32, failures: list[Any]
+        self, state: AgentModelState, dht_arrays: nodes.DhtArrays, askers: I32, failures: list[Any]
     ) -> Any:
         """Return a LOOKUP record for each query of the interval. The next call overwrites them.
 
@@ -100,7 +100,7 @@ class Router:
     def _run_chunks(
         self,
         state: AgentModelState,
-        dht_arrays: nodes.Bundle,
+        dht_arrays: nodes.DhtArrays,
         askers: I32,
         chunks: Iterator[slice],
     ) -> None:
@@ -110,7 +110,7 @@ class Router:
             route_all(dht_arrays, self._requests[chunk], self._results[chunk])
 
 
-def _route(dht_arrays: nodes.Bundle, requests: Any) -> Any:
+def _route(dht_arrays: nodes.DhtArrays, requests: Any) -> Any:
     """Run the lookups that `Maintenance` has sampled."""
     found = records(np.zeros(len(requests), dtype=nodes.LOOKUP))
     with compile_if_slow():

@@ -21,14 +21,14 @@ from sim.protocol.units import SECOND_NS
 from sim.world.agents.kinds import GRID_NS
 from sim.world.chance import I64, mix
 from sim.world.routing import nodes
-from sim.world.routing.nodes import Bundle
+from sim.world.routing.nodes import DhtArrays
 from sim.world.routing.parameters import QUORUM, SAMPLED_PER_S, WRITE
 
 _STEPS = SECOND_NS // GRID_NS
 _REFRESHED_BITS = 16
 """Buckets with a longer prefix get no lookup of their own, as in go-libp2p-kbucket."""
 
-Route: TypeAlias = Callable[[Bundle, Any], Any]
+Route: TypeAlias = Callable[[DhtArrays, Any], Any]
 """Returns a `nodes.LOOKUP` record for each `nodes.REQUEST` record."""
 
 
@@ -52,7 +52,7 @@ class Maintenance:
     """
 
     def __init__(
-        self, dht: Bundle, host_site: Sequence[int], servers: Sequence[int], service_ns: int
+        self, dht: DhtArrays, host_site: Sequence[int], servers: Sequence[int], service_ns: int
     ) -> None:
         self._host = np.array(dht.node["host"])
         self._phase_ns = np.array(dht.node["phase_ns"])
@@ -69,18 +69,18 @@ class Maintenance:
         self._seen_ns = np.zeros(len(host_site), np.int64)
         """The busy time of this second's earlier steps."""
 
-    def asking_hosts(self, dht: Bundle) -> tuple[I64, I64]:
+    def asking_hosts(self, dht: DhtArrays) -> tuple[I64, I64]:
         """Return the hosts that have a node which is up, and their regions."""
-        hosts = np.flatnonzero(self._per_host(dht.node["up"] == 1))
+        hosts = np.flatnonzero(self._count_per_host(dht.node["up"] == 1))
         return hosts, self._region[self._site[hosts]]
 
-    def answers_in_time(self, dht: Bundle) -> NDArray[np.bool_]:
+    def answers_in_time(self, dht: DhtArrays) -> NDArray[np.bool_]:
         """Return for each pair of hosts whether a typical request gets its response in time."""
         one_way_ns = dht.median_ns[np.ix_(self._site, self._site)] + dht.extra_ns + dht.wait_ns
         is_prompt = one_way_ns + one_way_ns.T <= dht.constants["rpc_timeout_ns"][0]
         return np.asarray(is_prompt & (dht.cut | dht.cut.T == 0))
 
-    def plan(self, dht: Bundle, now_ns: int, route: Route) -> None:
+    def plan(self, dht: DhtArrays, now_ns: int, route: Route) -> None:
         """Price the maintenance that became due in the second that ends now."""
         c = dht.constants[0]
         is_up = dht.node["up"] == 1
@@ -94,7 +94,7 @@ class Maintenance:
             + [np.flatnonzero(is_up & (since_ns > now_ns - SECOND_NS))]
         )
         each = lookups_per_refresh(int(is_online[: c["nodes"]].sum()), int(c["b"]))
-        lookups = self._per_host(refreshing) * each + dht.publishing
+        lookups = self._count_per_host(refreshing) * each + dht.publishing
         dht.publishing[:] = 0
         self._between[:] = self._by_host[:] = 0
         live = np.flatnonzero(is_up[: c["nodes"]])
@@ -102,10 +102,10 @@ class Maintenance:
             requests = _sample(dht, refreshing, each, live, int(lookups.sum()), now_ns)
             self._spread(dht, route(_for_finding_nodes(dht), requests), lookups, live)
 
-    def _per_host(self, chosen: NDArray[Any]) -> I64:
+    def _count_per_host(self, chosen: NDArray[Any]) -> I64:
         return np.bincount(self._host[chosen], minlength=len(self._site))
 
-    def _spread(self, dht: Bundle, found: Any, lookups: I64, live: I64) -> None:
+    def _spread(self, dht: DhtArrays, found: Any, lookups: I64, live: I64) -> None:
         """Scale the sample `found` to the `lookups` of each host, which go to the `live` nodes."""
         requests, messages, size_bytes, crossings = (
             int(found[name].sum()) * int(lookups.sum()) // len(found)
@@ -113,7 +113,7 @@ class Maintenance:
         )
         rpc_bytes = int(dht.constants["rpc_bytes"][0])
         response_bytes = max(0, size_bytes - requests * rpc_bytes)
-        serving = self._per_host(live)
+        serving = self._count_per_host(live)
         asked_by, served_by = (
             np.bincount(self._site, each, len(self._region)) for each in (lookups, serving)
         )
@@ -134,7 +134,7 @@ class Maintenance:
         self._by_host[:, 2] = served
 
     def end_step(
-        self, dht: Bundle, now_ns: int, busy_ns: I64, is_down: NDArray[np.bool_]
+        self, dht: DhtArrays, now_ns: int, busy_ns: I64, is_down: NDArray[np.bool_]
     ) -> StepLoad:
         """Return the load of the time step that ends now, and set the hosts' `wait_ns`.
 
@@ -165,7 +165,7 @@ def lookups_per_refresh(servers: int, b: int) -> int:
     return 1 + -(-bits // b) * ((1 << b) - 1)
 
 
-def _sample(dht: Bundle, refreshing: I64, each: int, live: I64, total: int, now_ns: int) -> Any:
+def _sample(dht: DhtArrays, refreshing: I64, each: int, live: I64, total: int, now_ns: int) -> Any:
     """Return the REQUEST records of a sample of `total` lookups, or of all if they are few.
 
     The first are `each` per node of `refreshing`. The rest are for records, from any live node.
@@ -186,7 +186,7 @@ def _sample(dht: Bundle, refreshing: I64, each: int, live: I64, total: int, now_
     return np.array(rows, dtype=nodes.REQUEST)
 
 
-def _for_finding_nodes(dht: Bundle) -> Bundle:
+def _for_finding_nodes(dht: DhtArrays) -> DhtArrays:
     """Return the DHT with iterative lookups on one path, without a deadline."""
     constants = dht.constants.copy()
     constants["iterative"] = constants["disjoint_paths"] = 1

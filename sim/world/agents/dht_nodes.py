@@ -28,7 +28,7 @@ from sim.world.chance import I64, U64, Chance, mix_array
 from sim.world.network.regions import split_site
 from sim.world.network.tables import NetworkTables
 from sim.world.routing import nodes
-from sim.world.routing.nodes import Bundle, change_states, with_states
+from sim.world.routing.nodes import DhtArrays, change_states, with_states
 from sim.world.routing.parameters import AIMED, HONEST
 
 
@@ -58,7 +58,7 @@ class DhtNodes:
         self._byzantine = ByzantineNodes(
             parameters, dht, members, (region, is_dialable), population, streams
         )
-        self.dht_arrays: Bundle = nodes.build(
+        self.dht_arrays: DhtArrays = nodes.build(
             replace(dht.routing, holders=parameters.directory.replicas),
             members,
             parameters.node_region,
@@ -228,7 +228,7 @@ class ByzantineNodes:
             moved[member] = ident
         return moved
 
-    def apply_attacks(self, dht_arrays: Bundle, on: Collection[int]) -> Bundle:
+    def apply_attacks(self, dht_arrays: DhtArrays, on: Collection[int]) -> DhtArrays:
         """Return the DHT's arrays with the attacks in `on` active; untargeted ones prevail."""
         behaviour = np.zeros(len(dht_arrays.node), dtype=np.uint8)
         planted = np.zeros(len(dht_arrays.node), dtype=np.bool_)
@@ -288,7 +288,7 @@ def _with_roles(
     return replace(members, is_client=is_client), undialable
 
 
-def _record_keys(p: AgentParameters, dht_arrays: Bundle) -> U64:
+def _record_keys(p: AgentParameters, dht_arrays: DhtArrays) -> U64:
     """Return the keys of all agents and then of all capabilities, in the order of queries' keys."""
     shift = np.uint64(64 - int(dht_arrays.constants["id_bits"][0]))
 
@@ -302,7 +302,7 @@ def _record_keys(p: AgentParameters, dht_arrays: Bundle) -> U64:
     return np.concatenate((agents, hashed(nodes.CAPABILITY_KEY, p.capabilities)))
 
 
-def _own_nodes(p: AgentParameters, dht: Dht, dht_arrays: Bundle) -> NDArray[np.int32]:
+def _own_nodes(p: AgentParameters, dht: Dht, dht_arrays: DhtArrays) -> NDArray[np.int32]:
     """Return each gateway's node: itself, a router that it hosts, else one of its region's."""
     own = np.full(len(p.node_region), -1, dtype=np.int32)
     if dht.nodes == DHT_AGENTS:

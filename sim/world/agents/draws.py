@@ -10,7 +10,7 @@ import math
 import numpy as np
 from numpy.typing import NDArray
 
-from sim.world.agents.kinds import GRID_NS, PPB
+from sim.world.agents.kinds import GRID_NS
 from sim.world.chance import I64, TABLE_BITS, U64, Chance, interpolate, mix
 
 PURPOSES = (
@@ -37,11 +37,6 @@ def keys_of(streams: Chance) -> dict[str, int]:
     return {purpose: streams.key(f"agents/{name}") for purpose, name in names.items()}
 
 
-def below(bits: int, ppb: int) -> bool:
-    """Return whether 64 uniform bits trigger an event of probability `ppb` / 10**9."""
-    return (bits >> 32) * PPB >> 32 < ppb
-
-
 def scaled(bits: int, bound: int) -> int:
     """Map 64 uniform bits to 0 .. bound - 1 (bound below 2**31)."""
     return ((bits >> 32) * bound) >> 32
@@ -50,11 +45,6 @@ def scaled(bits: int, bound: int) -> int:
 def scaled_array(bits: U64, bound: int) -> I64:
     """Map each element's 64 uniform bits to 0 .. bound - 1, as `scaled` does."""
     return (((bits >> np.uint64(32)) * np.uint64(bound)) >> np.uint64(32)).astype(np.int64)
-
-
-def jittered_ns(median_ns: int, spread_ns: int, shape: list[int], bits: int) -> int:
-    """Return a one-way delay: the median plus the spread times a jitter quantile, at least 1 ns."""
-    return max(1, median_ns + (spread_ns * interpolate(shape, bits) >> 20))
 
 
 def duration_ns(table: list[int], bits: int) -> int:
@@ -105,6 +95,7 @@ def exponential_table(mean_ns: int) -> Table:
 
 
 def _quantile_table_us(quantiles: NDArray[np.float64], tail_mean: float) -> Table:
+    """Round quantiles in ns to microseconds, and add an end that keeps the tail's mean."""
     last = max(2.0 * tail_mean - float(quantiles[-1]), float(quantiles[-1]))
     values = [round(float(q) / _TABLE_UNIT_NS) for q in quantiles] + [round(last / _TABLE_UNIT_NS)]
     if values[-1] > _LONGEST_UNITS:

@@ -1,7 +1,7 @@
 """Queue the agents' messages at machines whose link or CPU is backlogged.
 
 The engine knows what the validators use of a machine, and says at step boundaries how far each part
-is behind. `sim/engine/reference/README.md` states the rules under "Whole machines".
+is behind. `sim/world/agents/README.md` states the rules under "Whole machines".
 """
 
 from __future__ import annotations
@@ -133,6 +133,7 @@ class HeldMessages:
 def _schedule_at_stage(
     state: AgentModelState, stage: int, slots: I64, times_ns: list[int], node: int, note: int
 ) -> None:
+    """Append an event at `node` for each message row in `slots` to a stage's pending ones."""
     first = state.pending.size[stage]
     events = np.asarray(state.pending.due)[stage, first : first + len(slots)]
     events["time_ns"] = times_ns

@@ -31,7 +31,6 @@ RE_HOME = len(KINDS)
 """The query that makes a gateway an agent's new home. No agent sends it, so `KINDS` omits it."""
 QUERY_KINDS = (*KINDS, "re_home")
 """The kinds of directory query, by code. Transactions raise no query."""
-WRITING = (REGISTRATION, RENEWAL, RE_HOME)
 
 REASONS = (
     "access_loss",

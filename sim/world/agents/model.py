@@ -2,7 +2,7 @@
 
 It delegates to `parts`: `clock` chooses the thread, `stepper` simulates an interval, `faults`
 applies faults, `results` collects table rows, and `compilation` compiles the kernels.
-`sim/engine/reference/README.md` states the rules that the model follows.
+`sim/world/agents/README.md` states the rules that the model follows.
 """
 
 from __future__ import annotations
@@ -244,7 +244,7 @@ class AgentModel:
 
     def commit(self, refs: tuple[PayloadRef, ...], now_ns: int) -> None:
         """Commit the transactions of `refs` and answer them at once, as the reference does."""
-        self._check_time(now_ns)
+        self._check_commit_is_recent(now_ns)
         if refs:
             self.order(refs, now_ns)
             self.answer(refs, now_ns)
@@ -255,10 +255,10 @@ class AgentModel:
 
     def answer(self, refs: tuple[PayloadRef, ...], now_ns: int) -> None:
         """Count the transactions of one call of `order` as served at `now_ns`."""
-        self._check_time(now_ns)
+        self._check_commit_is_recent(now_ns)
         self._commits.count(self._arrays.state, self._payload.take_executed(refs), now_ns)
 
-    def _check_time(self, now_ns: int) -> None:
+    def _check_commit_is_recent(self, now_ns: int) -> None:
         closed = max(self._commits.second, (self.now_ns - 1) // SECOND_NS)
         if self.now_ns - now_ns > GRID_NS or (now_ns - 1) // SECOND_NS < closed:
             raise ValueError(f"commit at {now_ns} ns, but the agents are at {self.now_ns} ns")

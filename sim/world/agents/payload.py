@@ -280,6 +280,7 @@ class PayloadBook:
         return np.asarray(np.where(rows < 0, -1, self._book.place[rows]), np.int32)
 
     def _network_rows(self, refs: tuple[PayloadRef, ...]) -> I32:
+        """Return the rows in `network` of those batches that still have one."""
         places = self._book.place[self._rows(refs)]
         return np.asarray(places[places >= 0])
 
@@ -357,6 +358,7 @@ class PayloadBook:
         return tuple(filter(self._is_real_batch, refs))
 
     def _is_real_batch(self, ref: PayloadRef) -> bool:
+        """Return whether a gateway has really closed this batch."""
         try:
             self._row(ref)
         except ValueError:

@@ -308,6 +308,7 @@ def _assign_gateways(
 
 
 def _draw_initial_sessions(sessions: WeibullSessions | None, key: int, index: I64) -> I64:
+    """Return each agent's first session or absence, as (its end in ns << 1) | is online."""
     if sessions is None:
         return np.full(len(index), (ALWAYS_NS << 1) | 1, dtype=np.int64)
     tables = session_tables(sessions)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from sim.world.chance import I64
-from sim.world.latency_buckets import FINE_BITS, SUB_BITS, bucket_of
+from sim.world.latency_buckets import FINE_BITS, SUB_BITS
 
 OUTCOMES = ("offered", "delivered", "stored", "retried", "dropped", "released")
 OFFERED, DELIVERED, STORED, RETRIED, DROPPED, RELEASED = range(len(OUTCOMES))
@@ -209,8 +209,3 @@ class Counters(NamedTuple):
         """Return whether offered = delivered + stored + in flight + dropped, for every kind."""
         parts = zip(self.delivered, self.stored, self.in_flight, self.dropped, strict=True)
         return all(o == sum(p) for o, p in zip(self.offered, parts, strict=True))
-
-
-def capped_bucket(value_ns: int) -> int:
-    """Return the bucket of a non-negative latency, capped at the last bucket."""
-    return min(bucket_of(value_ns), BUCKETS - 1)

@@ -228,6 +228,7 @@ def take_sums(table: I64, second: int, columns: range | None = None) -> I64:
 
 
 def _concatenate_rows(names: tuple[str, ...], parts: list[I64]) -> dict[str, I64]:
+    """Join blocks of shape [column, row] into one table with the columns `names`."""
     if not parts:
         return {name: np.empty(0, dtype=np.int64) for name in names}
     whole = parts[0] if len(parts) == 1 else np.concatenate(parts, axis=1)

@@ -330,6 +330,7 @@ def _exponent_micro(traffic: Traffic) -> int:
 def _population_arrays(
     p: AgentParameters, keys: dict[str, int], streams: Chance, tables: int
 ) -> offered.PopulationArrays:
+    """Return what the kernels need to draw senders and receivers, with `tables` popularities."""
     digit_bits = (p.agents.bit_length() + 1) // 2
     return offered.PopulationArrays(
         starts=np.concatenate(([0], np.cumsum(p.placement))).astype(np.int64),

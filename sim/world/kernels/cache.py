@@ -159,6 +159,7 @@ class KernelCache:
         return _read(SHIPPED / folder_name() / name) if _runs_shipped_code() else None
 
     def _file_name(self, signature: Any, target: Any, *, portable: bool = False) -> str:
+        """Return the cache file of a signature, for this processor or for any (`portable`)."""
         system, *processor = target.codegen().magic_tuple()
         if portable:
             processor = [portable_processor(), ""]

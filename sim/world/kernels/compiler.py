@@ -29,12 +29,11 @@ __all__ = [
     "by_address",
     "compile_if_slow",
     "dispatcher_of",
-    "inner",
+    "entry_kernel",
     "interpreted",
     "is_interpreted",
-    "kept",
+    "kernel_subroutine",
     "side_by_side",
-    "whole",
 ]  # fmt: skip
 
 _unannounced: list[tuple[Any, dict[str, Any], tuple[str, ...]]] = []
@@ -42,23 +41,15 @@ _unannounced: list[tuple[Any, dict[str, Any], tuple[str, ...]]] = []
 _announcing = threading.Lock()
 
 
-def kept(**options: Any) -> Callable[[Callable[..., Any]], Any]:
-    """Return a decorator for kernels that Python calls, whose machine code is cached on disk.
+def entry_kernel(*, cached: bool = True, **options: Any) -> Callable[[Callable[..., Any]], Any]:
+    """Return a decorator for kernels that Python calls; if `cached`, their code is kept on disk.
 
-    `options` are those of Numba's `njit`.
+    `options` are those of Numba's `njit`, which itself would not link what subroutines call.
     """
-    return partial(_kernel, options=options, cached=True)
+    return partial(_kernel, options=options, cached=cached)
 
 
-def whole(**options: Any) -> Callable[[Callable[..., Any]], Any]:
-    """Return a decorator for kernels that are not cached, such as those of tests.
-
-    Numba's own `njit` cannot replace it: that does not link what `inner` functions call.
-    """
-    return partial(_kernel, options=options, cached=False)
-
-
-def inner(*attributes: str, **options: Any) -> Callable[[Callable[..., Any]], Any]:
+def kernel_subroutine(*attributes: str, **options: Any) -> Callable[[Callable[..., Any]], Any]:
     """Return a decorator for functions that only kernels call, which become part of their callers.
 
     `attributes` are LLVM function attributes, such as `noinline`. Python can call such a function

@@ -90,6 +90,7 @@ class Kernel(registry.CPUDispatcher):  # type: ignore[misc]
 
 
 def _widen_integer(kind: Any) -> Any:
+    """Return int64 for a Numba integer type, except for the unsigned ones of 32 bits or more."""
     plain = types.unliteral(kind)
     if isinstance(plain, types.Integer) and (plain.signed or plain.bitwidth < 32):
         return types.int64

@@ -13,8 +13,7 @@ from typing import Any
 import numpy as np
 from numpy.typing import NDArray
 
-from sim.world.kernels.compiler import inner as inner_kernel
-from sim.world.kernels.compiler import is_interpreted, kept
+from sim.world.kernels.compiler import entry_kernel, is_interpreted, kernel_subroutine
 from sim.world.latency_buckets import leading_zeros as leading_zeros
 from sim.world.pages import fresh_bytes
 
@@ -31,27 +30,27 @@ _FRACTION = np.uint64(0xFFFF)
 _ONE = np.uint64(1)
 _PPB = np.uint64(1_000_000_000)
 
-compiled = kept(_nrt=False, nogil=True)
+compiled = entry_kernel(_nrt=False, nogil=True)
 """Decorator for a kernel that Python calls. It releases the GIL and is cached on disk.
 
 Numba's runtime is switched off: kernels allocate no memory, and counting references to the arrays
 that they pass to each other would take four fifths of their time.
 """
 
-holds_gil = kept(_nrt=False)
+holds_gil = entry_kernel(_nrt=False)
 """Like `compiled`, but keeps the GIL. Use it for kernels that return within microseconds."""
 
-inner = inner_kernel(_nrt=False)
+subroutine = kernel_subroutine(_nrt=False)
 """Decorator for a function that only kernels call. LLVM decides whether to inline it."""
 
-inlined = inner_kernel(_nrt=False, forceinline=True)
-"""Like `inner`, but always inlined. Use it for per-message steps that need much of the state."""
+inlined = kernel_subroutine(_nrt=False, forceinline=True)
+"""Like `subroutine`, but always inlined. Use it for per-message steps that need much state."""
 
 # Without `forceinline=False`, Numba would hand that option down from an `inlined` caller.
-noinline = inner_kernel("noinline", _nrt=False, forceinline=False)
-"""Like `inner`, but never inlined. Use it for a hot loop, which then gets all the registers."""
+noinline = kernel_subroutine("noinline", _nrt=False, forceinline=False)
+"""Like `subroutine`, but never inlined. Use it for a hot loop, which then has all registers."""
 
-cold = inner_kernel("noinline", "cold", _nrt=False, forceinline=False)
+cold = kernel_subroutine("noinline", "cold", _nrt=False, forceinline=False)
 """Like `noinline`, for a rarely taken path. Callers are optimised for the case without the call."""
 
 

@@ -63,11 +63,13 @@ def grow_table(table: Table, wanted: int) -> Table:
 
 
 def _used_prefix(table: Table) -> tuple[Any, U64, I64]:
+    """Return the rows, bitmap and marks of a table, up to the last row that was ever used."""
     words = table.marks.item(REACH)
     return table.row[: words * WORD], table.taken[:words], table.marks
 
 
 def _rebuild_table(reached: tuple[Any, U64, I64], capacity: int) -> Table:
+    """Return a table of `capacity` rows that starts with the result of `_used_prefix`."""
     row, taken, marks = reached
     table = empty_table(row.dtype, capacity)
     table.row[: len(row)] = row

@@ -97,6 +97,7 @@ class RegistryParameters:
             raise ValueError("registry: " + "; ".join(problems))
 
     def _requirements(self) -> list[tuple[bool, str]]:
+        """Return for each constraint whether it holds, and the error if it does not."""
         nodes = len(self.node_region)
         hosts = [h for row in self.placement for h in row]
         times = (self.replication_lag_ns, self.service_ns, self.timeout_ns, self.lease_ns)
@@ -498,6 +499,7 @@ class AgentRegistry:
                 self._store.free_row(row)
 
     def _choose_coordinator(self, shard: int, gateway: int, attempt: int) -> int:
+        """Return the host that serves a gateway's request: the nearest not known to be down."""
         hosts = self._replicas.hosts[shard]
         region = self.parameters.node_region
         near = [0] * len(hosts)
@@ -586,6 +588,7 @@ class AgentRegistry:
         return self._delay_ns(self._copy_key, number, source, target)
 
     def _delay_ns(self, key: int, number: int, source: int, target: int) -> int:
+        """Draw the one-way delay between two nodes, keyed by `key` and the request's `number`."""
         if self._network is None:
             return 0
         region = self.parameters.node_region

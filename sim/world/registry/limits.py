@@ -106,6 +106,7 @@ class RegistrationMeter:
         return self._take_tokens(gateway, now_ns, self.limits.reserve_ppm)
 
     def _take_tokens(self, gateway: int, now_ns: int, reserve_ppm: int) -> int:
+        """Take a token from both buckets and return ADMITTED, or else the limit that refuses."""
         own = self.limits.gateway
         whole = self.limits.registry
         own_due = int(self.gateway_due_ns[gateway])

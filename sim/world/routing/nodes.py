@@ -10,8 +10,8 @@ as it must, which keeps most hops local.
 
 A *member* is a gateway, router or agent in the caller's numbering, and a *node* is a member's rank
 in the order of ids. *Clients* only ask, so they are in no ring, and are ranked after all *servers*.
-`build` turns members into a `Bundle`, the arrays that lookups read, whose layout follows the public
-functions below. `paths` shows how a lookup proceeds.
+`build` turns members into `DhtArrays`, which lookups read, and whose layout follows the public
+functions below. `kernels` has the lookups.
 """
 
 from __future__ import annotations
@@ -88,7 +88,7 @@ def build(
     *,
     host_zone: Sequence[int] | NDArray[Any] | None = None,
     ids: U64 | None = None,
-) -> Bundle:
+) -> DhtArrays:
     """Build the DHT by sorting its members into rings.
 
     `host_site` is each validator's row in the network's tables. `host_zone` is each validator's
@@ -126,7 +126,7 @@ def build(
     constants = _kernel_constants(parameters, servers, regions, zones, members.agents)
     constants["dropped_slots"] = slots = _dropped_slots(count, servers)
     empty: Any = np.zeros(0, dtype=np.int32)
-    return Bundle(
+    return DhtArrays(
         constants=constants,
         draw=draw,
         node=node,
@@ -137,7 +137,7 @@ def build(
         places=places,
         rings=rings,
         cells=cells,
-        node_of=_inverse(order),
+        node_of=_inverse_permutation(order),
         member_of=order.astype(np.int32),
         record=aligned_rows(RECORD_ROW, 0),
         **dict.fromkeys(("replicas", "by_key", "bad", "planted"), empty),
@@ -151,21 +151,26 @@ def build(
     )
 
 
-def _inverse(order: NDArray[Any]) -> I32:
+def _inverse_permutation(order: NDArray[Any]) -> I32:
     ranks = np.empty(len(order), dtype=np.int32)
     ranks[order] = np.arange(len(order), dtype=np.int32)
     return ranks
 
 
-def for_another_thread(bundle: Bundle, lookups: int = 0) -> Bundle:
-    """Return a bundle that shares all tables with the given one, but has its own scratch memory.
+def for_another_thread(dht: DhtArrays, lookups: int = 0) -> DhtArrays:
+    """Return a DHT that shares all tables with the given one, but has its own scratch memory.
 
     Its `tally` starts at zero, and `failures` has room for those of so many `lookups`. It must be
     made again after `with_behaviours`.
     """
-    constants = bundle.constants[0]
+    constants = dht.constants[0]
     failures = lookups * int(constants["disjoint_paths"]) * MAX_FAILURES
-    return bundle._replace(**_scratch(len(bundle.node), int(constants["k"]), failures))
+    return dht._replace(**_scratch(len(dht.node), int(constants["k"]), failures))
+
+
+def with_trail(dht: DhtArrays, requests: int = 1 << 16) -> DhtArrays:
+    """Return the DHT with room in `trail` for the next `requests` that its lookups send."""
+    return dht._replace(trail=records(np.zeros(requests, dtype=TRACED)))
 
 
 def own_ids(parameters: RoutingParameters, members: Members, chance: Chance) -> U64:
@@ -175,121 +180,121 @@ def own_ids(parameters: RoutingParameters, members: Members, chance: Chance) -> 
     return _keyed_ids(key, len(members.host), parameters)
 
 
-def with_records(bundle: Bundle, keys: U64, home_regions: Any) -> Bundle:
-    """Return a bundle with a record for each key. `kernels.records.place_records` stores them.
+def with_records(dht: DhtArrays, keys: U64, home_regions: Any) -> DhtArrays:
+    """Return a DHT with a record for each key. `kernels.records.place_records` stores them.
 
-    A home region of -1 means none. The result shares its arrays with the given bundle.
+    A home region of -1 means none. The result shares its arrays with the given DHT.
     """
     record = aligned_rows(RECORD_ROW, len(keys))
     record["key"] = keys
     record["home_region"] = home_regions
-    constants = bundle.constants[0]
+    constants = dht.constants[0]
     for number, timer in enumerate(("replicate_s", "republish_s")):
-        phases = mix_array(int(bundle.draw[REPUBLISH_DRAW]), np.arange(len(keys)), number)
+        phases = mix_array(int(dht.draw[REPUBLISH_DRAW]), np.arange(len(keys)), number)
         record[timer] = 1 + phases % np.uint64(constants[timer])
     record["expires_s"] = record["republish_s"] - constants["republish_s"] + constants["expiry_s"]
-    replicas = np.full(len(keys) * int(bundle.constants["slots"][0]), -1, dtype=np.int32)
+    replicas = np.full(len(keys) * int(dht.constants["slots"][0]), -1, dtype=np.int32)
     by_key = np.argsort(keys).astype(np.int32)
-    return bundle._replace(record=record, replicas=replicas, by_key=by_key)
+    return dht._replace(record=record, replicas=replicas, by_key=by_key)
 
 
 def with_behaviours(
-    bundle: Bundle,
+    dht: DhtArrays,
     behaviour: NDArray[Any],
     *,
     aims: U64 | None = None,
     planted: NDArray[Any] | None = None,
     planted_ppm: int = 0,
-) -> Bundle:
-    """Return a bundle in which each node behaves as `behaviour[node]` says.
+) -> DhtArrays:
+    """Return a DHT in which each node behaves as `behaviour[node]` says.
 
     The values are HONEST, DROP or POISON, plus AIMED for a node that misbehaves only for the keys
     in `aims`. `planted` marks the nodes that may replace contacts in other nodes' tables. They
     replace `planted_ppm` of the contacts whose bucket range contains such a node.
 
-    The result shares its arrays with the given bundle, which must not be used afterwards.
+    The result shares its arrays with the given DHT, which must not be used afterwards.
     """
-    bundle.node["malice"] = behaviour
-    servers = bundle.node[: bundle.constants["nodes"][0]]
-    bad = np.flatnonzero(servers["malice"] != HONEST).astype(np.int32)
-    bundle.constants["malicious"] = int(len(bad) > 0)
-    bundle.constants["planted_ppm"] = planted_ppm
-    where = np.zeros(len(bundle.node), dtype=np.bool_) if planted is None else planted
-    return bundle._replace(
+    dht.node["behaviour"] = behaviour
+    servers = dht.node[: dht.constants["nodes"][0]]
+    bad = np.flatnonzero(servers["behaviour"] != HONEST).astype(np.int32)
+    dht.constants["malicious"] = int(len(bad) > 0)
+    dht.constants["planted_ppm"] = planted_ppm
+    where = np.zeros(len(dht.node), dtype=np.bool_) if planted is None else planted
+    return dht._replace(
         bad=bad,
-        planted=np.flatnonzero(where[bundle.at]).astype(np.int32),
+        planted=np.flatnonzero(where[dht.at]).astype(np.int32),
         aims=np.unique(np.zeros(0, dtype=np.uint64) if aims is None else aims),
     )
 
 
-def cut_off(bundle: Bundle, sources: Any, targets: Any, *, blocked: bool, at_ns: int = 0) -> None:
+def cut_off(dht: DhtArrays, sources: Any, targets: Any, *, blocked: bool, at_ns: int = 0) -> None:
     """Block or unblock the links from some hosts to others. A request needs both directions."""
     links = np.ix_(np.asarray(sources, np.int64), np.asarray(targets, np.int64))
-    bundle.cut_ns[links] = np.where(bundle.cut[links] == blocked, bundle.cut_ns[links], at_ns)
-    bundle.cut[links] = blocked
-    bundle.constants["cuts"] = int(bundle.cut.any())
+    dht.cut_ns[links] = np.where(dht.cut[links] == blocked, dht.cut_ns[links], at_ns)
+    dht.cut[links] = blocked
+    dht.constants["cuts"] = int(dht.cut.any())
 
 
-def delay_links(bundle: Bundle, sources: Any, targets: Any, extra_ns: int) -> None:
+def delay_links(dht: DhtArrays, sources: Any, targets: Any, extra_ns: int) -> None:
     """Set the delay that a fault adds to the links from some hosts to others."""
-    bundle.extra_ns[np.ix_(np.asarray(sources, np.int64), np.asarray(targets, np.int64))] = extra_ns
-    bundle.constants["slowed"] |= extra_ns > 0
+    dht.extra_ns[np.ix_(np.asarray(sources, np.int64), np.asarray(targets, np.int64))] = extra_ns
+    dht.constants["slowed"] |= extra_ns > 0
 
 
-def drop_contacts(bundle: Bundle, failures: Any) -> None:
+def drop_contacts(dht: DhtArrays, failures: Any) -> None:
     """Make the asker of each FAILURE drop its contact. The order of the failures does not matter.
 
     Contacts that share a slot of `dropped` displace each other, and the latest failure prevails.
     """
-    slots = bundle.constants["dropped_slots"][0]
+    slots = dht.constants["dropped_slots"][0]
     places = failures["asker"] * slots + failures["contact"] % slots
     entries = failures["failed_ns"] >> FAILED_SHIFT << NODE_BITS | failures["contact"] + 1
-    np.maximum.at(bundle.dropped, places, entries)
-    bundle.node["has_dropped"][failures["asker"]] = 1
+    np.maximum.at(dht.dropped, places, entries)
+    dht.node["has_dropped"][failures["asker"]] = 1
 
 
-def with_states(bundle: Bundle, up: Any, since_ns: Any, before_ns: Any) -> Bundle:
-    """Set each node's initial state, its start, and the start of the state before; return `bundle`.
+def with_states(dht: DhtArrays, up: Any, since_ns: Any, before_ns: Any) -> DhtArrays:
+    """Set each node's initial state, its start, and the start of the state before; return `dht`.
 
     The arguments are arrays by node. Times are negative for states that began before the run.
     """
-    bundle.node["up"] = up
-    bundle.node["since_ns"] = since_ns
-    bundle.node["before_ns"] = before_ns
-    bundle.states[:] = packed_states(bundle.node)[bundle.at]
-    always = (bundle.node["up"] == 1) & (bundle.node["since_ns"] == ALWAYS_NS)
-    bundle.constants["changed"] = int(not always.all())
-    servers = bundle.node[: bundle.constants["nodes"][0]]
+    dht.node["up"] = up
+    dht.node["since_ns"] = since_ns
+    dht.node["before_ns"] = before_ns
+    dht.states[:] = packed_states(dht.node)[dht.at]
+    always = (dht.node["up"] == 1) & (dht.node["since_ns"] == ALWAYS_NS)
+    dht.constants["changed"] = int(not always.all())
+    servers = dht.node[: dht.constants["nodes"][0]]
     dialable = max(1, int(np.count_nonzero(servers["since_ns"] != UNDIALABLE_NS)))
-    bundle.constants["online_ppm"] = np.count_nonzero(servers["up"]) * PPM // dialable
-    return bundle
+    dht.constants["online_ppm"] = np.count_nonzero(servers["up"]) * PPM // dialable
+    return dht
 
 
-def make_undialable(bundle: Bundle, nodes: NDArray[Any]) -> None:
+def make_undialable(dht: DhtArrays, nodes: NDArray[Any]) -> None:
     """Keep servers in routing tables for the whole run, although they answer no request.
 
     Such a node is down, so it stores no record. Its state begins in the far future, so every table
     counts it as alive when it is filled.
     """
-    rows = bundle.node
+    rows = dht.node
     rows["up"][nodes] = 0
     rows["since_ns"][nodes] = UNDIALABLE_NS
     rows["before_ns"][nodes] = ALWAYS_NS
-    with_states(bundle, rows["up"], rows["since_ns"], rows["before_ns"])
+    with_states(dht, rows["up"], rows["since_ns"], rows["before_ns"])
 
 
-def change_states(bundle: Bundle, nodes: NDArray[Any], up: Any, t_ns: int) -> None:
+def change_states(dht: DhtArrays, nodes: NDArray[Any], up: Any, t_ns: int) -> None:
     """Set each of `nodes` up (1) or down (0) at `t_ns`, unless it already is, or is undialable."""
-    rows = bundle.node
+    rows = dht.node
     changed = (rows["up"][nodes] != up) & (rows["since_ns"][nodes] != UNDIALABLE_NS)
     which = nodes[changed]
     if len(which):
         rows["before_ns"][which] = rows["since_ns"][which]
         rows["since_ns"][which] = t_ns
         rows["up"][which] = np.asarray(up)[changed]
-        which = which[which < bundle.constants["nodes"][0]]
-        bundle.states[bundle.places[:, which]] = packed_states(rows[which])
-        bundle.constants["changed"] = 1
+        which = which[which < dht.constants["nodes"][0]]
+        dht.states[dht.places[:, which]] = packed_states(rows[which])
+        dht.constants["changed"] = 1
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -307,12 +312,12 @@ class TableState:
     """Share of the contacts that were dead."""
 
 
-def declare(bundle: Bundle) -> TableState:
+def declare(dht: DhtArrays) -> TableState:
     """Summarise the routing tables that lookups have seen; converged if there were no lookups."""
-    buckets = int(bundle.tally[BUCKETS])
-    contacts = int(bundle.tally[CONTACTS])
-    short = int(bundle.tally[SHORT])
-    stale = int(bundle.tally[STALE])
+    buckets = int(dht.tally[BUCKETS])
+    contacts = int(dht.tally[CONTACTS])
+    short = int(dht.tally[SHORT])
+    stale = int(dht.tally[STALE])
     return TableState(
         kind=STALE_TABLES if stale else UNDER_FILLED if short else CONVERGED,
         buckets=buckets,
@@ -323,7 +328,7 @@ def declare(bundle: Bundle) -> TableState:
 
 
 # -- memory layout ---------------------------------------------------------------------------------
-# A *position* is an index into `Bundle.ids`, which holds all rings one after another: the global
+# A *position* is an index into `DhtArrays.ids`, which holds all rings one after another: the global
 # ring (0), each region r (1 + r) and each zone z (1 + regions + z). Ids ascend within a ring.
 # Routing tables are not stored; `kernels.tables` computes them on demand.
 
@@ -366,7 +371,7 @@ UNDIALABLE_NS = 1 << 62
 _NEVER_UNIQUE = 0x404040
 """The `unique_bits` of a client, whose id may share any prefix with a server's."""
 
-# An entry of `Bundle.dropped` is (time of the failure >> FAILED_SHIFT) << NODE_BITS | contact + 1.
+# An entry of `dht.dropped` is (time of the failure >> FAILED_SHIFT) << NODE_BITS | contact + 1.
 NODE_BITS = 29
 NODE_MASK = (1 << NODE_BITS) - 1
 FAILED_SHIFT = 22
@@ -392,13 +397,13 @@ NODE_ROW = line_dtype(
     ("region", np.int16),
     ("site", np.int16),
     ("up", np.uint8),
-    ("malice", np.uint8),
+    ("behaviour", np.uint8),
     ("has_dropped", np.uint8),
 )
 """One node.
 
 - `up`, `since_ns`: its state, and when that began. The previous state began at `before_ns`.
-- `malice`: the code of its behaviour, which `with_behaviours` sets.
+- `behaviour`: the code of its behaviour, which `with_behaviours` sets.
 - `has_dropped`: whether it has ever dropped a contact.
 - `site`: its row in the network's tables.
 - `access_ns`: the delay added to every message to or from it.
@@ -459,9 +464,11 @@ CONSTANTS_ROW = np.dtype([(name, np.int64) for name in CONSTANTS])
 - `replicate_s`, `republish_s`, `expiry_s`: the timers of records, rounded up to whole seconds.
 - `dropped_slots`: the entries of `dropped` per node, a power of two.
 """
-RUNNING = np.dtype([(name, np.int64) for name in ("aimed", "lookups", "failures")])
+RUNNING = np.dtype([(name, np.int64) for name in ("aimed", "lookups", "failures", "traced")])
 """Whether attackers target the current lookup's key (`aimed`), that lookup's number (`lookups`),
-and the rows of `B.failures` that are in use."""
+and the rows of `dht.failures` and of `dht.trail` that are in use."""
+TRACED = np.dtype([(name, np.int64) for name in ("sender", "receiver", "ring")])
+"""One request of a traced lookup. `ring` is the kind of ring that it searches."""
 FAILURE = np.dtype([(name, np.int64) for name in ("asker", "contact", "failed_ns", "noticed_ns")])
 """A request to a silent contact: when its lookup began, and when the asker stopped waiting."""
 
@@ -503,7 +510,7 @@ PATH = np.dtype(
 - `owner`: the node that currently has the query, and searches its ring of kind `ring`.
 - `number`: the number of the path's first message.
 - `first`: the first node that accepted the query.
-- `avoided`: the number of nodes in this lane's row of `B.avoided`.
+- `avoided`: the number of nodes in this lane's row of `dht.avoided`.
 - `level`, `step`, `inner`: the owner's next bucket, and the innermost kind of ring to take it from.
 - `contacts`, `chosen`: the size of the last bucket, and the position of its closest contact.
 """
@@ -533,8 +540,8 @@ FLIGHT = np.dtype(
 
 
 @by_address
-class Bundle(NamedTuple):
-    """All data that lookups use, called `B` in the kernels.
+class DhtArrays(NamedTuple):
+    """All data that lookups use.
 
     The fields from `tally` on are written during lookups, so each thread needs its own; see
     `for_another_thread`. No node or link may change while any thread runs lookups.
@@ -599,6 +606,8 @@ class Bundle(NamedTuple):
     """One RUNNING record."""
     failures: Any
     """A FAILURE for each silent contact that lookups have met, while there is room."""
+    trail: Any
+    """A TRACED for each request, while there is room; empty without `with_trail`."""
     stamp: I64
     """For each node, the lookup and path that last queried it."""
     seen: U64
@@ -641,7 +650,7 @@ def _ranked(members: Members, ids: U64) -> tuple[I64, int]:
 
 
 def _idle_hosts(hosts: int) -> dict[str, Any]:
-    """Return the fields of a bundle that describe hosts and their links, without any fault."""
+    """Return the fields of a DHT that describe hosts and their links, without any fault."""
     return {
         "cut": np.zeros((hosts, hosts), dtype=np.uint8),
         "cut_ns": np.zeros((hosts, hosts), dtype=np.int64),
@@ -652,11 +661,12 @@ def _idle_hosts(hosts: int) -> dict[str, Any]:
 
 
 def _scratch(nodes: int, k: int, failures: int) -> dict[str, Any]:
-    """Return the fields of a bundle that lookups write."""
+    """Return the fields of a DHT that lookups write."""
     return {
         "tally": _padded_zeros(np.int64, len(TALLY)),
         "running": _padded_zeros(RUNNING, 1),
         "failures": records(np.zeros(failures, dtype=FAILURE)),
+        "trail": records(np.zeros(0, dtype=TRACED)),
         "stamp": np.zeros(nodes, dtype=np.int64),
         "seen": _padded_zeros(np.uint64, SEEN_WORDS),
         "found": _padded_zeros(np.int64, 2 * MAX_K),
@@ -804,6 +814,7 @@ def _rings(node: Any, regions: int, zones: int) -> tuple[I32, Any, I32]:
 def _kernel_constants(
     p: RoutingParameters, count: int, regions: int, zones: int, are_agents: bool
 ) -> Any:
+    """Return the CONSTANTS_ROW of a DHT with `count` servers."""
     constants = records(np.zeros(1, dtype=CONSTANTS_ROW))
     inner = WORLD
     if p.kind == HIERARCHICAL:

@@ -90,6 +90,7 @@ class RoutingParameters:
             raise ValueError("routing: " + "; ".join(problems))
 
     def _requirements(self) -> list[tuple[bool, str]]:
+        """Return for each constraint whether it holds, and the error if it does not."""
         return [
             (
                 self.kind in range(len(KINDS)),

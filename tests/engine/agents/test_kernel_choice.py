@@ -106,9 +106,9 @@ def test_a_run_goes_over_to_machine_code_between_two_lookups(
     calls = []
     route_all = dht_directory.route_all
 
-    def watched(bundle, requests, results):
+    def watched(dht, requests, results):
         calls.append((is_interpreted(), len(requests)))
-        route_all(bundle, requests, results)
+        route_all(dht, requests, results)
         monkeypatch.setattr(interpreter, "COMPILING_S", 0.0)
 
     monkeypatch.setattr(InterpretedTime, "spent_s", 0.0)

@@ -23,10 +23,11 @@ from sim.world.agents.kernels.outcomes import bucket64
 from sim.world.agents.model import AgentModel
 from sim.world.agents.population import AGENT_ROW, CONTACT_ROW
 from sim.world.agents.state.rows import PRESENCE_ROW
-from sim.world.agents.tables import BUCKETS, DrainedTables, capped_bucket
+from sim.world.agents.tables import BUCKETS, DrainedTables
 from sim.world.chance import Chance
 from tests.world.agents.bench_world import bench_network, bench_parameters, commit_all, measure
 from tests.world.agents.cases import MS, PPM, SECOND, Case, basic, fixed_cases, network
+from tests.world.agents.reference.arithmetic import capped_bucket
 from tests.world.agents.scripts import rows, run_script
 
 

@@ -12,7 +12,6 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from sim.analysis.stats.theory import wait_m_d_1, wait_m_m_c
-from sim.world.agents.draws import jittered_ns
 from sim.world.agents.kernels.offered import alias_table
 from sim.world.agents.kernels.outcomes import bucket64
 from sim.world.agents.kernels.stations import Completions, Stations, idle_stations
@@ -21,16 +20,16 @@ from sim.world.agents.kernels.transit import wire_bytes
 from sim.world.agents.kernels.ways import delay_all
 from sim.world.agents.state.links import timing_of
 from sim.world.agents.state.rows import MESSAGE_ROW, empty_block
-from sim.world.agents.tables import capped_bucket
 from sim.world.chance import interpolate, mix
 from sim.world.kernels import events
 from sim.world.kernels import shared as kernels
-from sim.world.kernels.compiler import whole
+from sim.world.kernels.compiler import entry_kernel
 from sim.world.kernels.events import empty_pending, orders
 from sim.world.network.jitter import shape_table
+from tests.world.agents.reference.arithmetic import capped_bucket, jittered_ns
 
 ENDS, REFUSED = range(2)
-compiled = whole(_nrt=False)
+compiled = entry_kernel(cached=False, _nrt=False)
 
 
 @compiled

@@ -14,9 +14,9 @@ from sim.world.kernels import cache as kernel_cache
 
 USE = """
 import sys
-from sim.world.kernels.compiler import kept
+from sim.world.kernels.compiler import entry_kernel
 
-@kept()
+@entry_kernel()
 def twice(x):
     return 2 * x
 

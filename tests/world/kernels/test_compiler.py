@@ -15,11 +15,11 @@ from sim.world.kernels.compiler import (
     InterpretedTime,
     by_address,
     compile_if_slow,
+    entry_kernel,
     interpreted,
     is_interpreted,
-    kept,
 )
-from sim.world.kernels.shared import compiled, inner, leading_zeros, mix64, prefetch, records
+from sim.world.kernels.shared import compiled, leading_zeros, mix64, prefetch, records, subroutine
 
 pytestmark = pytest.mark.skipif(is_interpreted(), reason="nothing is compiled here")
 
@@ -36,7 +36,7 @@ class State(NamedTuple):
     rows: Any
 
 
-@inner
+@subroutine
 def add(state: Any, i: int) -> None:
     prefetch(state.counts.up, i)
     state.counts.up[i] += state.step
@@ -99,12 +99,12 @@ def test_machine_code_takes_over_once_the_sources_took_too_long(
         assert state.rows["seen"].tolist() == [192, 63, 0, 0]
 
 
-@kept(boundscheck=True)
+@entry_kernel(boundscheck=True)
 def read(values: Any, i: int) -> int:
     return int(values[i])
 
 
-@kept(boundscheck=True)
+@entry_kernel(boundscheck=True)
 def write(values: Any, i: int) -> None:
     values[0, i] = 7
 

@@ -14,7 +14,7 @@ import pytest
 
 from sim.world.kernels import precompile, worker
 from sim.world.kernels.cache import is_tuned
-from sim.world.kernels.compiler import dispatcher_of, is_interpreted, kept
+from sim.world.kernels.compiler import dispatcher_of, entry_kernel, is_interpreted
 from sim.world.kernels.status import WATCHER, Compilation
 
 pytestmark = pytest.mark.skipif(
@@ -23,18 +23,18 @@ pytestmark = pytest.mark.skipif(
 
 KERNELS = """
 import os, pathlib, time
-from sim.world.kernels.compiler import kept
+from sim.world.kernels.compiler import entry_kernel
 
 with open(pathlib.Path(__file__).with_name("importers"), "a") as importers:
     print(os.getpid(), os.getppid(), file=importers)
 if os.environ.setdefault("FIRST", str(os.getpid())) != str(os.getpid()):
     time.sleep(int(os.environ.get("HANG_S", 0)))
 
-@kept()
+@entry_kernel()
 def twice(x):
     return x * 2
 
-@kept()
+@entry_kernel()
 def thrice(x):
     return x * 3
 """
@@ -158,7 +158,7 @@ def test_processes_are_limited_by_cores_memory_and_work(
     monkeypatch.setattr(precompile, "CompilingProcess", Counted)
     monkeypatch.setattr(precompile, "cores", lambda: cores)
     monkeypatch.setattr(precompile, "machine_memory_bytes", lambda: gibibytes << 30)
-    same = kept()(lambda x: x)
+    same = entry_kernel()(lambda x: x)
     before = WATCHER.set(told.append)
     for _ in range(2):
         precompile.precompile([(same, 0), (same, 0.5), (same, True), (same, 7)])
@@ -172,7 +172,7 @@ def test_kernels_are_compiled_here_if_no_process_can_start(
 ) -> None:
     monkeypatch.setenv("NUMBA_CACHE_DIR", str(tmp_path))
     monkeypatch.setattr(sys, "executable", str(tmp_path / "no-such-python"))
-    negated = kept()(lambda x: -x)
+    negated = entry_kernel()(lambda x: -x)
     precompile.precompile([(negated, 0)])
     assert len(list(tmp_path.rglob("*.code"))) == 1
     assert negated(3) == -3

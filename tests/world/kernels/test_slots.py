@@ -8,12 +8,12 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from sim.world.kernels import slots
-from sim.world.kernels.compiler import whole
+from sim.world.kernels.compiler import entry_kernel
 
 ROW = np.dtype([("value", np.int64)])
 
 
-@whole(_nrt=False)
+@entry_kernel(cached=False, _nrt=False)
 def turn(table, leaving, rewinds, listed, count, taken):
     for slot in leaving:
         slots.free_slot(table, slot)

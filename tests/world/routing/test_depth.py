@@ -7,7 +7,7 @@ import pytest
 
 from sim.analysis.stats.theory import hops_distribution, mean_hops, poisoned_success
 from sim.world.routing.kernels.lookups import route_many
-from sim.world.routing.nodes import Bundle, declare
+from sim.world.routing.nodes import DhtArrays, declare
 from sim.world.routing.parameters import FOUND
 from tests.world.routing.worlds import HOUR, blank, full_space
 
@@ -15,19 +15,19 @@ DEEP = {1: 10.0, 3: 6.4032, 8: 4.6313, 16: 3.8803, 20: 3.7037}
 """Expected hops at 2**20 nodes, by k."""
 
 
-def depths(bundle: Bundle, lookups: int, periods: int = 50) -> np.ndarray:
+def depths(dht: DhtArrays, lookups: int, periods: int = 50) -> np.ndarray:
     """Look random nodes up from random nodes, over many refreshes of all tables."""
-    rng, n = np.random.default_rng(7), len(bundle.node)
+    rng, n = np.random.default_rng(7), len(dht.node)
     found = []
     for period in range(periods):
         count = lookups // periods
         out = blank(count)
-        keys = bundle.node["ident"][rng.integers(0, n, count)].copy()
+        keys = dht.node["ident"][rng.integers(0, n, count)].copy()
         nowhere = np.full(count, -1)
         start = period * HOUR
-        route_many(bundle, rng.integers(0, n, count), keys, nowhere, start, period * count, out)
+        route_many(dht, rng.integers(0, n, count), keys, nowhere, start, period * count, out)
         assert (out["outcome"] == FOUND).all()
-        assert (bundle.node["ident"][out["owner"]] == keys).all()
+        assert (dht.node["ident"][out["owner"]] == keys).all()
         found.append(out["depth"].copy())
     return np.concatenate(found)
 
@@ -51,10 +51,10 @@ def test_one_contact_halves_the_bits() -> None:
 @pytest.mark.parametrize("k", sorted(DEEP))
 @pytest.mark.parametrize("bits", [10, 15, 20])
 def test_mean_depth_is_that_of_the_recursion(bits: int, k: int) -> None:
-    bundle = full_space(bits, k=k)
-    mean = depths(bundle, 100_000).mean()
+    dht = full_space(bits, k=k)
+    mean = depths(dht, 100_000).mean()
     assert mean == pytest.approx(mean_hops(bits, k), rel=0.005)
-    assert declare(bundle).kind == "converged"
+    assert declare(dht).kind == "converged"
 
 
 @pytest.mark.slow

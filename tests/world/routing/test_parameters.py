@@ -9,7 +9,7 @@ import pytest
 
 from sim.world.chance import Chance
 from sim.world.routing import nodes
-from sim.world.routing.kernels.lookups import route_many, set_up
+from sim.world.routing.kernels.lookups import route_many
 from sim.world.routing.kernels.records import place_records
 from sim.world.routing.nodes import agents, build, declare, gateways, routers, with_records
 from sim.world.routing.parameters import (
@@ -21,7 +21,7 @@ from sim.world.routing.parameters import (
     RoutingParameters,
     check_id_bits,
 )
-from tests.world.routing.worlds import HOUR, MS, blank, churned, network, world
+from tests.world.routing.worlds import HOUR, MS, blank, churned, network, set_up, world
 
 
 @pytest.mark.parametrize(
@@ -90,21 +90,21 @@ def test_a_zone_lies_in_one_region() -> None:
         build(p, members, [0, 1, 0, 1], network(2), Chance(1, 0), host_zone=[0, 0, 1, 1])
 
 
-def lookups(bundle: Any, count: int = 300, t_ns: int = 0) -> Any:
-    rng, n, out = np.random.default_rng(4), len(bundle.node), blank(count)
+def lookups(dht: Any, count: int = 300, t_ns: int = 0) -> Any:
+    rng, n, out = np.random.default_rng(4), len(dht.node), blank(count)
     keys = rng.integers(2**63, size=count).astype(np.uint64) * np.uint64(2)
-    sources = rng.choice(np.flatnonzero(bundle.node["up"]), count)
-    route_many(bundle, sources, keys, np.full(count, -1), t_ns, 0, out)
+    sources = rng.choice(np.flatnonzero(dht.node["up"]), count)
+    route_many(dht, sources, keys, np.full(count, -1), t_ns, 0, out)
     assert n
     return out
 
 
 @pytest.mark.integration
 def test_tables_are_declared() -> None:
-    bundle = world(3_000)
-    assert declare(bundle).buckets == 0
-    lookups(bundle)
-    state = declare(bundle)
+    dht = world(3_000)
+    assert declare(dht).buckets == 0
+    lookups(dht)
+    state = declare(dht)
     assert (state.kind, state.short_ppm, state.stale_ppm) == ("converged", 0, 0)
     assert state.buckets > 300
     assert state.contacts > 3_000
@@ -118,9 +118,9 @@ def test_tables_are_declared() -> None:
     assert (state.kind, state.stale_ppm) == ("under_filled", 0)
     assert state.short_ppm > 0
 
-    bundle = churned(world(3_000), np.random.default_rng(1), 0.5, HOUR)
-    out = lookups(bundle, t_ns=1)
-    state = declare(bundle)
+    dht = churned(world(3_000), np.random.default_rng(1), 0.5, HOUR)
+    out = lookups(dht, t_ns=1)
+    state = declare(dht)
     assert state.kind == "stale"
     assert 100_000 < state.stale_ppm < 600_000
     assert out["timeouts"].sum() > 100
@@ -129,14 +129,14 @@ def test_tables_are_declared() -> None:
 def test_a_dead_contact_costs_its_timeout() -> None:
     """Everybody but the asker dies after the refresh: every question times out."""
     timeout_ns = 250 * MS
-    bundle = world(30, k=20, rpc_timeout_ns=timeout_ns)
-    key = bundle.node["ident"][[29]] ^ np.uint64(1)
-    bundle = with_records(bundle, key, -1)
-    place_records(bundle)
+    dht = world(30, k=20, rpc_timeout_ns=timeout_ns)
+    key = dht.node["ident"][[29]] ^ np.uint64(1)
+    dht = with_records(dht, key, -1)
+    place_records(dht)
     for node in range(1, 30):
-        set_up(bundle, node, 0, 10 * HOUR)
+        set_up(dht, node, 0, 10 * HOUR)
     out = blank(1)
-    route_many(bundle, np.array([0]), key, -1, 10 * HOUR, 0, out, stored=0)
+    route_many(dht, np.array([0]), key, -1, 10 * HOUR, 0, out, stored=0)
     assert out["timeouts"] == out["rpcs"] > 0
     assert out["delay_ns"] == out["timeouts"] * timeout_ns
     assert (out["owner"], out["outcome"]) == (0, NOT_FOUND)
@@ -164,9 +164,9 @@ def test_an_iterative_lookup_ends_at_its_deadline() -> None:
 
 
 def test_links_can_change_during_a_run() -> None:
-    bundle = world(500)
-    median = bundle.median_ns.copy()
-    shared = bundle._replace(median_ns=median)
+    dht = world(500)
+    median = dht.median_ns.copy()
+    shared = dht._replace(median_ns=median)
     before = lookups(shared)["delay_ns"].mean()
     median *= 10
     assert lookups(shared)["delay_ns"].mean() > 2 * before

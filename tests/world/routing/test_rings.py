@@ -10,20 +10,20 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from sim.world.routing.kernels.lookups import closest, route_many
-from sim.world.routing.nodes import Bundle, cut_off
+from sim.world.routing.nodes import DhtArrays, cut_off
 from sim.world.routing.parameters import FOUND, HIERARCHICAL, ITERATIVE, KADEMLIA, REGION, WORLD
-from sim.world.routing.paths import Paths
+from tests.world.routing.paths import Paths
 from tests.world.routing.worlds import blank, churned, world
 
 HOUR = 3_600 * 10**9
 
 
-def look_up(bundle: Bundle, sources: Any, targets: Any, t_ns: int = 0) -> Any:
+def look_up(dht: DhtArrays, sources: Any, targets: Any, t_ns: int = 0) -> Any:
     """Look up agents by their ids, with records in their home regions."""
     out = blank(len(sources))
-    keys = bundle.node["ident"][targets].copy()
-    homes = bundle.node["region"][targets].astype(np.int64)
-    route_many(bundle, sources, keys, homes, t_ns, 0, out)
+    keys = dht.node["ident"][targets].copy()
+    homes = dht.node["region"][targets].astype(np.int64)
+    route_many(dht, sources, keys, homes, t_ns, 0, out)
     return out
 
 
@@ -43,7 +43,7 @@ def look_up(bundle: Bundle, sources: Any, targets: Any, t_ns: int = 0) -> Any:
 def test_a_lookup_for_the_own_region_leaves_it_only_if_it_fails_there(
     n: int, regions: int, zones: int, style: int, k: int, b: int, paths: int, churn: bool, seed: int
 ) -> None:
-    bundle = world(
+    dht = world(
         n,
         regions,
         zones,
@@ -56,10 +56,10 @@ def test_a_lookup_for_the_own_region_leaves_it_only_if_it_fails_there(
     )
     rng = np.random.default_rng(seed)
     if churn:
-        bundle = churned(bundle, rng, 0.7, HOUR)
+        dht = churned(dht, rng, 0.7, HOUR)
     sources, targets = rng.integers(0, n, 60), rng.integers(0, n, 60)
-    out = look_up(bundle, sources, targets, 3 * HOUR)
-    own = bundle.node["region"][sources] == bundle.node["region"][targets]
+    out = look_up(dht, sources, targets, 3 * HOUR)
+    own = dht.node["region"][sources] == dht.node["region"][targets]
     # A further path may find the one replica taken by another, and searches on.
     assert paths > 1 or ((out["crossings"] == 0) | (out["ring"] == WORLD)).all()
     if not churn:
@@ -72,24 +72,24 @@ def test_a_lookup_for_the_own_region_leaves_it_only_if_it_fails_there(
 @pytest.mark.parametrize("style", [0, ITERATIVE])
 def test_every_asker_comes_to_a_closest_node(kind: int, style: int) -> None:
     """Keys that are nobody's id: the closest node of the ring, from wherever one asks."""
-    bundle = world(2_000, 4, 2, kind=kind, style=style, k=3)
+    dht = world(2_000, 4, 2, kind=kind, style=style, k=3)
     rng = np.random.default_rng(1)
     for _ in range(20):
         key = np.uint64(rng.integers(2**63)) * np.uint64(2)
         home = int(rng.integers(4))
         sources, out = rng.integers(0, 2_000, 50), blank(50)
-        route_many(bundle, sources, np.full(50, key), np.full(50, home), 0, 0, out)
-        at_home = (bundle.node["region"][sources] == home) & (kind == HIERARCHICAL)
-        assert (out["owner"][at_home] == closest(bundle, 1 + home, key)).all()
+        route_many(dht, sources, np.full(50, key), np.full(50, home), 0, 0, out)
+        at_home = (dht.node["region"][sources] == home) & (kind == HIERARCHICAL)
+        assert (out["owner"][at_home] == closest(dht, 1 + home, key)).all()
         # A lookup from elsewhere may meet the home region's replica in the global ring.
-        replicas = [closest(bundle, ring, key) for ring in (0, 1 + home)[: 1 + kind]]
+        replicas = [closest(dht, ring, key) for ring in (0, 1 + home)[: 1 + kind]]
         assert np.isin(out["owner"][~at_home], replicas).all()
 
 
 def test_outer_contacts_fill_only_what_is_empty_inside() -> None:
     """Canon's rule, bucket by bucket: a node has no contact outside where its own ring has one."""
-    bundle = world(800, 4, 2, kind=HIERARCHICAL, k=4)
-    twin = Paths(bundle)
+    dht = world(800, 4, 2, kind=HIERARCHICAL, k=4)
+    twin = Paths(dht)
     outside = 0
     for x in range(0, 800, 40):
         inner = {node for kind in (2, 1) for node in twin.members(twin.ring_of(x, kind))}
@@ -124,10 +124,10 @@ def test_rings_save_crossings_and_time_on_the_same_traffic() -> None:
 @pytest.mark.integration
 def test_links_nearer_than_all_inner_nodes_are_not_enough() -> None:
     """Why the rule is taken bucket by bucket: XOR is symmetric, so gaps of a ring have no guard."""
-    bundle = world(1_000, 4, 3, kind=HIERARCHICAL)
-    twin = Paths(bundle)
+    dht = world(1_000, 4, 3, kind=HIERARCHICAL)
+    twin = Paths(dht)
     rng = np.random.default_rng(0)
-    rings = [twin.members(ring) for ring in range(len(bundle.rings))]
+    rings = [twin.members(ring) for ring in range(len(dht.rings))]
     tables: dict[tuple[int, int], list[int]] = {}
 
     def shared(a: int, b: int) -> int:
@@ -154,19 +154,19 @@ def test_links_nearer_than_all_inner_nodes_are_not_enough() -> None:
                 if twin.ids[best] ^ key >= twin.ids[x] ^ key:
                     break
                 x = best
-        stalled += x != closest(bundle, 0, np.uint64(key))
+        stalled += x != closest(dht, 0, np.uint64(key))
     assert stalled > 15
 
 
 def test_a_refresh_drops_the_contacts_behind_a_blocked_link() -> None:
     """A bucket that held only a silent neighbour would hide its whole range of ids for good."""
-    bundle = world(n=40, regions=4, kind=HIERARCHICAL)
-    hosts = np.arange(len(bundle.cut))
-    lost = bundle.node["host"][0]
-    cut_off(bundle, [lost], hosts[hosts != lost], blocked=True, at_ns=HOUR)
-    others = np.flatnonzero(bundle.node["host"] != lost)
+    dht = world(n=40, regions=4, kind=HIERARCHICAL)
+    hosts = np.arange(len(dht.cut))
+    lost = dht.node["host"][0]
+    cut_off(dht, [lost], hosts[hosts != lost], blocked=True, at_ns=HOUR)
+    others = np.flatnonzero(dht.node["host"] != lost)
     sources, targets = np.repeat(others, len(others)), np.tile(others, len(others))
-    assert look_up(bundle, sources, targets, HOUR)["timeouts"].any()
-    refreshed = look_up(bundle, sources, targets, 2 * HOUR)
+    assert look_up(dht, sources, targets, HOUR)["timeouts"].any()
+    refreshed = look_up(dht, sources, targets, 2 * HOUR)
     assert not refreshed["timeouts"].any()
     assert (refreshed["outcome"] == FOUND).all()

@@ -11,11 +11,11 @@ import pytest
 from sim.world.chance import Chance
 from sim.world.network.jitter import shape_table
 from sim.world.network.tables import NetworkTables
-from sim.world.routing.kernels.lookups import route_many, set_up
+from sim.world.routing.kernels.lookups import route_many
 from sim.world.routing.nodes import agents, build
 from sim.world.routing.parameters import FOUND, ITERATIVE, WRITE, RoutingParameters
 from tests.world.routing.stored_kademlia import grown, look_up, mixed
-from tests.world.routing.worlds import HOUR, MS, blank
+from tests.world.routing.worlds import HOUR, MS, blank, set_up
 
 pytestmark = pytest.mark.integration
 
@@ -80,18 +80,18 @@ def implicit(n: int, k: int, alpha: int, lookups: int, dead: float = 0.0) -> np.
     p = RoutingParameters(style=ITERATIVE, k=k, alpha=alpha)
     rows = []
     for part in range(parts):
-        bundle = build(p, members, [0], wire(), Chance(part, 0))
+        dht = build(p, members, [0], wire(), Chance(part, 0))
         up = np.ones(n, dtype=bool)
         if dead:
             up[rng.choice(n, int(dead * n), replace=False)] = False
             for node in np.flatnonzero(~up):
-                set_up(bundle, int(node), 0, 10 * HOUR)
+                set_up(dht, int(node), 0, 10 * HOUR)
         count = lookups // parts
         out = blank(count)
         keys = rng.integers(2**63, size=count).astype(np.uint64) * np.uint64(2)
         sources = rng.choice(np.flatnonzero(up), count)
         # All tables were filled before the dead died: at the last refresh, within the hour.
-        route_many(bundle, sources, keys, -1, 10 * HOUR, 0, out, purpose=WRITE)
+        route_many(dht, sources, keys, -1, 10 * HOUR, 0, out, purpose=WRITE)
         assert (out["outcome"] == FOUND).all()
         rows.append(np.stack([out["depth"], out["rounds"], out["rpcs"]], axis=1))
     return np.concatenate(rows)

@@ -17,9 +17,10 @@ from sim.world.routing.nodes import (
     FAILURE,
     LOOKUP,
     LOOKUP_FIELDS,
-    Bundle,
+    DhtArrays,
     agents,
     build,
+    change_states,
     cut_off,
     delay_links,
     drop_contacts,
@@ -28,7 +29,7 @@ from sim.world.routing.nodes import (
     with_states,
 )
 from sim.world.routing.parameters import AIMED, HIERARCHICAL, KADEMLIA, RoutingParameters
-from sim.world.routing.paths import Lookup
+from tests.world.routing.paths import Lookup
 
 MS = 1_000_000
 SECOND = 1_000 * MS
@@ -54,7 +55,7 @@ def world(
     access_ms: int = 8,
     servers: int | None = None,
     **settings: Any,
-) -> Bundle:
+) -> DhtArrays:
     """Agents at 12 hosts a region; `zones` in each region. All but `servers` are clients."""
     hosts = 12 * regions
     site = np.arange(hosts) % regions
@@ -67,7 +68,7 @@ def world(
     return build(parameters, members, site, network(regions), Chance(seed, 0), host_zone=zone)
 
 
-def full_space(bits: int, seed: int = 1, **settings: Any) -> Bundle:
+def full_space(bits: int, seed: int = 1, **settings: Any) -> DhtArrays:
     """All 2**bits ids taken, one region."""
     n = 1 << bits
     ids = np.arange(n, dtype=np.uint64) << np.uint64(64 - bits)
@@ -85,20 +86,20 @@ def as_lookup(row: Any) -> Lookup:
     return Lookup(**{name: int(row[name]) for name in LOOKUP_FIELDS})
 
 
-def churned(bundle: Bundle, rng: np.random.Generator, online: float, mean_ns: int) -> Bundle:
+def churned(dht: DhtArrays, rng: np.random.Generator, online: float, mean_ns: int) -> DhtArrays:
     """Give nodes exponential ages of their last two states at time 0."""
-    n = len(bundle.node)
+    n = len(dht.node)
     up = rng.random(n) < online
     since = -rng.exponential(mean_ns, n).astype(np.int64)
     before = since - rng.exponential(mean_ns, n).astype(np.int64)
-    return with_states(bundle, up, since, before)
+    return with_states(dht, up, since, before)
 
 
 @dataclass(frozen=True)
 class Case:
     """A world and the lookups asked of it."""
 
-    bundle: Bundle
+    dht: DhtArrays
     lookups: list[tuple[int, int, int, int, int, int]]
 
 
@@ -124,7 +125,7 @@ def cases(draw: DrawFn) -> Case:
     }
     if settings["kind"] == HIERARCHICAL:
         settings["replicas_per_region"] = draw(st.sampled_from([0, 0, 1, 3]))
-    bundle = world(
+    dht = world(
         n,
         regions=draw(st.integers(1, 4)),
         zones=draw(st.sampled_from([0, 1, 3])),
@@ -133,38 +134,43 @@ def cases(draw: DrawFn) -> Case:
         **settings,
     )
     if draw(st.booleans()):
-        bundle = churned(bundle, rng, draw(st.sampled_from([0.1, 0.6, 0.95])), HOUR)
-    servers = int(bundle.constants["nodes"][0])
+        dht = churned(dht, rng, draw(st.sampled_from([0.1, 0.6, 0.95])), HOUR)
+    servers = int(dht.constants["nodes"][0])
     if draw(st.sampled_from([False, False, True])):
-        make_undialable(bundle, rng.integers(servers, size=servers // 2))
+        make_undialable(dht, rng.integers(servers, size=servers // 2))
     share = draw(st.sampled_from([0.0, 0.0, 0.1, 0.5, 1.0]))
     if share:
         some = st.sampled_from([[1], [2], [1, 2], [1 | AIMED, 2 | AIMED], [2, 1 | AIMED]])
         behaviour = np.where(rng.random(n) < share, rng.choice(draw(some), n), 0)
-        bundle = with_behaviours(
-            bundle,
+        dht = with_behaviours(
+            dht,
             behaviour,
-            aims=rng.choice(bundle.node["ident"], 1 + n // 2),
+            aims=rng.choice(dht.node["ident"], 1 + n // 2),
             planted=(behaviour > 0) & (rng.random(n) < 0.7),
             planted_ppm=draw(st.sampled_from([0, 200_000, 1_000_000])),
         )
     for _ in range(draw(st.sampled_from([0, 0, 1, 3]))):
-        some_hosts = [rng.choice(len(bundle.cut), len(bundle.cut) // 3) for _ in range(2)]
-        cut_off(bundle, *some_hosts, blocked=True, at_ns=int(rng.integers(3 * HOUR)))
+        some_hosts = [rng.choice(len(dht.cut), len(dht.cut) // 3) for _ in range(2)]
+        cut_off(dht, *some_hosts, blocked=True, at_ns=int(rng.integers(3 * HOUR)))
     if draw(st.sampled_from([False, False, True])):
-        some_hosts = [rng.choice(len(bundle.cut), len(bundle.cut) // 2) for _ in range(2)]
-        delay_links(bundle, *some_hosts, 50 * MS)
-        bundle.wait_ns[:] = rng.integers(10 * MS, size=len(bundle.cut))
+        some_hosts = [rng.choice(len(dht.cut), len(dht.cut) // 2) for _ in range(2)]
+        delay_links(dht, *some_hosts, 50 * MS)
+        dht.wait_ns[:] = rng.integers(10 * MS, size=len(dht.cut))
     if draw(st.booleans()):
         failures = np.zeros(n * servers // 3, FAILURE)
         for name, end in (("asker", n), ("contact", servers), ("failed_ns", 5 * HOUR)):
             failures[name] = rng.integers(end, size=len(failures))
-        drop_contacts(bundle, failures)
+        drop_contacts(dht, failures)
     lookups = []
     for ident in range(draw(st.integers(1, 8))):
         target = int(rng.integers(n))
-        key = int(bundle.node["ident"][target]) if ident % 3 else int(rng.integers(2**63)) * 2
-        home = int(bundle.node["region"][target]) if ident % 4 else -1
+        key = int(dht.node["ident"][target]) if ident % 3 else int(rng.integers(2**63)) * 2
+        home = int(dht.node["region"][target]) if ident % 4 else -1
         t_ns = int(rng.integers(5 * HOUR))
         lookups.append((int(rng.integers(n)), key, home, t_ns, ident, ident % 3))
-    return Case(bundle, lookups)
+    return Case(dht, lookups)
+
+
+def set_up(dht: DhtArrays, node: int, up: int, t_ns: int) -> None:
+    """Set one node up (1) or down (0) at `t_ns`."""
+    change_states(dht, np.array([node]), [up], t_ns)

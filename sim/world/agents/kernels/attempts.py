@@ -29,10 +29,10 @@ from sim.world.kernels.events import NOTE_SHIFT, NOTES, SLOT, TIME_SHIFT, schedu
 from sim.world.kernels.shared import (
     compiled,
     inlined,
-    inner,
     mix64,
     modulo64,
     noinline,
+    subroutine,
     trailing_zeros,
 )
 from sim.world.kernels.slots import REACH, WORD
@@ -135,7 +135,7 @@ def awaits_commit(model: Any, slot: int, closed_ns: int) -> bool:
     return bool(shared.answered_ns == closed_ns and not shared.is_uncounted)
 
 
-@inner
+@subroutine
 def pays_for_retry(model: Any, slot: int, t: int) -> bool:
     """Return whether the limit and the sender's budget allow a retry, and charge the budget."""
     constants = model.constants[0]
@@ -173,7 +173,7 @@ def earn_retries(model: Any, agent: int, t: int) -> None:
         budget.earned_ppm = min(earned_ppm, constants.budget_burst_ppm)
 
 
-@inner
+@subroutine
 def schedule_retry(model: Any, slot: int, due_ns: int) -> None:
     """Count a retry under the reason in its row, and make that row the request's next attempt."""
     message = model.messages.row[slot]
@@ -208,7 +208,7 @@ def settle_pass(model: Any, t0: int, t1: int) -> None:
             schedule_retry(model, slot, max(message.sent_ns + wait_ns(model, message), t + GRID_NS))
 
 
-@inner
+@subroutine
 def blame_lost_write(model: Any, slot: int, t: int) -> None:
     """Blame the network if it loses an honest agent's registration or renewal."""
     message = model.messages.row[slot]
@@ -230,7 +230,7 @@ def drop_abandoned(model: Any, t: int) -> None:
         drop_abandoned_at(model, model.egress.state[node], t)
 
 
-@inner
+@subroutine
 def drop_abandoned_at(model: Any, station: Any, t: int) -> None:
     """Take the abandoned attempts out of one queue. The others keep their order."""
     row = model.messages.row

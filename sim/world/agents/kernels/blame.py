@@ -11,7 +11,7 @@ from typing import Any
 from sim.world.agents import kinds
 from sim.world.agents.kernels.requests import leased_at
 from sim.world.agents.kinds import GRID_NS
-from sim.world.kernels.shared import inlined, inner
+from sim.world.kernels.shared import inlined, subroutine
 
 
 @inlined
@@ -27,7 +27,7 @@ def mark_wronged(agent: Any, t: int) -> None:
         agent.wronged = step_mark(t)
 
 
-@inner
+@subroutine
 def is_wrongly_refused(model: Any, message: Any, t: int, reason: int) -> bool:
     """Return whether a request is dropped at `t` for lack of a record that the network owes."""
     if reason != kinds.UNKNOWN_TARGET and reason != kinds.NOT_REGISTERED:
@@ -37,7 +37,7 @@ def is_wrongly_refused(model: Any, message: Any, t: int, reason: int) -> bool:
     return bool(0 < agent.wronged < step_mark(t) or (is_of_target and t < agent.lease_until_ns))
 
 
-@inner
+@subroutine
 def is_answered_falsely(model: Any, lookup: Any, is_found: bool, t: int) -> bool:
     """Return whether the answer to an agent's lookup denies a record, or names a wrong gateway."""
     if lookup.kind == kinds.LOOKUP_CAPABILITY:

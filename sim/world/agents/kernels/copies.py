@@ -49,11 +49,11 @@ from sim.world.kernels.shared import (
     cold,
     compiled,
     inlined,
-    inner,
     line_dtype,
     mix64,
     noinline,
     scaled64,
+    subroutine,
 )
 
 QUEUES = 3
@@ -682,7 +682,7 @@ def add_pulls_from(net: Any, places: Any, receivers: Any, senders: Any, asks: in
             net.copies[copy].asks = asks
 
 
-@inner
+@subroutine
 def nearest_holders(model: Any, net: Any, pull: Any, now_ns: int) -> int:
     """Write the nearest usable holders of a pulled batch to `net.order`, and return their number.
 

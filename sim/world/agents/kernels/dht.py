@@ -145,12 +145,12 @@ def maintain_records(model: Any, regions: Any, serves: Any, is_troubled: bool, n
     `regions` are those with nodes that ask, and `serves[i, host]` says whether a host can serve
     region `regions[i]`. Unless `is_troubled`, every live replica can serve all of them.
     """
-    B = model.registry.dht
-    c = B.constants[0]
+    dht = model.registry.dht
+    c = dht.constants[0]
     agents = model.constants[0].agents
     second = now_ns // SECOND_NS
-    for record in range(len(B.record)):
-        row = B.record[record]
+    for record in range(len(dht.record)):
+        row = dht.record[record]
         is_registered = record >= agents or leased_at(model, record, now_ns)
         is_timed = min(row.replicate_s, row.republish_s, row.expires_s) <= second
         sent = send_due(model, record, is_registered, second) if row.due or is_timed else 0
@@ -161,8 +161,8 @@ def maintain_records(model: Any, regions: Any, serves: Any, is_troubled: bool, n
         sums[tables.REGISTERED] += 1
         sums[tables.REPLICAS] += row.copies
         sums[tables.REPUBLISHED] += sent
-        is_safe = not is_troubled and live_replica(B, record * c.slots, c.holders) >= 0
-        if not is_safe and lacks(B, record, regions, serves):
+        is_safe = not is_troubled and live_replica(dht, record * c.slots, c.holders) >= 0
+        if not is_safe and lacks(dht, record, regions, serves):
             row.unreachable_s += 1
             sums[tables.UNREACHABLE] += 1
             sums[tables.BECAME_UNREACHABLE] += row.unreachable_s == 1
@@ -179,14 +179,14 @@ def send_due(model: Any, record: int, is_registered: bool, second: int) -> int:
     The agent's gateways renew it, and an honest replica does the rest. A renewal waits while both
     gateways are down.
     """
-    B = model.registry.dht
-    c = B.constants[0]
-    row = B.record[record]
+    dht = model.registry.dht
+    c = dht.constants[0]
+    row = dht.record[record]
     owner = model.contacts[record % model.constants[0].agents]
     gateway = np.int64(owner.secondary if model.down[owner.home] else owner.home)
     if row.expires_s <= second:
         for slot in range(record * c.slots, (record + 1) * c.slots):
-            B.replicas[slot] = -1
+            dht.replicas[slot] = -1
         row.copies = 0
     is_periodic = row.replicate_s <= second
     if is_periodic:
@@ -199,42 +199,42 @@ def send_due(model: Any, record: int, is_registered: bool, second: int) -> int:
         row.due = REPUBLISH
     due = np.int64(row.due)
     is_renewal = due == REPUBLISH and not model.down[gateway] and row.expires_s > second
-    sender = gateway if is_renewal else honest_host(B, record)
+    sender = gateway if is_renewal else honest_host(dht, record)
     if due == 0 or sender < 0:
         return 0
-    B.publishing[sender] += is_periodic and is_registered
+    dht.publishing[sender] += is_periodic and is_registered
     sent = replicate(model, record, sender, due, is_periodic, is_registered)
     return sent if due >= REPLICATE else 0
 
 
 @inlined
-def honest_host(B: Any, record: int) -> Any:
+def honest_host(dht: Any, record: int) -> Any:
     """Return the host of the first replica that hands a record out, or -1."""
-    slots = B.constants[0].slots
+    slots = dht.constants[0].slots
     for slot in range(record * slots, (record + 1) * slots):
-        if hands_out(B, record, B.replicas[slot]):
-            return np.int64(B.node[B.replicas[slot]].host)
+        if hands_out(dht, record, dht.replicas[slot]):
+            return np.int64(dht.node[dht.replicas[slot]].host)
     return np.int64(-1)
 
 
 @inlined
-def is_served(B: Any, record: int, slot: int, size: int, serves: Any) -> bool:
+def is_served(dht: Any, record: int, slot: int, size: int, serves: Any) -> bool:
     """Return whether a group of a record has a replica that hands it out on a host in `serves`."""
-    first = record * B.constants[0].slots + slot
+    first = record * dht.constants[0].slots + slot
     found = False
     for place in range(first, first + size):
-        node = B.replicas[place]
-        found = found or (hands_out(B, record, node) and serves[B.node[node].host] != 0)
+        node = dht.replicas[place]
+        found = found or (hands_out(dht, record, node) and serves[dht.node[node].host] != 0)
     return found
 
 
 @noinline
-def lacks(B: Any, record: int, regions: Any, serves: Any) -> bool:
+def lacks(dht: Any, record: int, regions: Any, serves: Any) -> bool:
     """Return whether the lookups of some region find no replica of a record, or nobody asks."""
-    c = B.constants[0]
+    c = dht.constants[0]
     for i in range(len(regions)):
-        if not is_served(B, record, 0, c.holders, serves[i]):
-            slot = regional_slot(B, B.record[record].home_region, regions[i])
-            if slot < 0 or not is_served(B, record, slot, c.regional, serves[i]):
+        if not is_served(dht, record, 0, c.holders, serves[i]):
+            slot = regional_slot(dht, dht.record[record].home_region, regions[i])
+            if slot < 0 or not is_served(dht, record, slot, c.regional, serves[i]):
                 return True
     return len(regions) == 0

@@ -16,7 +16,7 @@ from sim.world.agents.kernels.stations import empty_station
 from sim.world.agents.kernels.transit import lose_batch
 from sim.world.agents.state import codes
 from sim.world.kernels.events import copy_entry, schedule
-from sim.world.kernels.shared import compiled, inner
+from sim.world.kernels.shared import compiled, subroutine
 
 
 @compiled
@@ -123,7 +123,7 @@ def end_searches(model: Any, requests: Any, now_ns: int) -> None:
         release_attempt(model, request, now_ns)
 
 
-@inner
+@subroutine
 def take_located(pending: Any, stage: int, node: int, now_ns: int, gone: int) -> int:
     """Move a stage's events at `node` to the stage `gone`, and return their number."""
     kept = 0
@@ -139,7 +139,7 @@ def take_located(pending: Any, stage: int, node: int, now_ns: int, gone: int) ->
     return count - kept
 
 
-@inner
+@subroutine
 def crash_batches(model: Any, leg: int, node: int, now_ns: int) -> None:
     """Lose one hop's (`leg`) message batches that are open at a node or on its links."""
     pending = model.pending
@@ -162,7 +162,7 @@ def crash_batches(model: Any, leg: int, node: int, now_ns: int) -> None:
     pending.size[codes.UNLINKED] = 0
 
 
-@inner
+@subroutine
 def crash_shard(model: Any, node: int, now_ns: int) -> None:
     """Fail the queries that are queued, in service or awaiting a quorum at a crashed host."""
     pending = model.pending

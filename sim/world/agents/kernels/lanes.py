@@ -12,7 +12,7 @@ import numpy as np
 
 from sim.world.agents.kinds import GRID_NS
 from sim.world.agents.state import codes
-from sim.world.kernels.shared import compiled, inlined, inner
+from sim.world.kernels.shared import compiled, inlined, subroutine
 
 
 @inlined
@@ -60,7 +60,7 @@ def book_through(use: Any, way: int, node: int, batch_row: Any, end: int, t0: in
     use.through_ns[lane, node] = end
 
 
-@inner
+@subroutine
 def book_line(model: Any, way: int, stage: int, node: int, now_ns: int) -> None:
     """Book the bits that a stage's unfinished transmissions have sent so far in the current step.
 

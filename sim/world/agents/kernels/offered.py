@@ -22,12 +22,12 @@ from sim.world.kernels.shared import (
     choose,
     compiled,
     inlined,
-    inner,
     mix64,
     modulo64,
     noinline,
     prefetch,
     scaled64,
+    subroutine,
 )
 
 TIME, SOURCE, SIZE, THIN, PLACE, PEER, ALIAS = range(7)
@@ -128,7 +128,7 @@ def draw_step(
     return int(size)
 
 
-@inner
+@subroutine
 def draw_senders(population: Any, key: Any, step: int, first: int, source: Any, room: Any) -> None:
     """Draw senders into `source` and sort them, which improves memory locality.
 
@@ -143,7 +143,7 @@ def draw_senders(population: Any, key: Any, step: int, first: int, source: Any, 
             source[i] = unpermute(population.registration, source[i], agents)
 
 
-@inner
+@subroutine
 def order_by_digit(values: Any, shift: int, counts: Any, out: Any) -> None:
     """Make one pass of a radix sort, with `len(counts)` values per digit."""
     mask = len(counts) - 1
@@ -174,7 +174,7 @@ def region_of(starts: Any, agent: int, near: int) -> int:
     return near
 
 
-@inner
+@subroutine
 def thin_by_region(starts: Any, rates: Any, key: Any, step: int, source: Any, stays: Any) -> None:
     """Draw which candidates are kept, according to the rate of each sender's region."""
     region = 0
@@ -184,7 +184,7 @@ def thin_by_region(starts: Any, rates: Any, key: Any, step: int, source: Any, st
         stays[i] = scaled64(draw_of(key, step, i, THIN), PPM) * rate_per_ppm < rates[region]
 
 
-@inner
+@subroutine
 def retain(times: Any, source: Any, stays: Any) -> int:
     """Move the candidates that are kept to the front, and return their number."""
     count = 0
@@ -195,7 +195,7 @@ def retain(times: Any, source: Any, stays: Any) -> int:
     return count
 
 
-@inner
+@subroutine
 def retain_regions(starts: Any, regions: Any, columns: Any, low: int, high: int) -> int:
     """Keep those arrivals in [low, high) whose senders are in `regions`; return the new end."""
     chosen = 0
@@ -215,7 +215,7 @@ def retain_regions(starts: Any, regions: Any, columns: Any, low: int, high: int)
     return end
 
 
-@inner
+@subroutine
 def draw_contents(
     population: Any, plan: Any, key: Any, step: int, columns: Any, low: int, high: int
 ) -> None:
@@ -233,7 +233,7 @@ def draw_contents(
         target[:] = -1
 
 
-@inner
+@subroutine
 def draw_targets(
     population: Any, key: Any, step: int, source: Any, where: Any, popular: Any, target: Any
 ) -> None:

@@ -15,7 +15,7 @@ from sim.world.agents.kinds import GRID_NS, ID_INDEX_BITS, MESSAGE
 from sim.world.agents.state import codes
 from sim.world.agents.tables import HELD_TOO_LONG
 from sim.world.kernels.events import AHEAD, copy_entry, prefetch_ahead, schedule
-from sim.world.kernels.shared import compiled, holds_gil, inlined, inner, prefetch
+from sim.world.kernels.shared import compiled, holds_gil, inlined, prefetch, subroutine
 from sim.world.kernels.slots import free_slot
 
 
@@ -46,7 +46,7 @@ def store(model: Any, slot: int, t: int, place: int) -> bool:
     return True
 
 
-@inner
+@subroutine
 def take_out(model: Any, place: int) -> int:
     """Move a stored message back to the table of messages in flight, and return its slot."""
     kept = model.offline_store.row[place]
@@ -64,7 +64,7 @@ def take_out(model: Any, place: int) -> int:
     return slot
 
 
-@inner
+@subroutine
 def release(model: Any, index: int, t: int) -> None:
     """Release the messages that running gateways store for an agent that is online at `t`.
 
@@ -87,7 +87,7 @@ def release(model: Any, index: int, t: int) -> None:
         place = following
 
 
-@inner
+@subroutine
 def forward_stored(model: Any, place: int, t: int) -> None:
     """Hand a stored message to its gateway's egress, or drop it if it has expired."""
     constants = model.constants[0]

@@ -23,13 +23,13 @@ from sim.world.kernels.shared import (
     cold,
     holds_gil,
     inlined,
-    inner,
     interpolate64,
     mix64,
     noinline,
     padded,
     prefetch,
     scaled64,
+    subroutine,
 )
 from sim.world.kernels.slots import free_slot, free_slots
 from sim.world.latency_buckets import SUB_BITS, bucket_of, fine_bucket_of
@@ -53,7 +53,7 @@ def flow_of(counts: Any, kind: int, source: int, target: int) -> int:
     return int((np.int64(kind) * regions + np.int64(source)) * regions + np.int64(target))
 
 
-@inner
+@subroutine
 def count_message(model: Any, message: Any, column: int) -> None:
     """Add a message to one column of the current second's traffic sums."""
     flow = flow_of(model.counts, message.kind, message.source_region, message.target_region)
@@ -162,7 +162,7 @@ def free_committed(model: Any, slots: Any, counted: int, t: int) -> None:
         end_attempt(model, slot, t, kinds.DELIVERED)
 
 
-@inner
+@subroutine
 def conclude(model: Any, slot: int, t: int) -> None:
     """Let an attempt decide the outcome of its request, whose other attempts become duplicates."""
     request = request_of(model, slot)

@@ -17,13 +17,13 @@ from sim.world.agents.kernels.ways import max_of
 from sim.world.agents.kinds import CRASH, NEVER, TRANSACTION
 from sim.world.agents.state import codes
 from sim.world.kernels.events import SLOT, TIME_SHIFT, order_keys
-from sim.world.kernels.shared import compiled, holds_gil, inlined, inner, prefetch
+from sim.world.kernels.shared import compiled, holds_gil, inlined, prefetch, subroutine
 
 GATEWAY, FIRST, LAST, SIZE, COUNT, CLOSED, HEAD = COLUMNS = range(7)
 """Columns of a closed batch; the first four are its reference."""
 
 
-@inner
+@subroutine
 def collect(model: Any, batches: Any, closed: Any, t0: int, t1: int) -> int:
     """Add this interval's transactions to their gateways' batches; return how many batches closed.
 
@@ -66,7 +66,7 @@ def collect(model: Any, batches: Any, closed: Any, t0: int, t1: int) -> int:
     return count
 
 
-@inner
+@subroutine
 def acknowledge(model: Any, batch: Any) -> None:
     """Stop the timers of a closed batch's transactions, which their gateway now keeps safe."""
     slot = batch[HEAD]
@@ -87,7 +87,7 @@ def close_aged(batches: Any, node: int, until_ns: int, closed: Any, count: int) 
     return count
 
 
-@inner
+@subroutine
 def close(batches: Any, node: int, t: int, closed: Any, count: int) -> int:
     """Close a gateway's batch at `t`, which fixes its transaction numbers; return the new count."""
     row = closed[count]
@@ -225,7 +225,7 @@ def commit_batches(
     return int(counted)
 
 
-@inner
+@subroutine
 def put_duplicates_last(commit_state: Any, row: Any, shared: Any, slots: Any) -> int:
     """Move the transactions that were not committed before to the front; return their number."""
     counted = 0

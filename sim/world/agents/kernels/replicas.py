@@ -34,11 +34,11 @@ from sim.world.kernels.events import SLOT, TIME_SHIFT, copy_entry, take_by_stati
 from sim.world.kernels.shared import (
     compiled,
     inlined,
-    inner,
     jittered64,
     mix64,
     noinline,
     scaled64,
+    subroutine,
 )
 from sim.world.kernels.slots import free_slot
 from sim.world.registry.kernels.reads import coordinator_of, quorum_wait
@@ -74,7 +74,7 @@ def coordinator(model: Any, shard: int, gateway: int, attempt: int) -> int:
     return int(host)
 
 
-@inner
+@subroutine
 def others_of(model: Any, key: int, node: int) -> int:
     """Return a bitmap of the replicas that hold a key besides `node`.
 
@@ -104,7 +104,7 @@ def is_blocked(links: Any, source: int, target: int) -> bool:
     return links.special[source, target] != 0 and links.loss_ppb[source, target] > PPB
 
 
-@inner
+@subroutine
 def list_other_hosts(model: Any, query_row: Any) -> int:
     """Write the shard's other hosts to `asked`, and return the number of replicas."""
     registry = model.registry
@@ -116,7 +116,7 @@ def list_other_hosts(model: Any, query_row: Any) -> int:
     return len(hosts)
 
 
-@inner
+@subroutine
 def list_other_nodes(model: Any, query_row: Any) -> int:
     """Write the hosts of the DHT's other global replicas to `asked`; return the number of replicas.
 
@@ -124,29 +124,29 @@ def list_other_nodes(model: Any, query_row: Any) -> int:
     round trip over each node's access link is left in `trips`.
     """
     registry = model.registry
-    B = registry.dht
-    c = B.constants[0]
-    key = B.record[query_row.key].key
+    dht = registry.dht
+    c = dht.constants[0]
+    key = dht.record[query_row.key].key
     writes = query_row.kind > LOOKUP_CAPABILITY
-    targets = placement.list_targets(B, 0, key, c.holders, placement.NOW) if writes else 0
+    targets = placement.list_targets(dht, 0, key, c.holders, placement.NOW) if writes else 0
     has_met_itself = False
     for rank in range(c.holders):
         registry.asked[rank] = -1
-        node = -1 if writes else np.int64(B.replicas[query_row.key * c.slots + rank])
+        node = -1 if writes else np.int64(dht.replicas[query_row.key * c.slots + rank])
         if rank < targets:
-            node = B.targets[rank].node
-        if node < 0 or B.node[node].up == 0:
+            node = dht.targets[rank].node
+        if node < 0 or dht.node[node].up == 0:
             continue
-        row = B.node[node]
+        row = dht.node[node]
         if row.host == query_row.station and not has_met_itself:
             has_met_itself = True
-        elif row.malice == HONEST or (row.malice >= AIMED and not is_aimed(B, key)):
+        elif row.behaviour == HONEST or (row.behaviour >= AIMED and not is_aimed(dht, key)):
             registry.asked[rank] = row.host
             registry.trips[rank] = 2 * row.access_ns
     return int(c.holders)
 
 
-@inner
+@subroutine
 def wait_for_quorum(model: Any, query: int) -> int:
     """Return how long a coordinator waits for its quorum, or -1 if no quorum is reachable.
 
@@ -190,12 +190,12 @@ def consulted(model: Any) -> int:
 
 
 @inlined
-def is_cut_off(B: Any, source: int, target: int, written_ns: int) -> bool:
+def is_cut_off(dht: Any, source: int, target: int, written_ns: int) -> bool:
     """Return whether the link between two of the DHT's hosts has been blocked since a write."""
-    return bool(B.cut[source, target] != 0 and B.cut_ns[source, target] < written_ns)
+    return bool(dht.cut[source, target] != 0 and dht.cut_ns[source, target] < written_ns)
 
 
-@inner
+@subroutine
 def confirmers(model: Any, wait: int) -> int:
     """Return a bitmap of the replicas that answered the last `wait_for_quorum` within `wait`."""
     places = 0
@@ -205,7 +205,7 @@ def confirmers(model: Any, wait: int) -> int:
     return places
 
 
-@inner
+@subroutine
 def has_newest(model: Any, agent: int, node: int, t: int) -> bool:
     """Return whether a node has the newest version of a record at `t`."""
     record = model.registry.records[agent]
@@ -213,13 +213,13 @@ def has_newest(model: Any, agent: int, node: int, t: int) -> bool:
     if record.coordinator == codes.EVERYONE or record.coordinator == node:
         return True
     if model.constants[0].dht:
-        B = model.registry.dht
-        if is_cut_off(B, record.coordinator, node, record.written_ns):
+        dht = model.registry.dht
+        if is_cut_off(dht, record.coordinator, node, record.written_ns):
             return False
         # A quorum write is sent to all global replicas a round trip before it is acknowledged.
-        for rank in range(B.constants[0].holders * model.constants[0].quorum_writes):
-            replica = B.replicas[agent * B.constants[0].slots + rank]
-            if replica >= 0 and B.node[replica].host == node:
+        for rank in range(dht.constants[0].holders * model.constants[0].quorum_writes):
+            replica = dht.replicas[agent * dht.constants[0].slots + rank]
+            if replica >= 0 and dht.node[replica].host == node:
                 return True
     elif record.missed or record.confirmed:
         hosts = model.registry.hosts[row_of(model, agent)]
@@ -254,7 +254,7 @@ def denies(model: Any, host: int, wait: int) -> bool:
     return True
 
 
-@inner
+@subroutine
 def read(model: Any, query: int, host: int, t: int, wait: int) -> None:
     """Answer a read with the newest version that a host, or a replica that it consults, shows."""
     query_row = model.queries.row[query]
@@ -288,15 +288,17 @@ def read(model: Any, query: int, host: int, t: int, wait: int) -> None:
 
 
 @inlined
-def hands_out(B: Any, record: int, node: int) -> bool:
-    """Return whether an entry of `B.replicas` is a live node that hands the record out."""
-    if node < 0 or B.states[node] & 1 == 0:
+def hands_out(dht: Any, record: int, node: int) -> bool:
+    """Return whether an entry of `dht.replicas` is a live node that hands the record out."""
+    if node < 0 or dht.states[node] & 1 == 0:
         return False
-    malice = B.node[node].malice
-    return bool(malice == HONEST or (malice >= AIMED and not is_aimed(B, B.record[record].key)))
+    behaviour = dht.node[node].behaviour
+    return bool(
+        behaviour == HONEST or (behaviour >= AIMED and not is_aimed(dht, dht.record[record].key))
+    )
 
 
-@inner
+@subroutine
 def add_unasked(model: Any, count: int, first: int, host: int, access_ns: int) -> int:
     """Add a host to the `count` rows of `unasked` unless it is useless; return their new number."""
     rows = model.registry.unasked
@@ -310,7 +312,7 @@ def add_unasked(model: Any, count: int, first: int, host: int, access_ns: int) -
     return count + 1
 
 
-@inner
+@subroutine
 def list_unasked(model: Any, query_row: Any) -> int:
     """Write the other replicas that a gateway may ask to `unasked`, and return their number.
 
@@ -325,15 +327,15 @@ def list_unasked(model: Any, query_row: Any) -> int:
             if host >= 0:
                 count = add_unasked(model, count, first, np.int64(host), np.int64(0))
         return int(count)
-    B = model.registry.dht
-    c = B.constants[0]
+    dht = model.registry.dht
+    c = dht.constants[0]
     region = model.registry.ring_region[query_row.gateway]
-    regional = placement.regional_slot(B, B.record[key].home_region, region)
+    regional = placement.regional_slot(dht, dht.record[key].home_region, region)
     for i in range(c.holders + (c.regional if regional >= 0 else 0)):
-        node = B.replicas[key * c.slots + (i if i < c.holders else regional + i - c.holders)]
+        node = dht.replicas[key * c.slots + (i if i < c.holders else regional + i - c.holders)]
         if node >= 0:
-            access_ns = B.node[node].access_ns if hands_out(B, key, node) else -1
-            count = add_unasked(model, count, first, np.int64(B.node[node].host), access_ns)
+            access_ns = dht.node[node].access_ns if hands_out(dht, key, node) else -1
+            count = add_unasked(model, count, first, np.int64(dht.node[node].host), access_ns)
     return int(count)
 
 
@@ -353,7 +355,7 @@ def nearest_unasked(model: Any, gateway: int, count: int) -> int:
     return best
 
 
-@inner
+@subroutine
 def ask_replica(model: Any, query_row: Any, host: int, access_ns: int, turn: int) -> int:
     """Count a request to a further replica and its response. Return their delay, or NEVER."""
     links = model.links
@@ -416,7 +418,7 @@ def read_in_turn(model: Any, query: int, t: int) -> int:
     return int(wait) if query_row.found or unanswered == 0 else -1
 
 
-@inner
+@subroutine
 def missed_copies(model: Any, key: int, node: int) -> int:
     """Return a bitmap of the key's other replicas to which the link from `node` is blocked."""
     if model.constants[0].dht:
@@ -430,7 +432,7 @@ def missed_copies(model: Any, key: int, node: int) -> int:
     return missed
 
 
-@inner
+@subroutine
 def count_record(model: Any, source: int, target: int) -> None:
     """Count a record that one node sends to another."""
     links = model.links
@@ -439,7 +441,7 @@ def count_record(model: Any, source: int, target: int) -> None:
     count_unqueued(model, source, target, size, not is_blocked(links, source, target))
 
 
-@inner
+@subroutine
 def count_records(model: Any, key: int, gateway: int, node: int) -> None:
     """Count the transfers of a written record: from its gateway to `node`, then to each replica.
 
@@ -463,39 +465,39 @@ def replicate(
     that is no longer a target. The record stays due until all targets have it. An agent that is
     not registered has no record to send, but its lookups still need nodes at which to end.
     """
-    B = model.registry.dht
-    c = B.constants[0]
-    row = B.record[record]
+    dht = model.registry.dht
+    c = dht.constants[0]
+    row = dht.record[record]
     row.due = 0
     sent = 0
     for group in range(c.groups):
-        ring, first, size = placement.group_of(B, record, group)
-        count = placement.list_targets(B, ring, row.key, size, placement.NOW)
+        ring, first, size = placement.group_of(dht, record, group)
+        count = placement.list_targets(dht, ring, row.key, size, placement.NOW)
         for slot in range(first, first + size if cause == _WRITE else 0):
-            if not placement.is_target(B, count, B.replicas[slot]):
-                B.replicas[slot] = -1
+            if not placement.is_target(dht, count, dht.replicas[slot]):
+                dht.replicas[slot] = -1
         for i in range(count):
-            node = B.targets[i].node
-            is_listed = placement.is_listed(B, first, size, node)
+            node = dht.targets[i].node
+            is_listed = placement.is_listed(dht, first, size, node)
             if to_all:
-                has_copy = group > 0 and placement.stores(B, record, -1, node)
+                has_copy = group > 0 and placement.stores(dht, record, -1, node)
             else:
-                slot = placement.regional_slot(B, row.home_region, np.int64(B.region[node]))
-                has_copy = placement.stores(B, record, slot, node)
+                slot = placement.regional_slot(dht, row.home_region, np.int64(dht.region[node]))
+                has_copy = placement.stores(dht, record, slot, node)
             if is_registered and not has_copy:
-                has_copy = send_copy(model, sender, B.node[node].host, cause)
+                has_copy = send_copy(model, sender, dht.node[node].host, cause)
                 sent += has_copy
             if is_listed:
                 continue
             if has_copy or not is_registered:
-                B.replicas[placement.spare_slot(B, first, size, count)] = node
+                dht.replicas[placement.spare_slot(dht, first, size, count)] = node
             else:
                 row.due = min(cause, REPUBLISH)
-    placement.count_copies(B, record)
+    placement.count_copies(dht, record)
     return sent
 
 
-@inner
+@subroutine
 def send_copy(model: Any, sender: int, host: int, cause: int) -> bool:
     """Send a record, unless the link is blocked or maintenance has used up its bandwidth."""
     budget = model.registry.budget_bytes
@@ -521,7 +523,7 @@ def send_copy(model: Any, sender: int, host: int, cause: int) -> bool:
     return True
 
 
-@inner
+@subroutine
 def successor(model: Any, agent: int, region: int, gateway: int, left: int) -> int:
     """Return the new secondary of an agent that moves, as `population.Neighbours.after` does."""
     registry = model.registry
@@ -542,7 +544,7 @@ def successor(model: Any, agent: int, region: int, gateway: int, left: int) -> i
     return int(chosen)
 
 
-@inner
+@subroutine
 def move(model: Any, agent: int, gateway: int, boundary_ns: int) -> None:
     """Make the gateway at which an agent has registered its home, unless that fails it too."""
     registry = model.registry
@@ -587,8 +589,10 @@ def publish_pass(model: Any, boundary_ns: int) -> None:
             record.coordinator = query_row.station
             contact.marks |= WRITTEN
         if constants.dht:
-            B = model.registry.dht
-            B.record[query_row.key].expires_s = boundary_ns // SECOND_NS + B.constants[0].expiry_s
+            dht = model.registry.dht
+            dht.record[query_row.key].expires_s = (
+                boundary_ns // SECOND_NS + dht.constants[0].expiry_s
+            )
             replicate(
                 model, np.int64(query_row.key), np.int64(query_row.station), _WRITE, True, True
             )
@@ -609,25 +613,25 @@ def publish_pass(model: Any, boundary_ns: int) -> None:
             free_slot(model.queries, query)
 
 
-@inner
+@subroutine
 def is_only_at(model: Any, key: int, node: int, time_ns: int, missed: int, now_ns: int) -> bool:
     """Return whether a write exists only at `node`, because of replication lag or blocked links."""
     waits = time_ns + model.constants[0].replication_lag_ns > now_ns
     if not model.constants[0].dht:
         others = others_of(model, key, node)
         return bool(others != 0 and (waits or (missed & others) == others))
-    B = model.registry.dht
-    slots = B.constants[0].slots
+    dht = model.registry.dht
+    slots = dht.constants[0].slots
     has_others = False
-    for replica in B.replicas[key * slots : (key + 1) * slots]:
-        if replica >= 0 and B.node[replica].host != node:
-            if not (waits or is_cut_off(B, node, B.node[replica].host, time_ns)):
+    for replica in dht.replicas[key * slots : (key + 1) * slots]:
+        if replica >= 0 and dht.node[replica].host != node:
+            if not (waits or is_cut_off(dht, node, dht.node[replica].host, time_ns)):
                 return False
             has_others = True
     return has_others and not model.constants[0].quorum_writes
 
 
-@inner
+@subroutine
 def drop_write(model: Any, query: int) -> None:
     """Discard an acknowledged write that has not yet taken effect."""
     query_row = model.queries.row[query]
@@ -638,7 +642,7 @@ def drop_write(model: Any, query: int) -> None:
         free_slot(model.queries, query)
 
 
-@inner
+@subroutine
 def roll_back(model: Any, key: int, now_ns: int) -> None:
     """Roll an agent's record back to its previous version on all replicas."""
     record = model.registry.records[key]
@@ -654,7 +658,7 @@ def roll_back(model: Any, key: int, now_ns: int) -> None:
     contact.secondary = record.before_secondary
 
 
-@inner
+@subroutine
 def crash_records(model: Any, node: int, now_ns: int) -> None:
     """Lose the writes that a crashing node has not sent to any other replica."""
     if not model.constants[0].loses_writes:
@@ -724,7 +728,7 @@ def lose_shards(model: Any, struck: Any, nodes: Any, now_ns: int) -> None:
                 model.counts.registry[node, LOST_WRITE, 0] += 1
 
 
-@inner
+@subroutine
 def lose_record(model: Any, key: int, node: int, now_ns: int) -> None:
     """Lose all versions of a record. If the agent was registered, count a lost write at `node`."""
     agent = model.population[key]
@@ -754,7 +758,7 @@ def send_missed(model: Any) -> None:
             record.missed = still_missed(model, key, record.coordinator, record.missed)
 
 
-@inner
+@subroutine
 def still_missed(model: Any, key: int, node: int, missed: int) -> int:
     """Return those replicas in `missed` to which the link is still blocked."""
     hosts = model.registry.hosts[row_of(model, key)]

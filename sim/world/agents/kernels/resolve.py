@@ -28,13 +28,13 @@ from sim.world.kernels.shared import (
     NEAR,
     cold,
     inlined,
-    inner,
     mix64,
     noinline,
     padded,
     prefetch,
     prefetch_near,
     scaled64,
+    subroutine,
 )
 from sim.world.kernels.slots import free_slot, list_free, take_free, take_listed
 from sim.world.registry.kernels.reads import (
@@ -233,7 +233,7 @@ def should_move(model: Any, agent: int, gateway: int, t: int) -> bool:
     )
 
 
-@inner
+@subroutine
 def hits_limit(model: Any, slot: int, gateway: int, t: int) -> bool:
     """Apply the limits to a registration, and return whether it was refused."""
     registry = model.registry
@@ -322,7 +322,7 @@ def release_query(model: Any, query: int) -> None:
     free_slot(model.queries, query)
 
 
-@inner
+@subroutine
 def fail_pass(model: Any, t0: int, t1: int) -> None:
     """Lose the messages whose lookup is noticed to have failed in (t0, t1]."""
     count = take_due(model.pending, codes.FAILING, t0, t1, model.keys)
@@ -332,7 +332,7 @@ def fail_pass(model: Any, t0: int, t1: int) -> None:
         release_query(model, query)
 
 
-@inner
+@subroutine
 def lose_waiters(model: Any, query: int, t: int, reason: int) -> None:
     """Lose all messages that wait for a query."""
     query_row = model.queries.row[query]
@@ -345,7 +345,7 @@ def lose_waiters(model: Any, query: int, t: int, reason: int) -> None:
     query_row.waiting = 0
 
 
-@inner
+@subroutine
 def crash_resolve(model: Any, node: int, now_ns: int, reason: int) -> None:
     """Lose the messages that wait for answers at a crashed gateway, and empty its cache."""
     for query in range(len(model.queries.row)):

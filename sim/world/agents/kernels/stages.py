@@ -2,7 +2,7 @@
 
 Each pass takes the events that are due at its stage, in service order where that matters, and
 schedules events for later stages. Every feedback takes at least one time step, so a single sweep is
-exact. `sim/engine/reference/README.md` states the rules.
+exact. `sim/world/agents/README.md` states the rules.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from sim.world.agents.kinds import GRID_NS
 from sim.world.agents.population import ALWAYS_NS
 from sim.world.agents.state import codes
 from sim.world.kernels.events import SLOT, TIME_SHIFT, schedule, take_due
-from sim.world.kernels.shared import compiled, inner, interpolate64, mix64, modulo64
+from sim.world.kernels.shared import compiled, interpolate64, mix64, modulo64, subroutine
 from sim.world.kernels.slots import rewind
 
 
@@ -75,7 +75,7 @@ def deliver(model: Any, t0: int, t1: int) -> None:
     settle_pass(model, t0, t1)
 
 
-@inner
+@subroutine
 def session_pass(model: Any, t0: int, t1: int) -> None:
     """Start and end the sessions that change by `t1`, and handle the agents that return."""
     count = take_due(model.sessions, codes.SOON, t0, t1, model.keys)
@@ -102,7 +102,7 @@ def session_pass(model: Any, t0: int, t1: int) -> None:
             on_departure(model, index, t)
 
 
-@inner
+@subroutine
 def on_departure(model: Any, index: int, t: int) -> None:
     """Note a session that ends at `t`, and whether it outlasted the deadline of held messages."""
     constants = model.constants[0]
@@ -114,7 +114,7 @@ def on_departure(model: Any, index: int, t: int) -> None:
         presence.stayed_step = step
 
 
-@inner
+@subroutine
 def on_return(model: Any, index: int, t: int, number: int) -> None:
     """Release what is stored for an agent that came back at `t`, and renew its lease."""
     constants = model.constants[0]

@@ -16,7 +16,7 @@ import numpy as np
 from sim.protocol.units import PPM
 from sim.world.chance import I64
 from sim.world.kernels.events import KEY_END, SLOT, TIME_SHIFT, order_keys, prefetch_next, schedule
-from sim.world.kernels.shared import LANES, choose, inlined, inner, noinline, records
+from sim.world.kernels.shared import LANES, choose, inlined, noinline, records, subroutine
 
 _RANKED = 64
 """Up to this many jobs, ranking by pairwise comparison is cheaper than sorting."""
@@ -318,7 +318,7 @@ def start_job(
     return n
 
 
-@inner
+@subroutine
 def occupy(station: Any, free: Any, end: int) -> None:
     """Make the first free server busy until `end`, keeping the ring sorted by free time."""
     place = station.first
@@ -332,7 +332,7 @@ def occupy(station: Any, free: Any, end: int) -> None:
     free[place] = end
 
 
-@inner
+@subroutine
 def empty_station(station: Any, free: Any, row: Any, now_ns: int, pending: Any, gone: int) -> None:
     """Move all jobs that wait at a station to the stage `gone`, and free its servers."""
     slot = station.head

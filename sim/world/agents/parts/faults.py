@@ -152,6 +152,7 @@ class FaultHandler:
         self.payload.network.set_rates(up, down)
 
     def _change_links(self, change: changes.LinkChange, now_ns: int) -> None:
+        """Set the loss, delay and window of some links, and catch up where they reopen."""
         links = self.arrays.state.links
         pairs = np.ix_(np.array(change.sources, np.int64), np.array(change.targets, np.int64))
         region = links.region

@@ -74,6 +74,7 @@ class RowCollector:
         self.flushed_ns = now_ns
 
     def _close_second(self, state: AgentModelState, second: int) -> None:
+        """Collect the counts of the second that has ended, and reset them."""
         if second >= 0:
             self.meter.before_reset(state)
             for victims in self.victims:

@@ -44,7 +44,7 @@ def fine_latencies(counts: TrafficCounts) -> Iterator[SingleLatencies | FineCoun
     for name, histogram, is_exact in histograms:
         if histogram.counted.item():
             yield (
-                _exact_values(name, histogram, regions)
+                _single_latencies(name, histogram, regions)
                 if is_exact
                 else _fine_counts(name, histogram)
             )
@@ -54,7 +54,7 @@ def _has_every_sample(histogram: Histogram) -> bool:
     return bool(histogram.counted.item() <= len(histogram.single))
 
 
-def _exact_values(name: str, histogram: Histogram, regions: int) -> SingleLatencies:
+def _single_latencies(name: str, histogram: Histogram, regions: int) -> SingleLatencies:
     rows = np.asarray(histogram.single[: histogram.counted.item()])
     pair, destination = np.divmod(rows["flow"].astype(np.int64), regions)
     kind, source = np.divmod(pair, regions)

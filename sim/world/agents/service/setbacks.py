@@ -1,6 +1,6 @@
 """Classify setbacks: honest requests that their first attempt did not serve by the deadline.
 
-`sim/engine/reference/README.md` states the rules under "Setbacks".
+`sim/world/agents/README.md` states the rules under "Setbacks".
 """
 
 from __future__ import annotations

@@ -100,6 +100,7 @@ def empty_link_use(nodes: int) -> LinkUseArrays:
 
 
 def link_rates_bps(p: AgentParameters) -> I64:
+    """Return the rates of the uplinks, downlinks, and those of relays, as [link, node]."""
     links = (p.uplink, p.downlink, p.onward.uplink, p.onward.downlink)
     return np.array([per_node(link.bits_per_s, len(p.node_region)) for link in links], np.int64)
 

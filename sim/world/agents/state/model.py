@@ -34,7 +34,7 @@ from sim.world.kernels.events import Order, Pending, empty_pending, orders
 from sim.world.kernels.shared import aligned_rows, records
 from sim.world.kernels.slots import Table, empty_table
 from sim.world.network.tables import NetworkTables
-from sim.world.routing.nodes import Bundle
+from sim.world.routing.nodes import DhtArrays
 
 _FIRST_ROWS = 1024
 _FIRST_MESSAGES = 1 << 21
@@ -188,12 +188,12 @@ def build_state(
         first_flooded=np.zeros(int(p.has_floods), dtype=np.int32),
         pending=empty_pending(RELAY_STAGES if p.relay else STAGES, _FIRST_ROWS),
         thinkers=empty_pending(1, thinkers),
-        ingress=_idle_workers(p, "ingress", p.ingress),
+        ingress=_idle_worker_stations(p, "ingress", p.ingress),
         shard=_idle_shard_hosts(p),
         uplink=idle_stations(nodes, 1, p.uplink.queue),
         downlink=idle_stations(nodes, 1, p.downlink.queue),
-        egress=_idle_workers(p, "egress", p.egress),
-        relay=_idle_workers(p, "relay", relay.station),
+        egress=_idle_worker_stations(p, "egress", p.egress),
+        relay=_idle_worker_stations(p, "relay", relay.station),
         relay_uplink=idle_stations(nodes, 1, relay.uplink.queue),
         relay_downlink=idle_stations(nodes, 1, relay.downlink.queue),
         down=np.zeros(nodes, dtype=np.uint8),
@@ -213,7 +213,7 @@ def build_state(
     )
 
 
-def with_dht(state: AgentModelState, dht_arrays: Bundle) -> AgentModelState:
+def with_dht(state: AgentModelState, dht_arrays: DhtArrays) -> AgentModelState:
     """Return the state with the current arrays of its DHT."""
     return state._replace(registry=state.registry._replace(dht=dht_arrays))
 
@@ -228,7 +228,7 @@ def _empty_caches(p: AgentParameters) -> tuple[NDArray[Any], NDArray[np.int64]]:
     return cache, first
 
 
-def _idle_workers(p: AgentParameters, name: str, station: Workers) -> Stations:
+def _idle_worker_stations(p: AgentParameters, name: str, station: Workers) -> Stations:
     varies = station.service_per_kib_ns or (name == "ingress" and any(p.verify_ns))
     same_ns = 0 if varies else station.service_ns
     return idle_stations(len(p.node_region), p.servers_at(name, station), station.queue, same_ns)
@@ -249,6 +249,7 @@ def _thinkers(p: AgentParameters) -> tuple[DrawTable, int]:
 
 
 def _rows_by_kind(p: AgentParameters) -> NDArray[Any]:
+    """Return the KIND_ROW of each kind of message: its signature, compression and CPU time."""
     kinds = records(np.zeros(len(KINDS), dtype=rows.KIND_ROW))
     kinds["ratio_ppm"] = PPM
     for traffic in p.traffic:
@@ -258,6 +259,7 @@ def _rows_by_kind(p: AgentParameters) -> NDArray[Any]:
 
 
 def _admission_state(p: AgentParameters, nodes: int) -> dict[str, Any]:
+    """Return the state fields of the gateways' token buckets, as at the start."""
     admission = p.admission
     return {
         "credit_ns": np.zeros(nodes, dtype=np.int64),
@@ -297,6 +299,7 @@ def _admission_constants(p: AgentParameters) -> dict[str, int]:
 
 
 def _kernel_constants(p: AgentParameters) -> NDArray[Any]:
+    """Return the scalar settings that kernels read, as one record."""
     budget = p.retries.budget or settings.RetryBudget()
     directory = p.directory
     sessions = p.sessions

@@ -98,7 +98,7 @@ class Registry(NamedTuple):
     """Scratch space for the hosts that those round trips go to, with -1 for none."""
     unasked: I64
     """Scratch space for the hosts that a gateway may ask in turn, and their access delays."""
-    dht: dht_nodes.Bundle
+    dht: dht_nodes.DhtArrays
     """The DHT, which has the replicas in place of `hosts`. Without one, this is a placeholder."""
     ring_region: I64
     """The region of each node, as the DHT numbers them. The zones of a region share its number."""

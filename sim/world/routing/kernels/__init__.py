@@ -1,1 +1,1 @@
-"""The compiled implementation of DHT lookups. `B` is always a `nodes.Bundle`."""
+"""The compiled implementation of DHT lookups. `dht` is always a `nodes.DhtArrays`."""

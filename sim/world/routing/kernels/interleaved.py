@@ -5,7 +5,7 @@ each read depends on the one before. Here each step is taken for all paths befor
 prefetches what the next step reads. Paths only read the tables, so their order does not affect the
 results.
 
-A path is one of the disjoint routes that a lookup tries. A lane is the row of `B.path` that holds
+A path is one of the disjoint routes that a lookup tries. A lane is the row of `dht.path` that holds
 its state. A ring is the set of DHT nodes of one zone, one region or the world (its kind).
 """
 
@@ -28,59 +28,59 @@ _NEIGHBOURS = 8
 
 
 @inlined
-def run_paths(B: Any, count: int) -> None:
-    """Run the lookup paths in the first `count` rows of `B.path` to their ends."""
-    large = B.constants[0].nodes > CACHED_NODES
+def run_paths(dht: Any, count: int) -> None:
+    """Run the lookup paths in the first `count` rows of `dht.path` to their ends."""
+    large = dht.constants[0].nodes > CACHED_NODES
     if large:
-        prefetch_around_keys(B, count)
+        prefetch_around_keys(dht, count)
     for lane in range(count):
-        B.active[lane] = lane
+        dht.active[lane] = lane
     active: Any = count
     while active > 0:
         chosen: Any = 0
         for i in range(active):
-            lane = B.active[chosen] = B.active[i]
-            chosen += np.int64(choose_contact(B, lane))
+            lane = dht.active[chosen] = dht.active[i]
+            chosen += np.int64(choose_contact(dht, lane))
         for i in range(chosen if large else 0):
-            prefetch(B.node, node_at(B, B.path[B.active[i]].chosen))
+            prefetch(dht.node, node_at(dht, dht.path[dht.active[i]].chosen))
         active = 0
         for i in range(chosen):
-            lane = B.active[active] = B.active[i]
-            B.running[0].aimed = B.path[lane].aimed
-            active += np.int64(forward(B, lane))
+            lane = dht.active[active] = dht.active[i]
+            dht.running[0].aimed = dht.path[lane].aimed
+            active += np.int64(forward(dht, lane))
     for lane in range(count):
-        B.running[0].aimed = B.path[lane].aimed
-        end_path(B, lane)
+        dht.running[0].aimed = dht.path[lane].aimed
+        end_path(dht, lane)
 
 
 @inlined
-def prefetch_around_keys(B: Any, count: int) -> None:
+def prefetch_around_keys(dht: Any, count: int) -> None:
     """Prefetch the data that the last hops in each of the source's rings will read.
 
     That is the key's cell of the prefix index, and the ids and states to which the cell points.
     """
-    inner = B.constants[0].inner
+    inner = dht.constants[0].inner
     for lane in range(count):
-        p = B.path[lane]
-        for kind in range(last_ring(B, p), inner + 1):
-            prefetch(B.cells, cell_of(B, p, kind))
+        p = dht.path[lane]
+        for kind in range(last_ring(dht, p), inner + 1):
+            prefetch(dht.cells, cell_of(dht, p, kind))
     for lane in range(count):
-        p = B.path[lane]
-        for kind in range(last_ring(B, p), inner + 1):
-            position = np.int64(B.cells[cell_of(B, p, kind)])
-            prefetch(B.ids, position)
-            prefetch(B.ids, position + _NEIGHBOURS)
-            prefetch(B.states, position)
+        p = dht.path[lane]
+        for kind in range(last_ring(dht, p), inner + 1):
+            position = np.int64(dht.cells[cell_of(dht, p, kind)])
+            prefetch(dht.ids, position)
+            prefetch(dht.ids, position + _NEIGHBOURS)
+            prefetch(dht.states, position)
 
 
 @inlined
-def last_ring(B: Any, p: Any) -> Any:
+def last_ring(dht: Any, p: Any) -> Any:
     """Return the kind of ring in which a path is expected to end."""
-    return REGION if regional_slot(B, p.home_region, B.node[p.source].region) >= 0 else WORLD
+    return REGION if regional_slot(dht, p.home_region, dht.node[p.source].region) >= 0 else WORLD
 
 
 @inlined
-def cell_of(B: Any, p: Any, kind: int) -> Any:
+def cell_of(dht: Any, p: Any, kind: int) -> Any:
     """Return the prefix-index cell of a path's key, in its source's ring of the given kind."""
-    ring = B.rings[ring_number(B.node[p.source], kind, B.constants[0].regions)]
+    ring = dht.rings[ring_number(dht.node[p.source], kind, dht.constants[0].regions)]
     return ring.cells + np.int64(p.key >> np.uint64(64 - ring.bits))

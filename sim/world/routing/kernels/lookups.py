@@ -1,4 +1,4 @@
-"""The DHT kernels' entry points: running lookups, deriving keys, and setting node states.
+"""The DHT kernels' entry points: running one lookup or many.
 
 A path is one of the disjoint routes that a lookup tries. A ring is the set of DHT nodes of one
 zone, one region or the world (its kind). The owner is the node at which a lookup ends.
@@ -10,30 +10,27 @@ from typing import Any
 
 import numpy as np
 
-from sim.world.kernels.shared import compiled, inlined, mix64, prefetch, records
+from sim.world.kernels.shared import compiled, inlined, prefetch, records
 from sim.world.routing.kernels.byzantine import is_aimed
-from sim.world.routing.kernels.contacts import moment_of
 from sim.world.routing.kernels.interleaved import run_paths
 from sim.world.routing.kernels.iterative import run_path as run_iterative
 from sim.world.routing.kernels.recursive import begin_path
 from sim.world.routing.kernels.recursive import run_path as run_recursive
 from sim.world.routing.kernels.tables import closest
 from sim.world.routing.nodes import (
-    AGENT_KEY,
-    CAPABILITY_KEY,
     LANES,
     LOOKUP,
     LOOKUP_FIELDS,
     REQUEST,
-    Bundle,
+    DhtArrays,
 )
 from sim.world.routing.parameters import FOUND, POISONED, TIMED_OUT
 
-__all__ = ["agent_key", "capability_key", "closest", "route", "route_all", "route_many", "set_up"]
+__all__ = ["closest", "route", "route_all", "route_many"]
 
 
 def route(
-    B: Any, source: int, key: Any, home_region: int, t_ns: int, ident: int, attempt: int, out: Any
+    dht: Any, source: int, key: Any, home_region: int, t_ns: int, ident: int, attempt: int, out: Any
 ) -> None:
     """Look up `key` from node `source` at `t_ns`, and fill the LOOKUP record `out`.
 
@@ -43,29 +40,29 @@ def route(
     """
     request = np.array([(key, source, home_region, t_ns, ident, attempt, -1, 0)], dtype=REQUEST)
     found = records(np.zeros(1, dtype=LOOKUP))
-    route_all(B, records(request), found)
+    route_all(dht, records(request), found)
     for name in LOOKUP_FIELDS:
         out[name] = found[name][0]
 
 
-def route_all(B: Bundle, requests: Any, out: Any) -> None:
+def route_all(dht: DhtArrays, requests: Any, out: Any) -> None:
     """Fill a LOOKUP record of `out` for each REQUEST record."""
-    routing_kernel(B)(B, requests, out)
+    routing_kernel(dht)(dht, requests, out)
 
 
-def routing_kernel(B: Bundle) -> Any:
+def routing_kernel(dht: DhtArrays) -> Any:
     """Return the kernel that runs many lookups in this DHT."""
-    in_turn = B.constants["iterative"][0] or B.constants["disjoint_paths"][0] > 1
+    in_turn = dht.constants["iterative"][0] or dht.constants["disjoint_paths"][0] > 1
     return route_in_turn if in_turn else route_interleaved
 
 
 def route_many(
-    B: Bundle, sources: Any, keys: Any, homes: Any, t_ns: int, first_ident: int, out: Any,
+    dht: DhtArrays, sources: Any, keys: Any, homes: Any, t_ns: int, first_ident: int, out: Any,
     *, stored: Any = -1, purpose: int = 0,
 ) -> None:  # fmt: skip
     """Look up many keys at `t_ns`, and fill one LOOKUP record of `out` for each.
 
-    `stored` are the keys' rows in `B.record`. Without them, the records count as just published.
+    `stored` are the keys' rows in `dht.record`. Without them, the records count as just published.
     """
     requests = np.zeros(len(sources), dtype=REQUEST)
     requests["source"] = sources
@@ -75,57 +72,57 @@ def route_many(
     requests["ident"] = first_ident + np.arange(len(sources))
     requests["record"] = stored
     requests["purpose"] = purpose
-    route_all(B, records(requests), out)
+    route_all(dht, records(requests), out)
 
 
 @compiled
-def route_in_turn(B: Any, requests: Any, out: Any) -> None:
+def route_in_turn(dht: Any, requests: Any, out: Any) -> None:
     """Run lookups of any kind, one after another."""
     for i in range(len(requests)):
-        B.running[0].lookups += 1
-        B.running[0].aimed = len(B.aims) > 0 and is_aimed(B, requests[i].key)
+        dht.running[0].lookups += 1
+        dht.running[0].aimed = len(dht.aims) > 0 and is_aimed(dht, requests[i].key)
         clear(out[i])
-        for path in range(B.constants[0].disjoint_paths):
-            clear(B.path[0])
-            begin_path(B, B.path[0], requests[i], path)
-            if B.constants[0].iterative != 0:
-                run_iterative(B)
+        for path in range(dht.constants[0].disjoint_paths):
+            clear(dht.path[0])
+            begin_path(dht, dht.path[0], requests[i], path)
+            if dht.constants[0].iterative != 0:
+                run_iterative(dht)
             else:
-                run_recursive(B)
-            combine(out[i], B.path[0], path == 0)
-        name_host(B, out[i])
+                run_recursive(dht)
+            combine(out[i], dht.path[0], path == 0)
+        name_host(dht, out[i])
 
 
 @compiled
-def route_interleaved(B: Any, requests: Any, out: Any) -> None:
+def route_interleaved(dht: Any, requests: Any, out: Any) -> None:
     """Run single-path recursive lookups, interleaving `LANES` of them at a time."""
     for first in range(0, len(requests), LANES):
         count = min(LANES, len(requests) - first)
         for lane in range(count):
             r = requests[first + lane]
-            prefetch(B.node, r.source)
-            prefetch(B.replicas, r.record * B.constants[0].slots)
+            prefetch(dht.node, r.source)
+            prefetch(dht.replicas, r.record * dht.constants[0].slots)
         for lane in range(count):
             r = requests[first + lane]
-            p = B.path[lane]
+            p = dht.path[lane]
             clear(p)
-            begin_path(B, p, r, 0)
-            p.aimed = len(B.aims) > 0 and is_aimed(B, r.key)
-        run_paths(B, count)
+            begin_path(dht, p, r, 0)
+            p.aimed = len(dht.aims) > 0 and is_aimed(dht, r.key)
+        run_paths(dht, count)
         for lane in range(count):
             clear(out[first + lane])
-            combine(out[first + lane], B.path[lane], True)
-            name_host(B, out[first + lane])
+            combine(out[first + lane], dht.path[lane], True)
+            name_host(dht, out[first + lane])
 
 
 @inlined
-def name_host(B: Any, out: Any) -> None:
+def name_host(dht: Any, out: Any) -> None:
     """Set the host of a finished lookup. Owner and host are -1 if it was poisoned or timed out."""
     out.host = -1
     if out.outcome == POISONED or out.outcome == TIMED_OUT:
         out.owner = -1
     if out.owner >= 0:
-        out.host = B.node[out.owner].host
+        out.host = dht.node[out.owner].host
 
 
 @inlined
@@ -168,35 +165,3 @@ def combine(out: Any, p: Any, first: bool) -> None:
         out.owner = p.owner
         out.outcome = p.outcome
         out.ring = p.ring
-
-
-@compiled
-def set_up(B: Any, node: int, up: int, t_ns: int) -> None:
-    """Set a node up (1) or down (0) at `t_ns`. Does nothing if it is already in that state."""
-    row = B.node[node]
-    if row.up == up:
-        return
-    row.before_ns = row.since_ns
-    row.since_ns = t_ns
-    row.up = up
-    packed = (moment_of(row.before_ns) << 16) | (moment_of(t_ns) << 1) | up
-    for kind in range(len(B.places) if node < B.constants[0].nodes else 0):
-        B.states[B.places[kind, node]] = packed
-    B.constants[0].changed = 1
-
-
-@compiled
-def agent_key(B: Any, agent: int) -> Any:
-    """Return an agent's key: its node id if agents are nodes, and otherwise a keyed hash."""
-    c = B.constants[0]
-    if c.agents != 0:
-        return B.node[B.node_of[agent]].ident
-    shift = np.uint64(64 - c.id_bits)
-    return (mix64(B.draw[AGENT_KEY], agent, 0) >> shift) << shift
-
-
-@compiled
-def capability_key(B: Any, capability: int) -> Any:
-    """Return the key of a capability, a keyed hash."""
-    shift = np.uint64(64 - B.constants[0].id_bits)
-    return (mix64(B.draw[CAPABILITY_KEY], capability, 0) >> shift) << shift

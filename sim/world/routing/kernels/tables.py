@@ -43,23 +43,23 @@ KIND_SHIFT = 8
 
 
 @inlined
-def span(B: Any, ring: Any, value: Any, bits: int) -> Any:
+def span(dht: Any, ring: Any, value: Any, bits: int) -> Any:
     """Return a ring's positions [first, end) whose ids share `bits` bits with `value`."""
     cell = np.int64(value >> np.uint64(64 - ring.bits))
     if bits <= ring.bits:
         width = 1 << (ring.bits - bits)
         cell = ring.cells + (cell & -width)
-        return np.int64(B.cells[cell]), np.int64(B.cells[cell + width])
+        return np.int64(dht.cells[cell]), np.int64(dht.cells[cell + width])
     cell += ring.cells
-    return span_in_cell(B, np.int64(B.cells[cell]), np.int64(B.cells[cell + 1]), value, bits)
+    return span_in_cell(dht, np.int64(dht.cells[cell]), np.int64(dht.cells[cell + 1]), value, bits)
 
 
 @noinline
-def span_in_cell(B: Any, low: int, high: int, value: Any, bits: int) -> Any:
+def span_in_cell(dht: Any, low: int, high: int, value: Any, bits: int) -> Any:
     """Return the part of the positions low .. high whose ids share `bits` bits with `value`."""
     rest = (_ONE << np.uint64(64 - bits)) - _ONE
-    low = lower_bound(B.ids, low, high, value & ~rest)
-    while high > low and B.ids[high - 1] > value | rest:
+    low = lower_bound(dht.ids, low, high, value & ~rest)
+    while high > low and dht.ids[high - 1] > value | rest:
         high -= 1
     return low, high
 
@@ -105,76 +105,76 @@ def ring_number(node: Any, kind: int, regions: int) -> Any:
 
 
 @inlined
-def table_of(B: Any, x: int, t_ns: int) -> Any:
+def table_of(dht: Any, x: int, t_ns: int) -> Any:
     """Return a node's refresh period number, and the time and moment its table was last filled.
 
     The last item is the node, or -1 if it shuns no contact. A node that joined after its last
     scheduled refresh filled its table when it joined.
     """
-    node = B.node[x]
-    refresh_ns = B.constants[0].refresh_ns
+    node = dht.node[x]
+    refresh_ns = dht.constants[0].refresh_ns
     period = (t_ns + node.phase_ns) // refresh_ns
     filled_ns = period * refresh_ns - node.phase_ns
     if node.up == 1 and node.since_ns > filled_ns:
         filled_ns = node.since_ns
-    may_shun = B.constants[0].cuts != 0 or node.has_dropped != 0
+    may_shun = dht.constants[0].cuts != 0 or node.has_dropped != 0
     return period, filled_ns, moment_of(filled_ns), np.int64(x) if may_shun else np.int64(-1)
 
 
 @inlined
-def contacts(B: Any, x: int, kind: int, bucket: int, first: int, end: int, table: Any) -> int:
+def contacts(dht: Any, x: int, kind: int, bucket: int, first: int, end: int, table: Any) -> int:
     """Write the positions of a bucket's contacts to `found`, and return their number.
 
     `bucket` is level << 10 | digit, and [first, end) is its range. `table` comes from `table_of`.
     """
-    c = B.constants[0]
+    c = dht.constants[0]
     size = end - first
     count = 0
     if size <= c.k:
         for position in range(first, end):
-            B.found[count] = position
-            count += alive(B, position, table)
+            dht.found[count] = position
+            count += alive(dht, position, table)
     else:
         code = (table[0] << PERIOD_SHIFT) | bucket | (kind << KIND_SHIFT)
-        begun = mix64(B.draw[CONTACT_DRAW], B.node[x].ident, code)
+        begun = mix64(dht.draw[CONTACT_DRAW], dht.node[x].ident, code)
         near = c.proximity != 0 and kind == 0 and c.regions > 1
-        count = draw_positions(B, begun, first, size, 2 * c.k if near else c.k, table)
+        count = draw_positions(dht, begun, first, size, 2 * c.k if near else c.k, table)
         if near:
-            count = prefer_own_region(B, x, count)
+            count = prefer_own_region(dht, x, count)
     if c.changed != 0 and count < min(c.k, size) and size <= TRIES * c.k:
-        count = admit_newcomers(B, first, end, count, table)
+        count = admit_newcomers(dht, first, end, count, table)
     if c.planted_ppm > 0:
         code = (table[0] << PERIOD_SHIFT) | bucket | (kind << KIND_SHIFT)
-        plant(B, x, code, count, first, end)
-    B.tally[BUCKETS] += 1
-    B.tally[CONTACTS] += count
-    B.tally[SHORT] += np.int64(count < min(c.k, size))
+        plant(dht, x, code, count, first, end)
+    dht.tally[BUCKETS] += 1
+    dht.tally[CONTACTS] += count
+    dht.tally[SHORT] += np.int64(count < min(c.k, size))
     if c.changed != 0:
         stale: Any = count
         for i in range(count):
-            stale -= np.int64(B.states[B.found[i]] & 1)
-        B.tally[STALE] += stale
+            stale -= np.int64(dht.states[dht.found[i]] & 1)
+        dht.tally[STALE] += stale
     return count
 
 
 @inlined
 def bucket_contacts(
-    B: Any, x: int, level: int, digit: int, inner: int, outer: int, table: Any
+    dht: Any, x: int, level: int, digit: int, inner: int, outer: int, table: Any
 ) -> Any:
     """Write a bucket's contacts from the innermost ring that has any; return (count, its kind).
 
     Only the kinds of rings from `inner` to `outer` are used.
     """
-    c = B.constants[0]
-    node = B.node[x]
+    c = dht.constants[0]
+    node = dht.node[x]
     value = with_digit(node.ident, level, c.b, digit)
     bits = min(64, (level + 1) * c.b)
     kind = inner
     while kind >= outer:
         if not is_prefix_unique(node, level * c.b, kind):
-            first, end = span(B, B.rings[ring_number(node, kind, c.regions)], value, bits)
+            first, end = span(dht, dht.rings[ring_number(node, kind, c.regions)], value, bits)
             if end > first:
-                count = contacts(B, x, kind, (level << LEVEL_SHIFT) | digit, first, end, table)
+                count = contacts(dht, x, kind, (level << LEVEL_SHIFT) | digit, first, end, table)
                 if count > 0:
                     return count, kind
         kind -= 1
@@ -182,7 +182,7 @@ def bucket_contacts(
 
 
 @inlined
-def nearest(B: Any, ring: Any, count: int, key: Any, bits: int) -> Any:
+def nearest(dht: Any, ring: Any, count: int, key: Any, bits: int) -> Any:
     """Return the position in `found` whose id is closest to `key`.
 
     All of them share `bits` bits with the key. The ids of a large range are not in the CPU cache,
@@ -192,21 +192,21 @@ def nearest(B: Any, ring: Any, count: int, key: Any, bits: int) -> Any:
     """
     deep = bits + 62 - leading_zeros(np.uint64(count))
     if count < _FEW or deep >= ring.bits:
-        return closest_of(B, B.found, count, key)
-    left = keep_within(B, B.found, count, span(B, ring, key, deep))
+        return closest_of(dht, dht.found, count, key)
+    left = keep_within(dht, dht.found, count, span(dht, ring, key, deep))
     if left == 0:
-        return closest_of(B, B.found, count, key)
+        return closest_of(dht, dht.found, count, key)
     while left > 1 and deep < ring.bits:
         deep += 1
-        inside = keep_within(B, B.near, left, span(B, ring, key, deep))
+        inside = keep_within(dht, dht.near, left, span(dht, ring, key, deep))
         # If no contact is on the key's side, continue the search in the other half.
         key ^= np.uint64(inside == 0) << np.uint64(64 - deep)
         left = choose(inside == 0, left, inside)
-    return closest_of(B, B.near, left, key) if left > 1 else B.near[0]
+    return closest_of(dht, dht.near, left, key) if left > 1 else dht.near[0]
 
 
 @inlined
-def keep_within(B: Any, positions: Any, count: int, limits: Any) -> Any:
+def keep_within(dht: Any, positions: Any, count: int, limits: Any) -> Any:
     """Copy those of `count` positions that lie within `limits` to `near`; return how many.
 
     If there are none, `near` stays as it is.
@@ -215,18 +215,18 @@ def keep_within(B: Any, positions: Any, count: int, limits: Any) -> Any:
     for i in range(count):
         position = positions[i]
         inside = (position >= limits[0]) & (position < limits[1])
-        B.near[choose(inside, kept, len(B.near) - 1)] = position
+        dht.near[choose(inside, kept, len(dht.near) - 1)] = position
         kept += np.int64(inside)
     return kept
 
 
 @inlined
-def closest_of(B: Any, positions: Any, count: int, key: Any) -> Any:
+def closest_of(dht: Any, positions: Any, count: int, key: Any) -> Any:
     """Return the position, among the first `count`, whose id is closest to `key`."""
     best = positions[0]
-    least = B.ids[best] ^ key
+    least = dht.ids[best] ^ key
     for i in range(1, count):
-        distance = B.ids[positions[i]] ^ key
+        distance = dht.ids[positions[i]] ^ key
         best = choose(distance < least, positions[i], best)
         least = min(least, distance)
     return best
@@ -239,22 +239,22 @@ def is_prefix_unique(node: Any, bits: int, kind: int) -> bool:
 
 
 @noinline
-def closer_alive(B: Any, kind: int, x: int, key: Any, limit: int) -> Any:
+def closer_alive(dht: Any, kind: int, x: int, key: Any, limit: int) -> Any:
     """Count the live nodes of x's ring of a kind that are closer to `key` than x, up to `limit`."""
-    node = B.node[x]
+    node = dht.node[x]
     ident = node.ident
-    row = B.rings[ring_number(node, kind, B.constants[0].regions)]
-    changed = B.constants[0].changed != 0
+    row = dht.rings[ring_number(node, kind, dht.constants[0].regions)]
+    changed = dht.constants[0].changed != 0
     count: Any = 0
     rest = ident ^ key
     while rest != _ZERO and count < limit:
         bit = leading_zeros(rest)
         if is_prefix_unique(node, bit, kind):
             break
-        first, end = span(B, row, ident ^ (_ONE << np.uint64(63 - bit)), bit + 1)
+        first, end = span(dht, row, ident ^ (_ONE << np.uint64(63 - bit)), bit + 1)
         if changed:
             for position in range(first, end):
-                count += np.int64(B.states[position] & 1)
+                count += np.int64(dht.states[position] & 1)
                 if count >= limit:
                     break
         else:
@@ -264,44 +264,44 @@ def closer_alive(B: Any, kind: int, x: int, key: Any, limit: int) -> Any:
 
 
 @compiled
-def closest(B: Any, ring: int, key: Any) -> Any:
+def closest(dht: Any, ring: int, key: Any) -> Any:
     """Return the live node of a ring that is closest to `key`, or -1 if there is none."""
-    row = B.rings[ring]
+    row = dht.rings[ring]
     bits = row.bits
-    first, end = span(B, row, key, bits)
+    first, end = span(dht, row, key, bits)
     while True:
         best: Any = -1
         least = _ALL
         for position in range(first, end):
-            distance = B.ids[position] ^ key
-            if (best < 0 or distance < least) and B.states[position] & 1 == 1:
-                best = node_at(B, position)
+            distance = dht.ids[position] ^ key
+            if (best < 0 or distance < least) and dht.states[position] & 1 == 1:
+                best = node_at(dht, position)
                 least = distance
         # A longer common prefix means a smaller distance, so a hit in this range is final.
         if best >= 0 or bits == 0:
             return best
         bits -= 1
-        first, end = span(B, row, key, bits)
+        first, end = span(dht, row, key, bits)
 
 
 @noinline
-def list_nearest(B: Any, y: int, key: Any, outer: int, t_ns: int, want: int) -> int:
-    """Write y's contacts that are closest to `key` to `B.known`, sorted; return their number.
+def list_nearest(dht: Any, y: int, key: Any, outer: int, t_ns: int, want: int) -> int:
+    """Write y's contacts that are closest to `key` to `dht.known`, sorted; return their number.
 
     Buckets are visited in order of distance: first those closer to the key than y, from the top
     level down, then the others from the bottom up. So only the contacts within a bucket need
     sorting.
     """
-    c = B.constants[0]
-    ident = B.node[y].ident
-    table = table_of(B, y, t_ns)
+    c = dht.constants[0]
+    ident = dht.node[y].ident
+    table = table_of(dht, y, t_ns)
     level = leading_zeros(ident ^ key) // c.b if ident != key else 0
     count = 0
-    while not is_prefix_unique(B.node[y], level * c.b, outer):
+    while not is_prefix_unique(dht.node[y], level * c.b, outer):
         mine = digit_of(ident, level, c.b)
         wanted = digit_of(key, level, c.b)
         for step in range(mine ^ wanted):
-            count = add_known(B, y, key, level, wanted ^ step, outer, table, count)
+            count = add_known(dht, y, key, level, wanted ^ step, outer, table, count)
             if count >= want:
                 return want
         level += 1
@@ -310,7 +310,7 @@ def list_nearest(B: Any, y: int, key: Any, outer: int, t_ns: int, want: int) -> 
         mine = digit_of(ident, level, c.b)
         wanted = digit_of(key, level, c.b)
         for step in range((mine ^ wanted) + 1, 1 << min(c.b, 64 - level * c.b)):
-            count = add_known(B, y, key, level, wanted ^ step, outer, table, count)
+            count = add_known(dht, y, key, level, wanted ^ step, outer, table, count)
             if count >= want:
                 return want
     return count
@@ -318,15 +318,15 @@ def list_nearest(B: Any, y: int, key: Any, outer: int, t_ns: int, want: int) -> 
 
 @inlined
 def add_known(
-    B: Any, y: int, key: Any, level: int, digit: int, outer: int, table: Any, count: int
+    dht: Any, y: int, key: Any, level: int, digit: int, outer: int, table: Any, count: int
 ) -> int:
     """Append a bucket's contacts to `known`, sorted among themselves; return the new count."""
-    more, _ = bucket_contacts(B, y, level, digit, B.constants[0].inner, outer, table)
+    more, _ = bucket_contacts(dht, y, level, digit, dht.constants[0].inner, outer, table)
     start = count
     for i in range(more):
-        position = B.found[i]
-        distance = B.ids[position] ^ key
-        count = insert(B.known, start, count, len(B.known), distance, node_at(B, position))
+        position = dht.found[i]
+        distance = dht.ids[position] ^ key
+        count = insert(dht.known, start, count, len(dht.known), distance, node_at(dht, position))
     return count
 
 

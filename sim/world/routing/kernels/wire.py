@@ -6,7 +6,7 @@ from typing import Any
 
 import numpy as np
 
-from sim.world.kernels.shared import cold, inlined, inner, jittered64, mix64
+from sim.world.kernels.shared import cold, inlined, jittered64, mix64, subroutine
 from sim.world.routing.nodes import HOP_DRAW, MAX_FAILURES
 from sim.world.routing.parameters import AIMED, DROP, HONEST, MAX_PATHS
 
@@ -15,65 +15,67 @@ ATTEMPT_SHIFT = 20
 PATH_SHIFT = 16
 
 
-@inner
-def behaviour_of(B: Any, node: int) -> Any:
+@subroutine
+def behaviour_of(dht: Any, node: int) -> Any:
     """Return how a node behaves in the current lookup: HONEST, DROP or POISON."""
-    behaviour = np.int64(B.node[node].malice)
+    behaviour = np.int64(dht.node[node].behaviour)
     if behaviour >= AIMED:
-        return behaviour - AIMED if B.running[0].aimed != 0 else HONEST
+        return behaviour - AIMED if dht.running[0].aimed != 0 else HONEST
     return behaviour
 
 
-@inner
-def reaches(B: Any, a: int, b: int) -> bool:
+@subroutine
+def reaches(dht: Any, a: int, b: int) -> bool:
     """Return whether the hosts of nodes a and b can reach each other in both directions."""
-    if B.constants[0].cuts == 0:
+    if dht.constants[0].cuts == 0:
         return True
-    x, y = B.node[a].host, B.node[b].host
-    return B.cut[x, y] == 0 and B.cut[y, x] == 0
+    x, y = dht.node[a].host, dht.node[b].host
+    return dht.cut[x, y] == 0 and dht.cut[y, x] == 0
 
 
-@inner
-def answers_under_faults(B: Any, asker: int, node: int) -> bool:
+@subroutine
+def answers_under_faults(dht: Any, asker: int, node: int) -> bool:
     """Return whether a node responds, when it may be down, malicious or unreachable."""
-    return B.node[node].up == 1 and behaviour_of(B, node) != DROP and reaches(B, asker, node)
+    return dht.node[node].up == 1 and behaviour_of(dht, node) != DROP and reaches(dht, asker, node)
 
 
 @inlined
-def answers(B: Any, asker: int, node: int) -> bool:
+def answers(dht: Any, asker: int, node: int) -> bool:
     """Return whether `node` responds to `asker`. Only the common case is inlined."""
-    row = B.node[node]
-    if row.up == 1 and row.malice == HONEST and B.constants[0].cuts == 0:
+    row = dht.node[node]
+    if row.up == 1 and row.behaviour == HONEST and dht.constants[0].cuts == 0:
         return True
-    return bool(answers_under_faults(B, asker, node))
+    return bool(answers_under_faults(dht, asker, node))
 
 
 @inlined
-def message_ns(B: Any, a: int, b: int, ident: int, number: int) -> int:
+def message_ns(dht: Any, a: int, b: int, ident: int, number: int) -> int:
     """Draw the delay of a message from node a to node b."""
-    x, y = B.node[a], B.node[b]
-    bits = mix64(B.draw[HOP_DRAW], ident, number)
-    wire_ns = jittered64(B.median_ns[x.site, y.site], B.spread_ns[x.site, y.site], B.shape, bits)
-    if B.constants[0].slowed != 0:
-        wire_ns += B.extra_ns[x.host, y.host] + B.wait_ns[y.host]
+    x, y = dht.node[a], dht.node[b]
+    bits = mix64(dht.draw[HOP_DRAW], ident, number)
+    wire_ns = jittered64(
+        dht.median_ns[x.site, y.site], dht.spread_ns[x.site, y.site], dht.shape, bits
+    )
+    if dht.constants[0].slowed != 0:
+        wire_ns += dht.extra_ns[x.host, y.host] + dht.wait_ns[y.host]
     return wire_ns + x.access_ns + y.access_ns
 
 
 @cold
-def note_silence(B: Any, p: Any, asker: int, node: int, waited_ns: int) -> None:
+def note_silence(dht: Any, p: Any, asker: int, node: int, waited_ns: int) -> None:
     """List a silent contact, whose timeout the path `p` has just counted, for its asker to drop.
 
     A node that is silent only for some keys stays, since its other responses put it back.
     """
-    used = B.running[0].failures
-    is_selective = B.node[node].malice >= AIMED and B.node[node].up == 1
-    if p.timeouts <= MAX_FAILURES and used < len(B.failures) and not is_selective:
-        failure = B.failures[used]
+    used = dht.running[0].failures
+    is_selective = dht.node[node].behaviour >= AIMED and dht.node[node].up == 1
+    if p.timeouts <= MAX_FAILURES and used < len(dht.failures) and not is_selective:
+        failure = dht.failures[used]
         failure.asker = asker
         failure.contact = node
         failure.failed_ns = p.t_ns
         failure.noticed_ns = p.t_ns + waited_ns
-        B.running[0].failures = used + 1
+        dht.running[0].failures = used + 1
 
 
 @inlined
@@ -84,51 +86,57 @@ def first_number(attempt: int, path: int) -> int:
 
 
 @inlined
-def count_query(B: Any, p: Any, a: int, b: int) -> None:
-    """Count a request from a to b on the path `p`."""
+def count_query(dht: Any, p: Any, a: int, b: int) -> None:
+    """Count a request from a to b on the path `p`, and trace it if `dht.trail` has room."""
+    if dht.running[0].traced < len(dht.trail):
+        request = dht.trail[dht.running[0].traced]
+        request.sender = a
+        request.receiver = b
+        request.ring = p.ring
+        dht.running[0].traced += 1
     p.rpcs += 1
     p.messages += 1
-    p.bytes += B.constants[0].rpc_bytes
-    p.crossings += np.int64(B.node[a].region != B.node[b].region)
+    p.bytes += dht.constants[0].rpc_bytes
+    p.crossings += np.int64(dht.node[a].region != dht.node[b].region)
 
 
 @inlined
-def count_answer(B: Any, a: int, b: int, contacts: int) -> None:
+def count_answer(dht: Any, a: int, b: int, contacts: int) -> None:
     """Count a response from b to a that lists `contacts` nodes."""
-    p = B.path[0]
-    c = B.constants[0]
+    p = dht.path[0]
+    c = dht.constants[0]
     p.messages += 1
     p.bytes += c.rpc_bytes + contacts * c.contact_bytes
-    p.crossings += np.int64(B.node[a].region != B.node[b].region)
+    p.crossings += np.int64(dht.node[a].region != dht.node[b].region)
 
 
 @inlined
-def mark(B: Any, node: int, path: int) -> None:
+def mark(dht: Any, node: int, path: int) -> None:
     """Note that a node belongs to a path of the running lookup."""
-    B.stamp[node] = B.running[0].lookups * MAX_PATHS + path
+    dht.stamp[node] = dht.running[0].lookups * MAX_PATHS + path
 
 
 @inlined
-def is_marked(B: Any, node: int) -> bool:
+def is_marked(dht: Any, node: int) -> bool:
     """Return whether a node belongs to any path of the running lookup."""
-    return B.stamp[node] >= B.running[0].lookups * MAX_PATHS
+    return dht.stamp[node] >= dht.running[0].lookups * MAX_PATHS
 
 
 @inlined
-def unmark(B: Any, node: int) -> None:
+def unmark(dht: Any, node: int) -> None:
     """Remove a node from the path that it belongs to."""
-    B.stamp[node] = 0
+    dht.stamp[node] = 0
 
 
 @inlined
-def on_other_path(B: Any, node: int, path: int) -> bool:
+def on_other_path(dht: Any, node: int, path: int) -> bool:
     """Return whether a node belongs to another path of the running lookup."""
-    start = B.running[0].lookups * MAX_PATHS
-    return B.stamp[node] >= start and B.stamp[node] != start + path
+    start = dht.running[0].lookups * MAX_PATHS
+    return dht.stamp[node] >= start and dht.stamp[node] != start + path
 
 
 @inlined
-def is_late(B: Any, p: Any) -> bool:
+def is_late(dht: Any, p: Any) -> bool:
     """Return whether the lookup path `p` has missed its deadline."""
-    deadline_ns = B.constants[0].deadline_ns
+    deadline_ns = dht.constants[0].deadline_ns
     return deadline_ns > 0 and p.delay_ns > deadline_ns

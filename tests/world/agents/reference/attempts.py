@@ -13,7 +13,7 @@ from sim.world.agents import kinds
 from sim.world.agents.kinds import GRID_NS
 from sim.world.agents.tables import RETRIED
 from sim.world.chance import mix
-from tests.world.agents.reference.parts import Lost, Message, OrderedStage, Request, Steps
+from tests.world.agents.reference.parts import WRITING, Lost, Message, OrderedStage, Request, Steps
 from tests.world.agents.reference.stations import SETTLE
 
 if TYPE_CHECKING:
@@ -75,7 +75,7 @@ class AttemptsReference:
 
     def _blame_network(self, m: Message, reason: int) -> None:
         """Blame the network for an honest agent's lost registration or renewal."""
-        is_needed = m.kind in kinds.WRITING and not self._is_answered(m.request)
+        is_needed = m.kind in WRITING and not self._is_answered(m.request)
         if is_needed and reason not in kinds.FINAL_REASONS and not m.is_flooded:
             self.model.registry.wronged_ns.setdefault(m.source, self.env.now)
 

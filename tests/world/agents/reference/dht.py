@@ -14,21 +14,20 @@ from sim.protocol.units import PPM, SECOND_NS
 from sim.world.agents import kinds, tables
 from sim.world.agents.dht_nodes import DhtNodes
 from sim.world.agents.draws import scaled
-from sim.world.agents.kinds import WRITING
 from sim.world.agents.parameters import DENY, per_node
 from sim.world.agents.tables import RECEIVED_BYTES, SENT_BYTES
 from sim.world.chance import mix
 from sim.world.routing import nodes
 from sim.world.routing.nodes import HANDOVER, PAST_DRAW, REPLICATE, REPUBLISH, UNDIALABLE_NS
 from sim.world.routing.parameters import AIMED, FOUND, ITERATIVE, OUTCOMES, QUORUM, WRITE
-from sim.world.routing.paths import Lookup, Paths
-from tests.world.agents.reference.parts import Lost, Query, Steps, second_of
+from tests.world.agents.reference.parts import WRITING, Lost, Query, Steps, second_of
+from tests.world.routing.paths import Lookup, Paths
 
 if TYPE_CHECKING:
     from tests.world.agents.reference.model import Reference
 
 
-def _route_all(dht: nodes.Bundle, requests: Any) -> Any:
+def _route_all(dht: nodes.DhtArrays, requests: Any) -> Any:
     """Run the lookups that `Maintenance` has sampled."""
     paths = Paths(dht)
     found = [
@@ -222,7 +221,7 @@ class ReplicasReference:
             return False
         if t_ns >= self.node["before_ns"][node]:
             return paths.was_up(node, t_ns)
-        bits = mix(int(paths.bundle.draw[PAST_DRAW]), paths.ids[node])
+        bits = mix(int(paths.dht.draw[PAST_DRAW]), paths.ids[node])
         return bool(scaled(bits, PPM) < paths.c.online_ppm)
 
     def _groups(self, record: int) -> list[tuple[Any, list[int]]]:
@@ -242,8 +241,8 @@ class ReplicasReference:
         """Return those of some replicas that are live, and neither silent nor lying."""
         is_aimed = self.rows["key"][record] in self.dht.nodes.dht_arrays.aims
         live = (node for node in replicas if node >= 0 and self.node["up"][node])
-        malice = self.node["malice"]
-        return [n for n in live if not malice[n] or (malice[n] >= AIMED and not is_aimed)]
+        behaviour = self.node["behaviour"]
+        return [n for n in live if not behaviour[n] or (behaviour[n] >= AIMED and not is_aimed)]
 
     def hosts(self, record: int, *, is_global: bool = False) -> list[int]:
         """Return the hosts of all replicas of a record, or of those in the global ring."""
@@ -281,7 +280,8 @@ class ReplicasReference:
         return [
             (rank, int(row["host"]), int(row["access_ns"]))
             for rank, row in live
-            if rank != own and (not row["malice"] or (row["malice"] >= AIMED and not is_aimed))
+            if rank != own
+            and (not row["behaviour"] or (row["behaviour"] >= AIMED and not is_aimed))
         ]
 
     def write(self, record: int, coordinator: int) -> None:
@@ -415,7 +415,7 @@ class ReplicasReference:
             self.model.ledgers.note("dht_no_global_replica")
         askers = list(filter(paths.up, range(len(self.node))))
         host = self.node["host"]
-        is_open = self.dht.nodes.maintenance.answers_in_time(paths.bundle)
+        is_open = self.dht.nodes.maintenance.answers_in_time(paths.dht)
         for region in dict.fromkeys(paths.region[node] for node in askers):
             replicas = self._handing_out(record, [*groups[0], *groups.get(1 + region, ())])
             if not any(

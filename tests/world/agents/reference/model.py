@@ -29,7 +29,7 @@ from sim.world.agents.changes import (
     Surge,
     TunnelWaits,
 )
-from sim.world.agents.draws import below, jittered_ns, scaled
+from sim.world.agents.draws import scaled
 from sim.world.agents.kinds import GRID_NS, MESSAGE
 from sim.world.agents.parameters import AgentParameters, Traffic, Workers, work_ns
 from sim.world.agents.population import affine, draw_population
@@ -40,6 +40,7 @@ from sim.world.agents.workload import WorkloadDraws
 from sim.world.chance import I64, Chance, mix
 from sim.world.network.stations import serialisation_ns
 from sim.world.network.tables import NetworkTables
+from tests.world.agents.reference.arithmetic import below, jittered_ns
 from tests.world.agents.reference.attempts import AttemptsReference
 from tests.world.agents.reference.failover import FailoverReference
 from tests.world.agents.reference.flows import FlowsReference

@@ -13,18 +13,21 @@ import simpy
 from sim.protocol.units import PPM, SECOND_NS
 from sim.world.agents import kinds, tables
 from sim.world.agents.changes import LinkChange
-from sim.world.agents.draws import below, jittered_ns, scaled
+from sim.world.agents.draws import scaled
 from sim.world.agents.kinds import DELIVERED, GATEWAY_DOWN, NEVER, PPB
 from sim.world.agents.parameters import AgentParameters
 from sim.world.agents.state.codes import CELLS
-from sim.world.agents.tables import Counters, DrainedTables, capped_bucket
+from sim.world.agents.tables import Counters, DrainedTables
 from sim.world.chance import I64, mix
 from sim.world.network.jitter import shape_table
 from sim.world.network.tables import NetworkTables
+from tests.world.agents.reference.arithmetic import below, capped_bucket, jittered_ns
 from tests.world.agents.reference.lanes import MeteredTransmission, MeterReference
 
 Steps = Generator[simpy.Event, Any, None]
 T = TypeVar("T")
+WRITING = (kinds.REGISTRATION, kinds.RENEWAL, kinds.RE_HOME)
+"""The kinds of directory query that change a record."""
 
 
 class Clock(simpy.Environment):

@@ -15,8 +15,8 @@ import simpy
 
 from sim.world.agents import kinds, tables
 from sim.world.agents.changes import CopiesLost, LinkChange
-from sim.world.agents.draws import jittered_ns, scaled
-from sim.world.agents.kinds import GRID_NS, NEVER, RE_HOME, WRITING
+from sim.world.agents.draws import scaled
+from sim.world.agents.kinds import GRID_NS, NEVER, RE_HOME
 from sim.world.agents.parameters import DENY, STALE_LIE, work_ns
 from sim.world.agents.population import Neighbours
 from sim.world.agents.state.registry import base_hosts, registration_limits
@@ -24,8 +24,17 @@ from sim.world.chance import mix
 from sim.world.registry.limits import ADMITTED, RegistrationMeter
 from sim.world.registry.placement import Placement, coordinator, hand_over, repair_placement
 from sim.world.registry.quorum import DOWN_NS, quorum_wait_ns
+from tests.world.agents.reference.arithmetic import jittered_ns
 from tests.world.agents.reference.dht import DhtReference
-from tests.world.agents.reference.parts import Lost, Message, OrderedStage, Query, QueuedJob, Steps
+from tests.world.agents.reference.parts import (
+    WRITING,
+    Lost,
+    Message,
+    OrderedStage,
+    Query,
+    QueuedJob,
+    Steps,
+)
 
 if TYPE_CHECKING:
     from tests.world.agents.reference.model import Reference

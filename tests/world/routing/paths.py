@@ -1,11 +1,11 @@
 """The reference model of DHT lookups, written for readability rather than speed.
 
 It writes out every bucket of a node, sorts contacts by distance over the whole table, and finds the
-closest node by scanning all of them. For the same bundle it gives the same result as `kernels`, to
+closest node by scanning all of them. For the same DHT it gives the same result as `kernels`, to
 the nanosecond. The reference agent model and the tests use it.
 
-A bundle holds the arrays that describe a DHT's nodes. A ring is a set of nodes that route among
-themselves, and its kind is zone, region or world. A lookup follows one or more disjoint paths.
+A ring is a set of nodes that route among themselves, and its kind is zone, region or world. A
+lookup follows one or more disjoint paths.
 """
 
 from __future__ import annotations
@@ -66,18 +66,18 @@ class _Flight:
 
 
 class Paths:
-    """Runs lookups over a bundle, using the nodes' states at the time of each call."""
+    """Runs lookups over a DHT, using the nodes' states at the time of each call."""
 
-    def __init__(self, bundle: nodes.Bundle) -> None:
-        self.bundle = bundle
-        self.c = bundle.constants.view(np.recarray)[0]
-        self.ids = [int(ident) for ident in bundle.node["ident"]]
-        self.region = [int(region) for region in bundle.node["region"]]
-        self.planted = [int(place) for place in bundle.planted if place < self.c.nodes]
+    def __init__(self, dht: nodes.DhtArrays) -> None:
+        self.dht = dht
+        self.c = dht.constants.view(np.recarray)[0]
+        self.ids = [int(ident) for ident in dht.node["ident"]]
+        self.region = [int(region) for region in dht.node["region"]]
+        self.planted = [int(place) for place in dht.planted if place < self.c.nodes]
         """The nodes that an attacker planted in routing tables, as global ring positions."""
         self.aimed = False
         """Whether attackers target the key of the current lookup."""
-        self.shape = bundle.shape.tolist()
+        self.shape = dht.shape.tolist()
         self.path_of: dict[int, int] = {}
         """The path of the current lookup to which each visited node belongs."""
         self.trail: list[tuple[int, int, int]] = []
@@ -94,7 +94,7 @@ class Paths:
         self.path_of = {}
         self.trail = []
         self.failures = []
-        self.aimed = key in self.bundle.aims.tolist()
+        self.aimed = key in self.dht.aims.tolist()
         if record >= 0:
             groups = self.stored(record)
         else:
@@ -108,7 +108,7 @@ class Paths:
             whole = path if number == 0 else _merge_path(whole, path)
         if whole.outcome in (parameters.POISONED, parameters.TIMED_OUT):
             whole.owner = -1
-        whole.host = int(self.bundle.node["host"][whole.owner]) if whole.owner >= 0 else -1
+        whole.host = int(self.dht.node["host"][whole.owner]) if whole.owner >= 0 else -1
         return whole
 
     def rings_of_record(self, home_region: int) -> list[int]:
@@ -128,8 +128,8 @@ class Paths:
 
     def stored(self, record: int) -> list[Any]:
         """Return views of the slots of a stored record, one for each of `rings_of_record`."""
-        rings = self.rings_of_record(int(self.bundle.record["home_region"][record]))
-        slots = self.bundle.replicas[record * int(self.c.slots) :]
+        rings = self.rings_of_record(int(self.dht.record["home_region"][record]))
+        slots = self.dht.replicas[record * int(self.c.slots) :]
         return np.split(slots, np.cumsum([self.group_size(ring) for ring in rings]))[:-1]
 
     def closest(self, ring: int, key: int) -> int:
@@ -140,14 +140,12 @@ class Paths:
     def agent_key(self, agent: int) -> int:
         """Return the key of an agent."""
         if self.c.agents:
-            return self.ids[int(self.bundle.node_of[agent])]
-        return self._truncate_to_id_bits(mix(int(self.bundle.draw[nodes.AGENT_KEY]), agent))
+            return self.ids[int(self.dht.node_of[agent])]
+        return self._truncate_to_id_bits(mix(int(self.dht.draw[nodes.AGENT_KEY]), agent))
 
     def capability_key(self, capability: int) -> int:
         """Return the key of a capability."""
-        return self._truncate_to_id_bits(
-            mix(int(self.bundle.draw[nodes.CAPABILITY_KEY]), capability)
-        )
+        return self._truncate_to_id_bits(mix(int(self.dht.draw[nodes.CAPABILITY_KEY]), capability))
 
     def _truncate_to_id_bits(self, bits: int) -> int:
         shift = 64 - int(self.c.id_bits)
@@ -157,12 +155,12 @@ class Paths:
 
     def message_ns(self, a: int, b: int, ident: int, number: int) -> int:
         """Draw the delay of a message from node a to node b."""
-        x, y = self.bundle.node[a], self.bundle.node[b]
-        drawn = interpolate(self.shape, mix(int(self.bundle.draw[nodes.HOP_DRAW]), ident, number))
-        median_ns = int(self.bundle.median_ns[x["site"], y["site"]])
-        spread_ns = int(self.bundle.spread_ns[x["site"], y["site"]])
+        x, y = self.dht.node[a], self.dht.node[b]
+        drawn = interpolate(self.shape, mix(int(self.dht.draw[nodes.HOP_DRAW]), ident, number))
+        median_ns = int(self.dht.median_ns[x["site"], y["site"]])
+        spread_ns = int(self.dht.spread_ns[x["site"], y["site"]])
         wire_ns = max(1, median_ns + (spread_ns * drawn >> 20))
-        wire_ns += int(self.bundle.extra_ns[x["host"], y["host"]] + self.bundle.wait_ns[y["host"]])
+        wire_ns += int(self.dht.extra_ns[x["host"], y["host"]] + self.dht.wait_ns[y["host"]])
         return wire_ns + int(x["access_ns"]) + int(y["access_ns"])
 
     def taken(self, node: int, path: int) -> bool:
@@ -173,29 +171,29 @@ class Paths:
 
     def ring_of(self, node: int, kind: int) -> int:
         """Return the node's ring of the given kind: its zone, its region or the world."""
-        zone = 1 + int(self.c.regions) + int(self.bundle.node["zone"][node])
+        zone = 1 + int(self.c.regions) + int(self.dht.node["zone"][node])
         return (0, 1 + self.region[node], zone)[kind]
 
     def members(self, ring: int) -> list[int]:
         """Return the nodes of a ring in the order of their ids."""
-        row = self.bundle.rings[ring]
-        return [int(node) for node in self.bundle.at[int(row["first"]) : int(row["last"])]]
+        row = self.dht.rings[ring]
+        return [int(node) for node in self.dht.at[int(row["first"]) : int(row["last"])]]
 
     def up(self, node: int) -> bool:
         """Return whether a node is alive."""
-        return bool(self.bundle.node["up"][node])
+        return bool(self.dht.node["up"][node])
 
     def behaviour(self, node: int) -> int:
         """Return how a node misbehaves in the running lookup."""
-        behaviour = int(self.bundle.node["malice"][node])
+        behaviour = int(self.dht.node["behaviour"][node])
         if behaviour < parameters.AIMED:
             return behaviour
         return behaviour - parameters.AIMED if self.aimed else parameters.HONEST
 
     def reaches(self, a: int, b: int) -> bool:
         """Return whether the hosts of nodes a and b can reach each other in both directions."""
-        x, y = (int(self.bundle.node["host"][node]) for node in (a, b))
-        return not self.bundle.cut[x, y] and not self.bundle.cut[y, x]
+        x, y = (int(self.dht.node["host"][node]) for node in (a, b))
+        return not self.dht.cut[x, y] and not self.dht.cut[y, x]
 
     def answers(self, asker: int, node: int) -> bool:
         """Return whether `node` responds to `asker`, truthfully or not."""
@@ -208,38 +206,33 @@ class Paths:
 
         Only its current and previous states are stored, so it counts as absent at any earlier time.
         """
-        row = self.bundle.node[node]
+        row = self.dht.node[node]
         if t_ns >= row["since_ns"]:
             return bool(row["up"])
         return bool(t_ns >= row["before_ns"] and not row["up"])
 
     def shuns(self, asker: int, node: int, t_ns: int) -> bool:
         """Return whether `asker` has been cut off from `node` since `t_ns`, or dropped it since."""
-        bundle = self.bundle
-        x, y = (int(bundle.node["host"][each]) for each in (asker, node))
+        dht = self.dht
+        x, y = (int(dht.node["host"][each]) for each in (asker, node))
         links = (x, y), (y, x)
-        if any(bundle.cut[link] and bundle.cut_ns[link] <= t_ns for link in links):
+        if any(dht.cut[link] and dht.cut_ns[link] <= t_ns for link in links):
             return True
         slots = int(self.c.dropped_slots)
-        entry = int(bundle.dropped[asker * slots + node % slots])
+        entry = int(dht.dropped[asker * slots + node % slots])
         failed_ns = entry >> nodes.NODE_BITS << nodes.FAILED_SHIFT
         if entry & nodes.NODE_MASK != node + 1 or failed_ns < t_ns:
             return False
         is_back = self.has_joined(node, failed_ns)
-        return not is_back and all(bundle.cut_ns[link] <= failed_ns for link in links)
+        return not is_back and all(dht.cut_ns[link] <= failed_ns for link in links)
 
     def has_joined(self, node: int, t_ns: int) -> bool:
         """Return whether a node is up, and has joined after `t_ns`."""
-        return self.up(node) and bool(self.bundle.node["since_ns"][node] > t_ns)
+        return self.up(node) and bool(self.dht.node["since_ns"][node] > t_ns)
 
     def was_heard(self, asker: int, node: int, t_ns: int) -> bool:
         """Return whether `node` was alive at `t_ns`, and `asker` does not shun it."""
         return self.was_up(node, t_ns) and not self.shuns(asker, node, t_ns)
-
-    def closer(self, ring: int, node: int, key: int) -> int:
-        """Count the live nodes of a ring that are closer to `key` than `node`."""
-        own = self.ids[node] ^ key
-        return sum(1 for o in self.members(ring) if self.ids[o] ^ key < own and self.up(o))
 
     def holds(self, node: int, kind: int, key: int) -> bool:
         """Return whether a record published now would reach a node in its ring of a kind."""
@@ -247,7 +240,7 @@ class Paths:
 
     def colluders(self, key: int, want: int) -> list[int]:
         """Return the live malicious nodes that are closest to `key`."""
-        bad = [int(node) for node in self.bundle.bad if self.up(int(node))]
+        bad = [int(node) for node in self.dht.bad if self.up(int(node))]
         return sorted(bad, key=lambda node: self.ids[node] ^ key)[:want]
 
     # -- tables ---------------------------------------------------------------------------------
@@ -262,9 +255,9 @@ class Paths:
         The contacts in the outer rings are only backups.
         """
         c = self.c
-        row = self.bundle.node[x]
+        row = self.dht.node[x]
         refresh_ns = int(c.refresh_ns)
-        phase = mix(int(self.bundle.draw[nodes.REFRESH_DRAW]), self.ids[x]) % refresh_ns
+        phase = mix(int(self.dht.draw[nodes.REFRESH_DRAW]), self.ids[x]) % refresh_ns
         period = (t_ns + phase) // refresh_ns
         filled_ns = period * refresh_ns - phase
         if row["up"]:
@@ -315,7 +308,7 @@ class Paths:
         planted = [node for node in here if node in self.planted]
         if not planted:
             return chosen
-        begun = mix(int(self.bundle.draw[nodes.PLANTED_DRAW]), self.ids[x], code)
+        begun = mix(int(self.dht.draw[nodes.PLANTED_DRAW]), self.ids[x], code)
         for place, node in enumerate(chosen):
             bits = mix(begun, self.ids[node])
             if (bits >> 32) * PPM >> 32 < self.c.planted_ppm:
@@ -330,7 +323,7 @@ class Paths:
         k = int(c.k)
         if len(here) <= k:
             return [node for node in here if self.was_heard(x, node, filled_ns)]
-        begun = mix(int(self.bundle.draw[nodes.CONTACT_DRAW]), self.ids[x], code)
+        begun = mix(int(self.dht.draw[nodes.CONTACT_DRAW]), self.ids[x], code)
         near = c.proximity and kind == parameters.WORLD and c.regions > 1
         drawn: list[int] = []
         for draw, place in enumerate(_draw_indices(begun, len(here), nodes.TRIES * k)):
@@ -408,7 +401,7 @@ class _LookupPath:
     def count_silence(self, asker: int, node: int, waited_ns: int) -> None:
         """List a contact whose timeout was just counted, unless it answers for other keys."""
         p = self.p
-        is_selective = p.bundle.node["malice"][node] >= parameters.AIMED and p.up(node)
+        is_selective = p.dht.node["behaviour"][node] >= parameters.AIMED and p.up(node)
         if self.out.timeouts <= nodes.MAX_FAILURES and not is_selective:
             p.failures.append((asker, node, self.t_ns, self.t_ns + waited_ns))
 

@@ -1,7 +1,4 @@
-"""Exact binomial confidence bounds on the probability that a run fails.
-
-The Clopper-Pearson limits are computed in integers, so that the same counts give the same digits on
-every machine.
+"""Exact binomial (Clopper-Pearson) confidence bounds on the probability that a run fails.
 
 Source: C. J. Clopper, E. S. Pearson, "The use of confidence or fiducial limits illustrated in the
 case of the binomial", Biometrika 26 (1934).
@@ -9,17 +6,9 @@ case of the binomial", Biometrika 26 (1934).
 
 from __future__ import annotations
 
-from bisect import bisect_left
-from math import comb
+from math import ceil
 
 from sim.protocol.units import PPM
-
-
-def at_most_ppm_exceeds(failures: int, runs: int, chance_ppm: int, level_ppm: int) -> bool:
-    """Return whether P(X <= failures) > level for X ~ Binomial(runs, chance), exactly."""
-    other = PPM - chance_ppm
-    tail = sum(comb(runs, i) * chance_ppm**i * other ** (runs - i) for i in range(failures + 1))
-    return bool(tail * PPM > level_ppm * PPM**runs)
 
 
 def upper_bound_ppm(failures: int, runs: int, confidence_ppm: int = 950_000) -> int:
@@ -34,10 +23,11 @@ def upper_bound_ppm(failures: int, runs: int, confidence_ppm: int = 950_000) -> 
         raise ValueError(f"a confidence lies between 0 and 1,000,000 ppm: {confidence_ppm}")
     if failures == runs:
         return PPM
-    level_ppm = PPM - confidence_ppm
-    return bisect_left(
-        range(PPM), True, key=lambda ppm: not at_most_ppm_exceeds(failures, runs, ppm, level_ppm)
-    )
+    from scipy.special import betaincinv  # `scipy.stats` takes three times as long to import.
+
+    bound = float(betaincinv(failures + 1, runs - failures, confidence_ppm / PPM))
+    # A bound that is a whole number of ppm must not be rounded up for an error in its last bit.
+    return ceil(round(bound * PPM, 6))
 
 
 def interval_ppm(failures: int, runs: int, confidence_ppm: int = 950_000) -> tuple[int, int]:

@@ -21,8 +21,6 @@ from sim.settings.quantities import range_of
 F64 = NDArray[np.float64]
 
 
-MANY_TRIALS = 400
-"""Up to this many trials, the bounds of a proportion are computed in integers."""
 _LOPSIDED = 1.1
 """An interval is lopsided if its farther end is more than this many half widths away."""
 
@@ -172,29 +170,10 @@ def paired_interval(left: ArrayLike, right: ArrayLike, confidence: float = 0.95)
 def proportion_interval(successes: int, trials: int, confidence: float = 0.95) -> Interval:
     """Return the proportion of `successes` in `trials`, with its exact Clopper-Pearson interval.
 
-    The bounds are rounded outwards to multiples of 1e-6. Up to 400 trials, they are computed in
-    integer arithmetic. Beyond that this would take minutes, so beta quantiles are used instead,
-    widened by one step at each end. Raises ValueError for impossible counts.
+    The bounds are rounded outwards to multiples of 1e-6. Raises ValueError for impossible counts.
     """
-    level = checked(confidence)
-    if trials <= MANY_TRIALS:
-        lower, upper = interval_ppm(successes, trials, round(level * PPM))
-    else:
-        lower, upper = _beta_bounds_ppm(successes, trials, level)
+    lower, upper = interval_ppm(successes, trials, round(checked(confidence) * PPM))
     return Interval(successes / trials, lower / PPM, upper / PPM, confidence, trials)
-
-
-def _beta_bounds_ppm(successes: int, trials: int, level: float) -> tuple[int, int]:
-    """Return the Clopper-Pearson bounds as quantiles of beta distributions."""
-    from scipy.special import betaincinv
-
-    if not 0 <= successes <= trials:
-        raise ValueError(f"successes must be between 0 and {trials}, got {successes}")
-    side = (1 - level) / 2
-    failures = trials - successes
-    lower = float(betaincinv(successes, failures + 1, side)) if successes else 0.0
-    upper = float(betaincinv(successes + 1, failures, 1 - side)) if failures else 1.0
-    return max(0, int(lower * PPM) - 1), min(PPM, int(upper * PPM) + 2)
 
 
 def quantile_ranks(n: int, q: float, confidence: float = 0.95) -> tuple[int, int]:

@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from pathlib import Path
 
 from sim.cgroups import within_free_memory
 from sim.scenario.model import Scenario
 from sim.scenario.notes.estimate import least_memory_bytes
-from sim.world.memory import machine_memory_bytes
 
 OVER_LEAST = 5.0
 """The assumed ratio of a run's memory to its lower bound, until a run has been measured.
@@ -18,14 +16,9 @@ OVER_LEAST = 5.0
 
 def available_memory_bytes() -> int:
     """Return the free memory of this machine, or of its container or batch job if that is less."""
-    free = machine_memory_bytes()
-    try:
-        for line in Path("/proc/meminfo").read_text(encoding="ascii").splitlines():
-            if line.startswith("MemAvailable:"):
-                free = int(line.split()[1]) * 1024
-    except (OSError, ValueError):
-        pass
-    return within_free_memory(free)
+    import psutil  # type: ignore[import-untyped]
+
+    return within_free_memory(psutil.virtual_memory().available)
 
 
 class MemoryBudget:

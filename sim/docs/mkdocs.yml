@@ -1,4 +1,4 @@
-# The site of the manual. `python -m sim.docs.site` adds the navigation and builds it.
+# The site of the manual. `python -m tests.docs.site` adds the navigation and builds it.
 site_name: creto-sim
 site_description: Simulate Byzantine-fault-tolerant networks of validators and agents
 theme:

@@ -5,6 +5,7 @@ The introduction of each page is its template in `templates/`.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -16,7 +17,6 @@ from sim.docs import program_pages, result_entries, scenario_page
 from sim.docs.entries import Entry, code, paragraphs, shared_descriptions, table
 from sim.docs.key_examples import as_yaml, base
 from sim.docs.key_pages import KeyPages
-from sim.docs.site import navigation
 from sim.export.report.simplifications import HEADINGS, simplifications
 from sim.scenario import schema
 
@@ -87,6 +87,15 @@ def generated_pages(program: Any) -> dict[str, str]:
     pages["scenarios.md"] = _page("scenarios.md", **scenario_page.folders())
     reference = {f"reference/{name}": text for name, text in (pages | result_pages()).items()}
     return reference | {"evidence/limits.md": _page("limits.md", topics=_limits())}
+
+
+def navigation(index: str) -> dict[str, dict[str, str]]:
+    """Return the pages that the index lists: by section, their paths by title."""
+    sections = re.split(r"^## ", index, flags=re.M)[1:]
+    return {
+        section.partition("\n")[0]: dict(re.findall(r"^- \[(.+?)\]\((.+?)\)", section, re.M))
+        for section in sections
+    }
 
 
 def _limits() -> str:

@@ -10,7 +10,8 @@ from pathlib import Path
 import pytest
 
 from sim.docs.entries import anchor
-from sim.docs.site import MANUAL, SiteError, build, navigation
+from sim.docs.pages import MANUAL, navigation
+from tests.docs.site import SiteError, build
 from tests.support.browsers import QUIET
 
 ROOT = MANUAL.parents[1]

@@ -1,4 +1,4 @@
-"""Build the manual as a searchable site: `python -m sim.docs.site [FOLDER]` (extra `docs`).
+"""Build the manual as a searchable site: `python -m tests.docs.site [FOLDER]` (extra `docs`).
 
 The generator is Zensical, the maintained successor of Material for MkDocs, and `mkdocs.yml` is its
 configuration. The navigation is read from the index, `README.md`. A broken link or anchor fails the
@@ -15,24 +15,15 @@ import sys
 import tempfile
 from pathlib import Path
 
-from sim.docs.notebook_pages import add_notebooks
+from sim.docs.pages import MANUAL, navigation
 from sim.extras import MissingLibrary, require
+from tests.docs.notebook_pages import add_notebooks
 
-MANUAL = Path(__file__).parent
 _PUBLISHED = (".md", ".png", ".svg", ".css", ".js")
 
 
 class SiteError(Exception):
     """The site could not be built. The message says why."""
-
-
-def navigation(index: str) -> dict[str, dict[str, str]]:
-    """Return the pages that the index lists: by section, their paths by title."""
-    sections = re.split(r"^## ", index, flags=re.M)[1:]
-    return {
-        section.partition("\n")[0]: dict(re.findall(r"^- \[(.+?)\]\((.+?)\)", section, re.M))
-        for section in sections
-    }
 
 
 def build(folder: Path, manual: Path = MANUAL) -> Path:

@@ -1,4 +1,4 @@
-"""The audit log at a million records: appends, queries, proofs.
+"""The audit log at a million records: appends and queries.
 
 The source document asks for compliance queries under 100 ms. Run with `-m benchmark -s` to see the
 figures; the tests assert the work done, never the time.
@@ -11,7 +11,6 @@ import time
 import pytest
 
 from sim.world.compliance.audit_logger import AuditLogger, Outcome
-from sim.world.compliance.merkle import leaf_hash, verify_inclusion
 
 pytestmark = pytest.mark.benchmark
 RECORDS = 1_000_000
@@ -54,11 +53,3 @@ def test_a_million_records() -> None:
     spent.sort()
     print(f"query: p50 {spent[100] * 1e3:.2f} ms, p99 {spent[198] * 1e3:.2f} ms of {len(spent)}")
     assert log.count(action="slash") == RECORDS // 4
-
-    root, leaves = log.tree.root(), dict(log.leaves(RECORDS - 10))
-    begun = time.perf_counter()
-    for sequence, leaf in leaves.items():
-        proof = log.tree.inclusion_proof(sequence)
-        assert verify_inclusion(leaf_hash(leaf), sequence, RECORDS, proof, root)
-    each = (time.perf_counter() - begun) / len(leaves)
-    print(f"inclusion proof made and verified: {each * 1e6:.0f} us")

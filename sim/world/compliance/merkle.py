@@ -1,4 +1,4 @@
-"""A Merkle tree over an append-only list, with inclusion and consistency proofs.
+"""A Merkle tree over an append-only list, with consistency proofs.
 
 Hashes and proofs follow RFC 6962, section 2.1, and verification follows RFC 9162, sections 2.1.3.2
 and 2.1.4.2. Leaves and inner nodes are hashed with different prefixes, so that one cannot be passed
@@ -93,24 +93,6 @@ class MerkleTree:
         size = self._size_or_default(size)
         return self._subtree_hash(0, size) if size else EMPTY_ROOT
 
-    def inclusion_proof(self, index: int, size: int | None = None) -> list[bytes]:
-        """Return the proof that the leaf at `index` is in the tree, from the leaf upwards."""
-        size = self._size_or_default(size)
-        if not 0 <= index < size:
-            raise IndexError(f"leaf {index} is not in a tree of {size}")
-        proof: list[bytes] = []
-        start, end = 0, size
-        while end - start > 1:
-            middle = start + _largest_power_below(end - start)
-            if index < middle:
-                proof.append(self._subtree_hash(middle, end))
-                end = middle
-            else:
-                proof.append(self._subtree_hash(start, middle))
-                start = middle
-        proof.reverse()
-        return proof
-
     def consistency_proof(self, old: int, size: int | None = None) -> list[bytes]:
         """Return the proof that the tree of `old` leaves is a prefix of that of `size` leaves."""
         size = self._size_or_default(size)
@@ -158,30 +140,6 @@ class MerkleTree:
         while parts:
             found = node_hash(parts.pop(), found)
         return found
-
-
-def verify_inclusion(
-    leaf: bytes, index: int, size: int, proof: Sequence[bytes], root: bytes
-) -> bool:
-    """Return whether `proof` shows that a leaf of this hash is at `index` of a tree of `size`."""
-    if not 0 <= index < size:
-        return False
-    node = index
-    last = size - 1
-    found = leaf
-    for sibling in proof:
-        if last == 0:
-            return False
-        if node & 1 or node == last:
-            found = node_hash(sibling, found)
-            while not node & 1 and node:
-                node = node >> 1
-                last = last >> 1
-        else:
-            found = node_hash(found, sibling)
-        node = node >> 1
-        last = last >> 1
-    return last == 0 and found == root
 
 
 def verify_consistency(

@@ -13,8 +13,6 @@ from sim.world.compliance.audit_logger import AuditLogger, AuditRecord, Outcome
 
 _STATE_OUTSIDE_STORE = ("broken", "missing", "_missing_since_ns", "_tallies")
 
-ACTS = ("edit", "rewrite", "delete", "truncate", "insert", "back_date")
-
 
 def edit(log: AuditLogger, sequence: int, **changes: Any) -> None:
     """Change a record's content without updating the tree, as a careless insider would."""

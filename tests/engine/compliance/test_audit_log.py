@@ -186,7 +186,7 @@ TAMPERINGS: dict[str, tuple[Callable[[AuditLogger], None], set[str], int]] = {
 }
 
 
-@pytest.mark.parametrize("act", tampering.ACTS)
+@pytest.mark.parametrize("act", ["edit", "rewrite", "delete", "truncate", "insert", "back_date"])
 def test_every_tampering_with_what_heads_cover_is_found(act: str) -> None:
     log = filled(60)
     heads = heads_of(log, (20, 40, 60))

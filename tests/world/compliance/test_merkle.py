@@ -8,12 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sim.world.compliance.merkle import (
-    MerkleTree,
-    leaf_hash,
-    verify_consistency,
-    verify_inclusion,
-)
+from sim.world.compliance.merkle import MerkleTree, verify_consistency
 
 LEAVES = [
     bytes.fromhex(text)
@@ -54,18 +49,6 @@ def defined_root(leaves: list[bytes]) -> bytes:
     return sha256(b"\x01" + defined_root(leaves[:k]) + defined_root(leaves[k:])).digest()
 
 
-def defined_path(m: int, leaves: list[bytes]) -> list[bytes]:
-    n = len(leaves)
-    if n == 1:
-        return []
-    k = 1
-    while k * 2 < n:
-        k *= 2
-    if m < k:
-        return [*defined_path(m, leaves[:k]), defined_root(leaves[k:])]
-    return [*defined_path(m - k, leaves[k:]), defined_root(leaves[:k])]
-
-
 def defined_proof(m: int, leaves: list[bytes], whole: bool = True) -> list[bytes]:
     n = len(leaves)
     if m == n:
@@ -104,23 +87,6 @@ def test_roots_do_not_depend_on_how_leaves_came(count: int, split: int) -> None:
         assert tree.root(size) == defined_root(leaves[:size])
 
 
-@given(st.integers(1, 80), st.data())
-def test_inclusion_proofs_are_the_standard_ones(count: int, data: st.DataObject) -> None:
-    leaves = [bytes([i]) for i in range(count)]
-    size = data.draw(st.integers(1, count))
-    index = data.draw(st.integers(0, size - 1))
-    tree = grown(leaves)
-    proof = tree.inclusion_proof(index, size)
-    assert proof == defined_path(index, leaves[:size])
-    root, leaf = tree.root(size), leaf_hash(leaves[index])
-    assert verify_inclusion(leaf, index, size, proof, root)
-    assert not verify_inclusion(leaf_hash(b"other"), index, size, proof, root)
-    assert not verify_inclusion(leaf, index, size, [*proof, leaf], root)
-    for other in range(size):
-        if other != index:
-            assert not verify_inclusion(leaf, other, size, proof, root)
-
-
 @given(st.integers(0, 80), st.data())
 def test_consistency_proofs_are_the_standard_ones(count: int, data: st.DataObject) -> None:
     leaves = [bytes([i]) for i in range(count)]
@@ -148,8 +114,6 @@ def test_a_changed_leaf_has_no_consistency_proof(count: int, data: st.DataObject
 
 def test_beyond_the_tree_is_an_error() -> None:
     tree = grown(LEAVES)
-    with pytest.raises(IndexError, match="leaf 8 is not in a tree of 8"):
-        tree.inclusion_proof(8)
     with pytest.raises(IndexError, match="9 leaves asked for; the tree has 8"):
         tree.root(9)
     with pytest.raises(IndexError, match="a tree of 6 leaves is not a prefix of one of 5"):

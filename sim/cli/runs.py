@@ -123,7 +123,14 @@ class _Output(NamedTuple):
     no_causes: bool
 
     def end(self, result: sim.Result, arguments: Sequence[str] = ()) -> None:
-        """Print how to continue a run that ended early, its folder, and its data if asked for."""
+        """Print how to continue a run that ended early, its folder, and its data if asked for.
+
+        With `no_causes`, note that in the run, so that later commands do not repeat it either.
+        """
+        from sim.record.folder.writer import decline_causes
+
+        if self.no_causes:
+            decline_causes(result.path)
         if result.state != "complete" and self.quiet:
             print_error(f"{result.state}; {_resume_hint(result.path, arguments)}")
         elif result.state != "complete":

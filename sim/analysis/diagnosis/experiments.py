@@ -175,8 +175,7 @@ class Experiments:
     def _obstacle(self, effect: Effect) -> Obstacle | None:
         if self._run.is_collected:
             return "collected"
-        was_declined = "--no-causes" in (self._run.manifest.get("command") or ())
-        if self._test is False or (was_declined and not self._test):
+        if self._test is False or (self._run.declines_causes and not self._test):
             return "declined"
         if not self._test and self._cost_s(effect) * FEWEST_RERUNS > _AUTOMATIC_S - self._spent_s:
             return "cost"

@@ -279,6 +279,11 @@ class Run:
         return bool(self.manifest.get("collected"))
 
     @property
+    def declines_causes(self) -> bool:
+        """Whether the run may be repeated to test its causes only if somebody asks for that."""
+        return bool(self.manifest.get("no_causes"))
+
+    @property
     def settings(self) -> tuple[tuple[tuple[str, str], ...], ...]:
         """The (path, value) pairs that each point sets, or one empty tuple without a sweep."""
         stated = self.manifest.get("settings") or [[]]

@@ -267,3 +267,8 @@ class RunWriter:
             for r in self._results
         ]
         write_json(self.path / "summary.json", {**summary, "replicates": replicates})
+
+
+def decline_causes(folder: Path) -> None:
+    """State in the manifest of a run that has ended that it was made with `--no-causes`."""
+    write_json(folder / "manifest.json", {**open_run(folder).manifest, "no_causes": True})

@@ -60,6 +60,7 @@ def current_manifest(folder: Path, manifest: Mapping[str, Any]) -> Mapping[str, 
     known = {*" ".join(added).split(), *stored}
     kept = tables_kept(manifest["detail"], manifest.get("window", {}).get("detail"))
     found = {**manifest, "release": release, "tables": [name for name in kept if name in known]}
+    found["no_causes"] = "--no-causes" in (manifest.get("command") or ())
     if release in ("2e66ae2", "38c7d23"):
         found["unrecorded_lanes"] = ["batches", "gateways"]
     return found

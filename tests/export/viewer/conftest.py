@@ -7,6 +7,7 @@ from functools import cache
 import pytest
 
 import sim
+from sim.record.folder.writer import decline_causes
 from tests.support.simple import simple_scenario
 
 COMMON = """\
@@ -159,13 +160,16 @@ def run_of(tmp_path_factory: pytest.TempPathFactory):
     """Return a function that gives the run of one of `SCENARIOS`, with further lines."""
 
     @cache
-    def made(name: str, more: str = "", *, command: tuple[str, ...] = ()) -> sim.Result:
+    def made(name: str, more: str = "", *, no_causes: bool = False) -> sim.Result:
         folder = tmp_path_factory.mktemp(name)
         (folder / "validators.csv").write_text(ROSTER)
         common = COMMON.replace(" epoch_blocks: 10,", "") if name == "fork" or more else COMMON
         common = OWN_SETTINGS.get(name, common)
         (folder / "s.yaml").write_text(f"{common}{SCENARIOS[name]}\n{more}\n")
         scenario = simple_scenario(folder / "s.yaml")
-        return sim.run(scenario, folder / "results", command=command)
+        run = sim.run(scenario, folder / "results")
+        if no_causes:
+            decline_causes(run.path)
+        return sim.open_run(run.path) if no_causes else run
 
     return made

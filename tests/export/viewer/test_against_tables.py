@@ -20,8 +20,6 @@ from tests.tiers import slow_after
 
 pytestmark = [pytest.mark.integration, pytest.mark.fixed_leaders]
 
-UNTESTED = ("creto-sim", "run", "s.yaml", "--no-causes")
-
 
 @pytest.fixture(scope="module", params=TABS)
 def browser(request, tmp_path_factory):
@@ -57,7 +55,7 @@ class Pages:
 
 @pytest.fixture(scope="module")
 def pages_of(run_of):
-    return cache(lambda name: Pages(run_of(name, command=UNTESTED)))
+    return cache(lambda name: Pages(run_of(name, no_causes=True)))
 
 
 def view(tab: Tab, pages: Pages) -> None:

@@ -315,7 +315,7 @@ def test_the_command_writes_a_window_and_names_mistakes(run_of, tmp_path, monkey
 
 @pytest.mark.fixed_leaders
 def test_each_branch_has_its_own_views(run_of) -> None:
-    run = run_of("amnesia", command=("--no-causes",))
+    run = run_of("amnesia", no_causes=True)
     views = pl.DataFrame(read(run.view())[1]["views"])
     blocks = run.table("blocks").filter(pl.col("committed_ns") >= 0).collect()
     for block in blocks.iter_rows(named=True):
@@ -337,8 +337,9 @@ def test_a_run_is_repeated_only_after_saying_so_and_unless_that_was_declined(
         "duration: 2 s\nvalidators: {count: 4}\nconsensus: {timer_base: 200 ms}\n"
         "faults: [{kind: crash, nodes: {ids: [0, 1]}, at: 500 ms}]\n"
     )
-    for command, is_repeated in (((), True), (("creto-sim", "run", "--no-causes"), False)):
-        run = sim.run("s.yaml", command=command)
+    for options, is_repeated in (((), True), (("--no-causes",), False)):
+        made = CliRunner().invoke(app, ["run", "s.yaml", "--quiet", *options])
+        run = sim.open_run(made.stdout.strip())
         ended = CliRunner().invoke(app, ["view", str(run.path)])
         assert ("repeating the run" in ended.stderr) == is_repeated
         assert (run.folder(0, 0) / "causes.json").exists() == is_repeated

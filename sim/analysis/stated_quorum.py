@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 import polars as pl
 
-from sim.scenario.sections.protocols import Creto, OwnProtocol, ProgramSettings, Protocol, rules_of
+from sim.scenario.sections.protocols import OwnProtocol, ProgramSettings, Protocol, rules_of
 
 _IN_WORDS = {2: ("half", "half"), 3: ("two thirds", "a third")}
 """The share that a quorum exceeds and the rest, by the `resilience` of a protocol."""
@@ -35,7 +35,7 @@ class StatedQuorum:
     @classmethod
     def of(cls, protocol: Protocol, quorum: int, total: int) -> StatedQuorum:
         """Return the rule of a protocol whose first certificates need `quorum` of `total`."""
-        if isinstance(protocol, Creto):
+        if protocol.has_quorum_levels:
             return cls()
         if isinstance(protocol, ProgramSettings):
             return cls._all_but_the_faulty(protocol.resilience)

@@ -143,9 +143,9 @@ class KeyPages:
             changes |= self._without_repeats(key, entry, page)
             if key.is_kind:
                 changes["text"] = self._text_once(key, page)
-            is_main = key in self._titles or "." not in key.path
-            is_main |= key.path.rpartition(".")[0] in OWN_PAGES
-            heading = f"{'##' if is_main else '###'} {self._heading(key)}"
+            is_section = key in self._titles or "." not in key.path
+            is_section |= key.path.rpartition(".")[0] in OWN_PAGES
+            heading = f"{'##' if is_section else '###'} {self._heading(key)}"
             yield replace(entry, **changes).markdown(heading)
 
     def _link_from(self, key: DocumentedKey, other: DocumentedKey, page: str) -> str:

@@ -134,9 +134,8 @@ def consensus(data: RunData, ax: Axes | None = None) -> Figure | None:
     quorums.step([*starts, data.edges[-1]], [*quorum, quorum[-1]], where="post", color=INK, lw=1)
     if few := len(starts) <= 100:
         quorums.plot(starts, quorum, "|", color=INK, markersize=6)
-    is_of_levels = data.scenario.protocol.kind == "creto"
     levels = [share_ppm / 1e4 for share_ppm in data.scenario.quorum.levels_ppm]
-    ticks = levels if is_of_levels else [round(quorum[0], 1)]
+    ticks = levels if data.scenario.protocol.has_quorum_levels else [round(quorum[0], 1)]
     limits = min(*ticks, *quorum) - 5, max(*ticks, *quorum) + 5
     quorums.set(ylim=limits, yticks=ticks, ylabel="quorum (%)")
     data.time_axis(quorums, ("; ticks mark epochs" if few else ""))

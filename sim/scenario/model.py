@@ -199,6 +199,21 @@ class Scenario:
         """The time within which a request counts as served in time."""
         return self.request_deadline_ns or DEADLINE_NS
 
+    @property
+    def least_stake(self) -> int:
+        """The stake that a validator needs to have any voting weight."""
+        return self.ledger.min_stake if self.protocol.has_ledger else 1
+
+    @property
+    def quorum_adapts(self) -> bool:
+        """Whether the quorum may move to another level during a run."""
+        return self.protocol.has_quorum_levels and self.quorum.may_change
+
+    @property
+    def uses_backup_leaders(self) -> bool:
+        """Whether each view has a backup leader, and a failed leader loses its next turns."""
+        return self.protocol.has_backup_leaders and self.consensus.leader_reputation is not None
+
     def to_yaml(self) -> str:
         """Return every field, defaults included, as YAML that loads to an equal scenario."""
         return yaml_text(to_plain(self))

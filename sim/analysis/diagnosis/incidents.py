@@ -438,7 +438,7 @@ class Diagnosis:
         if kind == "stall" and signing >= quorum:
             return f"{waited}, but commits may resume" if may_resume else waited
         level = self.result.metrics.get("level_last")
-        if self.scenario.protocol.kind == "creto" and level is not None:
+        if self.scenario.protocol.has_quorum_levels and level is not None:
             # The metric counts whole validators, whereas readers are told the rule.
             stated = self.scenario.quorum.levels_ppm[level]
             quorum = stated if stated > signing else quorum
@@ -478,7 +478,7 @@ def _stall_texts(kind: str, from_ns: int, to_ns: int) -> tuple[str, str, str]:
 def _setting_hint(scenario: Scenario, signing_ppm: int) -> str:
     """Name, in parentheses, the setting that may have caused a halt; empty if there is none."""
     quorum = scenario.quorum
-    raised = scenario.protocol.kind == "creto" and signing_ppm >= quorum.levels_ppm[0]
+    raised = scenario.protocol.has_quorum_levels and signing_ppm >= quorum.levels_ppm[0]
     if raised and quorum.may_change:
         other = "rule" if quorum.rule else "liveness_guard"
         guard = "" if quorum.liveness_guard else f" and `quorum.{other}`"

@@ -16,7 +16,6 @@ from sim.engine.resolved import baseline_schedule
 from sim.protocol.pacemaker import leader, shared_seed
 from sim.protocol.types import EpochParameters, WeightTable
 from sim.record.metrics.outcomes import few
-from sim.scenario.sections.protocols import Creto
 from sim.world.chance import Chance
 
 KEY = ("epoch", "view")
@@ -201,7 +200,7 @@ def scheduled_leaders(
     """
     if not wanted or recorded.scenario.consensus.leader_seed == "hash_chain":
         return {}
-    if not isinstance(recorded.scenario.protocol, Creto):
+    if not recorded.scenario.protocol.has_epochs:
         streams = Chance(recorded.scenario.seed, recorded.data.replicate)
         schedule = baseline_schedule(recorded.scenario, streams)
         if schedule is None or not _fits(recorded, schedule, views):

@@ -139,7 +139,7 @@ def _recovery_point(scenario: Scenario, drawn: list[pl.DataFrame]) -> Figure:
     ages_ns = _worst(map(recovery.lost_ages_ns, drawn))
     age_ns = recovery.quantile(ages_ns, _P95)
     figure = Figure(key="recovery_point", part="RPO", value=None, statistic="p95", is_assumed=True)
-    if scenario.protocol.kind != "creto":
+    if not scenario.protocol.has_ledger:
         return replace(figure, doubt="only the main protocol supports standbys")
     busiest = next(iter(standby_streams(scenario)), None)
     if busiest is not None and busiest.used > 1:

@@ -163,7 +163,7 @@ def content(source: ReplicateWindow, diagnosis: Diagnosis) -> dict[str, Any]:
         "blocks": chain.block_tree(source, blocks, moments),
         "certificates": chain.certificates(source, moments),
         "messages": messages_of(source, moments[0]),
-        "has_epochs": data.scenario.protocol.kind == "creto",
+        "has_epochs": data.scenario.protocol.has_epochs,
         "has_substitutes": data.scenario.consensus.leader_reputation is not None,
         "target": _target(data),
     }

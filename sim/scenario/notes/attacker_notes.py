@@ -17,7 +17,6 @@ from sim.scenario.model import Scenario
 from sim.scenario.notes.exposure import WeightRules, genesis_stakes, ids_of
 from sim.scenario.notes.notable import differs
 from sim.scenario.notes.stake_notes import knows_weights, voting_weights
-from sim.scenario.sections.protocols import Creto
 from sim.scenario.sections.validators import DEALT_STAKES
 from sim.scenario.sybils import groups_of, seats_taken, stakes_of
 from sim.settings.quantities import SHARE
@@ -106,7 +105,7 @@ def _of_identities(scenario: Scenario, attacks: dict[str, ValidatorAttack]) -> I
     for group in groups:
         key = next(key for key, attack in attacks.items() if attack.nodes == group)
         texts = list(_of_stake(scenario, group, stakes, numbers[group]))
-        if isinstance(scenario.protocol, Creto):
+        if scenario.protocol.has_ledger:
             texts += _of_minimum(scenario, stakes, numbers[group])
             texts += _of_weight(scenario, group, stakes, numbers[group])
         yield from (f"{key}.nodes: {text}" for text in texts)

@@ -185,8 +185,7 @@ def cpu_cost(scenario: Scenario, pace: ChainPace) -> CpuCost:
 
 def _messages_per_view(scenario: Scenario) -> float:
     """With leader reputation, the main protocol also sends each vote to the block's proposer."""
-    has_copy = scenario.protocol.kind == "creto" and scenario.consensus.leader_reputation
-    return _MESSAGES_PER_VIEW + (1 if has_copy else 0)
+    return _MESSAGES_PER_VIEW + (1 if scenario.uses_backup_leaders else 0)
 
 
 def _consensus(scenario: Scenario, pace: ChainPace) -> _Work:

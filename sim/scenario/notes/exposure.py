@@ -7,6 +7,7 @@ counts, so a scenario is refused only if every replicate would exceed a limit.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from math import exp
 from statistics import NormalDist
 from typing import Any, NamedTuple
@@ -22,6 +23,7 @@ from sim.protocol.types import WeightTable
 from sim.protocol.weighted_voting import WeightParameters, weight_table
 from sim.scenario.custom_rules import weight_rule
 from sim.scenario.sections.chain import LedgerSettings, Weights
+from sim.scenario.sections.protocols import Protocol
 from sim.scenario.sections.validators import (
     DEALT_STAKES,
     EqualStake,
@@ -57,9 +59,11 @@ class WeightRules(NamedTuple):
     ledger: LedgerSettings | None
 
     @classmethod
-    def of(cls, protocol: Any, weights: Weights, ledger: LedgerSettings | None) -> WeightRules:
-        """Return the rules of a protocol. All but the main one count stake alone."""
-        if protocol is None or protocol.kind == "creto":
+    def of(
+        cls, protocol: Protocol | None, weights: Weights, ledger: LedgerSettings | None
+    ) -> WeightRules:
+        """Return the rules of a protocol. One without a formula counts stake alone."""
+        if protocol is None or protocol.has_weight_formula:
             return cls(weights, ledger)
         return cls(Weights(stake_ppm=_WHOLE, reputation_ppm=0, uptime_ppm=0, cap_ppm=_WHOLE), None)
 
@@ -170,29 +174,35 @@ def genesis_weights(
 ) -> WeightTable:
     """Return the voting weights at genesis for `stakes`, which default to `genesis_stakes`.
 
-    If the three shares of weight do not add up to 100 %, which another rule reports, only stake
-    counts. With a `ledger`, only validators that have its minimum stake and a seat get weight.
-    A custom rule is executed.
+    With a `ledger`, only validators that have its minimum stake and a seat get weight. A custom
+    rule is executed.
     """
     stakes = genesis_stakes(validators) if stakes is None else stakes
     if ledger is not None:
         bonded = [stake if stake >= ledger.min_stake else 0 for stake in stakes]
         stakes = seated_stakes(bonded, [0] * len(bonded), ledger.max_seats)
-    parts = (weights.stake_ppm, weights.reputation_ppm, weights.uptime_ppm)
-    stake_ppm, reputation_ppm, uptime_ppm = parts if sum(parts) == _WHOLE else (_WHOLE, 0, 0)
     return weight_table(
         stakes,
         [validators.initial_reputation_ppm] * len(stakes),
         [validators.initial_uptime_ppm] * len(stakes),
-        WeightParameters(
-            stake_ppm=stake_ppm,
-            reputation_ppm=reputation_ppm,
-            uptime_ppm=uptime_ppm,
-            cap_ppm=weights.cap_ppm,
-            combine=weights.combine,
-            one_vote_each=bool(weights.one_vote_each),
-            rule=weight_rule(weights.rule),
-        ),
+        replace(formula_of(weights), rule=weight_rule(weights.rule)),
+    )
+
+
+def formula_of(weights: Weights) -> WeightParameters:
+    """Return the parameters of the built-in formula for weights, without any custom rule.
+
+    If its three shares do not add up to 100 %, which another rule reports, only stake counts.
+    """
+    parts = (weights.stake_ppm, weights.reputation_ppm, weights.uptime_ppm)
+    stake_ppm, reputation_ppm, uptime_ppm = parts if sum(parts) == _WHOLE else (_WHOLE, 0, 0)
+    return WeightParameters(
+        stake_ppm=stake_ppm,
+        reputation_ppm=reputation_ppm,
+        uptime_ppm=uptime_ppm,
+        cap_ppm=weights.cap_ppm,
+        combine=weights.combine,
+        one_vote_each=bool(weights.one_vote_each),
     )
 
 

@@ -24,7 +24,7 @@ from sim.scenario.geography import network_tables
 from sim.scenario.model import Scenario
 from sim.scenario.notes.exposure import WeightRules, genesis_stakes, ids_of
 from sim.scenario.notes.stake_notes import knows_weights, voting_weights
-from sim.scenario.sections.protocols import Creto, ProgramSettings, rules_of
+from sim.scenario.sections.protocols import ProgramSettings, rules_of
 from sim.settings.quantities import DURATION, plural
 from sim.settings.user_code.trust import received_from
 from sim.world.network.links import CORRUPT, DELAY, DROP, LinkRule
@@ -53,8 +53,8 @@ class _StatedFault(NamedTuple):
 
 
 def fault_model_of(scenario: Scenario, level: int | None = None) -> FaultModel:
-    """Return the fault model of a scenario's protocol. Only the main one has a quorum `level`."""
-    if isinstance(scenario.protocol, Creto):
+    """Return the fault model of a scenario's protocol. `level` counts only if it has levels."""
+    if scenario.protocol.has_quorum_levels:
         return scenario.quorum.fault_model(level)
     if isinstance(scenario.protocol, ProgramSettings):
         return scenario.protocol.fault_model()

@@ -38,7 +38,7 @@ def outline(scenario: Scenario) -> dict[str, list[str]]:
     rates = [own.bandwidth_bits_per_s for own in hardware]
     bandwidth = " to ".join(map(BANDWIDTH.format, sorted({min(rates), max(rates)})))
     protocol = [scenario.protocol.kind]
-    if scenario.protocol.kind == "creto":
+    if scenario.protocol.has_quorum_levels:
         quorum = scenario.quorum
         kind = "initial" if quorum.may_change else "fixed"
         protocol.append(f"{kind} quorum {SHARE.format(quorum.levels_ppm[quorum.initial_level])}")

@@ -17,7 +17,6 @@ from sim.scenario.model import Scenario
 from sim.scenario.notes.exposure import WeightRules, genesis_stakes, genesis_weights
 from sim.scenario.notes.notable import is_notable, is_reweighted
 from sim.scenario.sections.chain import Weights
-from sim.scenario.sections.protocols import Creto
 from sim.scenario.sections.validators import ListedStake, Validators
 from sim.settings.labels import fold_label
 from sim.settings.quantities import SHARE, plural
@@ -28,7 +27,7 @@ BY_STAKE = "weights: {stake: 100 %, reputation: 0 %, uptime: 0 %, cap: 100 %}"
 
 def voting_weights(scenario: Scenario, stakes: Sequence[int]) -> Sequence[int]:
     """Return the weights that the scenario's protocol gives to these stakes at genesis."""
-    if not isinstance(scenario.protocol, Creto):
+    if not scenario.protocol.has_weight_formula:
         return stakes
     return genesis_weights(scenario.validators, scenario.weights, stakes, scenario.ledger).weights
 
@@ -77,7 +76,7 @@ def stake_warnings(scenario: Scenario) -> list[str]:
         return list(_listed_by_region(validators))
     stakes = genesis_stakes(validators)
     found = [*_assumed_places(validators, placement, stakes), *_doubtful_rows(placement.roster)]
-    if isinstance(scenario.protocol, Creto):
+    if scenario.protocol.has_weight_formula:
         found += _weight_warnings(scenario, stakes)
     return found
 

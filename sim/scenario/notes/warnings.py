@@ -23,7 +23,6 @@ from sim.scenario.notes.offered import offered_requests
 from sim.scenario.notes.stake_notes import knows_weights, stake_warnings, voting_weights
 from sim.scenario.sections.chain import Weights
 from sim.scenario.sections.checks import CountCheck, LivenessCheck, Safety
-from sim.scenario.sections.protocols import Creto
 from sim.scenario.sizing import machine_warnings
 from sim.settings.quantities import DURATION, SHARE
 from sim.settings.user_code.trust import received_from
@@ -45,8 +44,10 @@ _DELAYS_PER_TIMER = 16
 def warnings_of(scenario: Scenario) -> list[str]:
     """Return one sentence for each warning, in a fixed order."""
     found = [*_look_alikes("title", scenario.title), *_look_alikes("question", scenario.question)]
-    if isinstance(scenario.protocol, Creto):
-        found += [*_effective_cap(scenario), *_unstable(scenario), *_unsafe_quorum(scenario)]
+    if scenario.protocol.has_weight_formula:
+        found += _effective_cap(scenario)
+    if scenario.protocol.has_quorum_levels:
+        found += [*_unstable(scenario), *_unsafe_quorum(scenario)]
     if not received_from(scenario.protocol.kind):  # Only its class knows its fault model.
         found += [*_beyond_tolerance(scenario), *fault_model_warnings(scenario)]
     found += stake_warnings(scenario) + latency_warnings(scenario)

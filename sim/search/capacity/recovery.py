@@ -19,6 +19,7 @@ from statistics import fmean
 from typing import Any, NamedTuple
 
 from sim.answers.errors import Unworkable
+from sim.answers.valid import valid_scenario
 from sim.protocol.units import SECOND_NS
 from sim.record.folder.runs import Run
 from sim.record.metrics.per_second import service_per_second
@@ -26,7 +27,6 @@ from sim.scenario.model import Scenario
 from sim.scenario.sections.checks import Safety
 from sim.search.capacity.edge import Bracket, find_edge
 from sim.search.capacity.guesses import Guess, GuessingSearch, Predict
-from sim.search.capacity.resources import valid
 from sim.settings.fields import to_plain
 from sim.settings.quantities import DURATION, QuantityError
 
@@ -105,9 +105,8 @@ class Disturbance:
             expect=(Safety(safety="held"),),
         )
         fault = self._fault(scenario) | {"at": f"{_BEGIN_S} s", "until": f"{end_ns} ns"}
-        return valid(
-            to_plain(baseline) | {"faults": [] if is_baseline else [fault]}, self.description
-        )
+        plain = to_plain(baseline) | {"faults": [] if is_baseline else [fault]}
+        return valid_scenario(plain, f"the scenario is invalid at {self.description}")
 
     def _fault(self, scenario: Scenario) -> dict[str, Any]:
         if self.factor is not None:

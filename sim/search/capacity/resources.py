@@ -18,6 +18,7 @@ from typing import Any, Literal, TypeAlias, get_args
 
 from sim.analysis.formatting import number_text
 from sim.answers.errors import Unworkable
+from sim.answers.valid import valid_scenario
 from sim.engine.judging import token_buckets
 from sim.engine.judging.utilisation import CONGESTION_WINDOW, CUT, MEMPOOL, SEND_BUFFER
 from sim.engine.stations.servers import LEADER, Servers
@@ -25,7 +26,7 @@ from sim.engine.stations.servers import WHOLE as ALL_LANES
 from sim.protocol.units import PPM, SECOND_NS
 from sim.scenario import demand, sizing
 from sim.scenario.hardware import lane_bits_per_s
-from sim.scenario.model import Scenario, validate
+from sim.scenario.model import Scenario
 from sim.scenario.sections.checks import (
     Check,
     CountCheck,
@@ -140,7 +141,8 @@ def without_late_events(scenario: Scenario, duration_ns: int) -> tuple[Scenario,
     plain = to_plain(whole)
     for *parents, last in sorted(late, reverse=True):
         del reduce(getitem, parents, plain)[last]
-    return valid(plain, DURATION.format(duration_ns)), tuple(late[path] for path in sorted(late))
+    why = f"the scenario is invalid at {DURATION.format(duration_ns)}"
+    return valid_scenario(plain, why), tuple(late[path] for path in sorted(late))
 
 
 def has_passing_attack(scenario: Scenario) -> bool:
@@ -187,16 +189,7 @@ def with_load_of(scenario: Scenario, held: Scenario) -> Scenario:
 
 def require_valid(scenario: Scenario, what: str) -> Scenario:
     """Return the scenario if it is valid. Otherwise raise Unworkable with all its errors."""
-    valid(to_plain(scenario), what)
-    return scenario
-
-
-def valid(plain: dict[str, Any], what: str) -> Scenario:
-    """Return the scenario of some plain values, or raise Unworkable with all their errors."""
-    scenario, findings = validate(plain)
-    if scenario is None:
-        text = "; ".join(f"{'.'.join(str(s) for s in path)}: {why}" for path, why in findings)
-        raise Unworkable(f"the scenario is invalid at {what}: {text}")
+    valid_scenario(to_plain(scenario), f"the scenario is invalid at {what}")
     return scenario
 
 

@@ -23,7 +23,7 @@ def noticing_s(scenario: Scenario, survive: Survive, place: str) -> float:
 
     With k of n leaders left to notice, the next one comes after n / k views.
     """
-    if scenario.protocol.kind != "creto" or scenario.consensus.leader_reputation is None:
+    if not scenario.uses_backup_leaders:
         return 0
     lost = len(in_place(PLACES[f"{survive}s"](place), scenario.validators.regions()))
     views = sum(scenario.validators.count / left for left in range(1, lost + 1))

@@ -39,9 +39,9 @@ def bound_ns(scenario: Scenario) -> int | None:
 
 
 def suspended_turns(scenario: Scenario) -> int | None:
-    """Return how many of its turns a failed leader of the main protocol loses, if it loses any."""
+    """Return how many of its turns a failed leader loses, if it loses any."""
     reputation = scenario.consensus.leader_reputation
-    if reputation is None or scenario.protocol.kind != "creto":
+    if reputation is None or not scenario.protocol.has_backup_leaders:
         return None
     return TURNS_PER_BLOCK * reputation.blocks
 

@@ -112,7 +112,7 @@ def _halt_with_another_deal(scenario: Scenario, survive: Survive) -> HaltingLoss
 def quorum_caveat(scenario: Scenario, share: float) -> str:
     """Return what the adaptive quorum means for the loss of a share of the weight, if anything."""
     top = scenario.quorum.top_level
-    if not _is_adaptive(scenario):
+    if not scenario.quorum_adapts:
         return ""
     room = fault_model_of(scenario, top).liveness_limit() / PPM - share
     cause = "`quorum.rule` may" if scenario.quorum.rule else "an attack or an outage can"
@@ -128,13 +128,9 @@ def quorum_caveat(scenario: Scenario, share: float) -> str:
     )
 
 
-def _is_adaptive(scenario: Scenario) -> bool:
-    return scenario.protocol.kind == "creto" and scenario.quorum.may_change
-
-
 def may_rise(scenario: Scenario) -> bool:
     """Return True if the quorum is adaptive, and no liveness guard holds it back."""
-    return _is_adaptive(scenario) and not scenario.quorum.liveness_guard
+    return scenario.quorum_adapts and not scenario.quorum.liveness_guard
 
 
 def quorum_text(scenario: Scenario, level: int) -> str:

@@ -214,7 +214,7 @@ def skipping_lost_leaders(scenario: Scenario) -> Scenario:
         leader_reputation=consensus.leader_reputation or lasting,
         timer_backoff_ppm=min(consensus.timer_backoff_ppm, _SLOW_BACKOFF_PPM),
     )
-    is_new = scenario.protocol.kind == "creto" and skipping != consensus
+    is_new = scenario.protocol.has_backup_leaders and skipping != consensus
     return replace(scenario, consensus=skipping) if is_new else scenario
 
 

@@ -190,7 +190,7 @@ def _floods(design: Scenario, goal: str) -> Iterator[StatedAttack]:
 
     Each identity asks for half of the CPU time or uplink of the coming leaders, or of one victim.
     """
-    if design.protocol.kind != "creto" or goal in ("fork", "censor"):
+    if not design.protocol.has_registration or goal in ("fork", "censor"):
         return
     crypto = design.crypto
     costs = schemes.sizes_and_costs(design.signatures, load_costs(crypto.costs, crypto.suite))[1]

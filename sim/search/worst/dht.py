@@ -10,9 +10,10 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
+from sim.answers.valid import valid_scenario
 from sim.scenario.model import Scenario, validate
 from sim.search.worst.ladder import lowest_success
-from sim.search.worst.networks import checked, stated_values
+from sim.search.worst.networks import stated_values
 from sim.search.worst.result import Attempt, FoundAttack
 from sim.search.worst.strategy import Strategy
 from sim.search.worst.trial import Job
@@ -78,7 +79,7 @@ class DhtSearch:
         plain = self._lookups(agents, attack)
         if identities > 1 and validate(plain)[0] is None:
             return None
-        scenario = checked(plain, "cannot simulate the DHT alone")
+        scenario = valid_scenario(plain, "cannot simulate the DHT alone")
         seeds = self._strategy.seeds(self._strategy.full)
         job = Job(scenario=scenario, goal="hide", blocks=0, epoch_blocks=0)
         jobs = [replace(job, scenario=replace(scenario, seed=seed)) for seed in seeds]

@@ -13,7 +13,7 @@ from dataclasses import MISSING, dataclass, fields, replace
 from itertools import pairwise
 from typing import Any
 
-from sim.answers.errors import Unworkable
+from sim.answers.valid import valid_scenario
 from sim.engine.genesis import stakes
 from sim.protocol.units import PPM
 from sim.scenario.formats.defaults import DEFAULTS
@@ -55,19 +55,16 @@ class BaselineNetwork:
     @classmethod
     def of(cls, plain: dict[str, Any]) -> BaselineNetwork:
         why = "cannot simulate the validators alone"
-        return cls(plain, checked({**plain, "duration": _LONGEST}, why))
+        return cls(plain, valid_scenario({**plain, "duration": _LONGEST}, why))
 
     @property
     def count(self) -> int:
         return self.baseline.validators.count
 
     @property
-    def is_main(self) -> bool:
-        return self.baseline.protocol.kind == "creto"
-
-    @property
     def epoch_blocks(self) -> int:
-        return self.baseline.consensus.epoch_blocks if self.is_main else EPOCH_BLOCKS
+        baseline = self.baseline
+        return baseline.consensus.epoch_blocks if baseline.protocol.has_epochs else EPOCH_BLOCKS
 
     @property
     def epoch_ns(self) -> int:
@@ -105,7 +102,7 @@ class BaselineNetwork:
     def identities(self, plan: Plan, stake_ppm: int) -> int:
         """Return how many identities a plan makes of a stake; 0 if it cannot pay for one."""
         genesis = genesis_stakes(self.baseline.validators)
-        least_stake = self.baseline.ledger.min_stake if self.is_main else 1
+        least_stake = self.baseline.least_stake
 
         def affordable(honest: int) -> int:
             return honest * stake_ppm // ((PPM - stake_ppm) * least_stake)
@@ -115,7 +112,8 @@ class BaselineNetwork:
             seats = range(min(most, self.count - 2), 0, -1)
             most = next((k for k in seats if affordable(honest_stake(genesis, k)) >= k), 0)
         # Fewer identities than this would lose weight to the cap, and a second move needs its own.
-        fewest = stake_ppm // self.baseline.weights.cap_ppm + 1 if self.is_main else 1
+        is_capped = self.baseline.protocol.has_weight_formula
+        fewest = stake_ppm // self.baseline.weights.cap_ppm + 1 if is_capped else 1
         if max_stake := self.baseline.ledger.max_stake:
             fewest = max(fewest, affordable(sum(genesis)) * least_stake // max_stake + 1)
         fewest += plan["second/by"] not in ("nobody", "all")
@@ -148,7 +146,7 @@ class BaselineNetwork:
         """
         plain = {**self.plain, "seed": seed, "adversaries": attacks}
         scenario, _ = validate({"duration": _LONGEST, **plain})
-        if scenario is None or (self.is_main and _lacks_seats(scenario)):
+        if scenario is None or (scenario.protocol.has_ledger and _lacks_seats(scenario)):
             return None
         return AttackedNetwork(plain, scenario, victim)
 
@@ -182,24 +180,10 @@ def newcomers_lead_late(design: Scenario) -> bool:
     return design.consensus.leader_seed in ("vrf", "hash_chain")
 
 
-def suspends_leaders(design: Scenario) -> bool:
-    """Return whether a leader of the main protocol loses its next turns if it fails."""
-    return design.protocol.kind == "creto" and design.consensus.leader_reputation is not None
-
-
-def checked(plain: dict[str, Any], why: str = "the scenario is invalid under load") -> Scenario:
-    """Return the scenario with some YAML values. Raises Unworkable, which begins with `why`."""
-    scenario, findings = validate(plain)
-    if scenario is None:
-        errors = "; ".join(f"{'.'.join(map(str, path))}: {text}" for path, text in findings)
-        raise Unworkable(f"{why}: {errors}")
-    return scenario
-
-
 def full_network(scenario: Scenario, *, is_forked: bool = False) -> BaselineNetwork:
     """Return the validators of a scenario, with its links, protocol and ledger.
 
-    Other protocols than the main one get light clients if they would idle, or if the network
+    Protocols without a ledger get light clients if they would idle, or if the network
     `is_forked`. Without transactions, both copies of a leader may propose the same block.
     """
     given = stated_values(scenario)
@@ -210,7 +194,7 @@ def full_network(scenario: Scenario, *, is_forked: bool = False) -> BaselineNetw
         ("crypto", "signatures"),
     ):
         plain.get(section, {}).pop(key, None)
-    if may_idle(scenario.protocol) or (is_forked and scenario.protocol.kind != "creto"):
+    if may_idle(scenario.protocol) or (is_forked and not scenario.protocol.has_ledger):
         plain["clients"] = to_plain(LIGHT_CLIENTS)
     return BaselineNetwork.of({key: value for key, value in plain.items() if value != {}})
 
@@ -257,8 +241,7 @@ def small_network(full: BaselineNetwork, count: int) -> BaselineNetwork:
     shortest = max(EPOCH_BLOCKS, baseline.consensus.late_vote_leaders + 3)
     if full.epoch_blocks > shortest:
         consensus["epoch_blocks"] = shortest
-    least = baseline.ledger.min_stake if full.is_main else 1
-    members = sorted(stake for stake in genesis_stakes(baseline.validators) if stake >= least)
+    members = sorted(s for s in genesis_stakes(baseline.validators) if s >= baseline.least_stake)
     if len(members) <= count:
         return BaselineNetwork.of(plain) if full.epoch_blocks > shortest else full
     consensus.pop("dissemination", None)
@@ -268,7 +251,7 @@ def small_network(full: BaselineNetwork, count: int) -> BaselineNetwork:
     # Neighbours share a region, so large and small stakes alternate.
     amounts = [means[-1 - rank // 2] if rank % 2 else means[rank // 2] for rank in range(count)]
     shrink_validators(plain, baseline, amounts)
-    if full.is_main:
+    if baseline.protocol.has_weight_formula:
         cap_ppm = min(PPM, baseline.weights.cap_ppm * len(members) // count)
         plain.setdefault("weights", {})["cap"] = SHARE.format(cap_ppm)
     if baseline.weights.combine == "raw_scores":

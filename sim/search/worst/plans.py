@@ -153,10 +153,10 @@ def simpler(plan: Plan) -> list[dict[str, Any]]:
 
 def space_of(scenario: Scenario, request: WorstRequest, epochs: int) -> AttackSpace:
     """Return the choices for attacks on a scenario that are followed for some epochs."""
-    is_main = scenario.protocol.kind == "creto"
+    protocol = scenario.protocol
     moves = _shipped_moves(scenario, request)
-    if not is_main:
-        on_hotstuff = ["forking", "mute_leader"] if scenario.protocol.kind == "hotstuff" else []
+    if protocol.kind != "creto":
+        on_hotstuff = ["forking", "mute_leader"] if protocol.kind == "hotstuff" else []
         usable = (*ON_SIGNED_MESSAGES, *on_hotstuff)
         moves = {kind: variants for kind, variants in moves.items() if kind in usable}
         moves["delay_proposals"] = [each for each in moves["delay_proposals"] if each]
@@ -169,16 +169,16 @@ def space_of(scenario: Scenario, request: WorstRequest, epochs: int) -> AttackSp
             moves.setdefault(plain["kind"], []).append(variant)
     turns: dict[str, tuple[Any, Any]] = {"at once": (None, None)}
     turns["in half the views"] = {"probability": "50 %"}, None
-    if is_main:
+    if protocol.has_epochs:
         turns["at the end of epochs"] = {"phase": "epoch_end"}, None
         for epoch in range(3, min(epochs, 4) + 1):
             until = {"epochs": {"from": 2, "to": epoch - 1}}
             turns[f"from epoch {epoch}"] = {"epochs": {"from": epoch}}, until
-    if is_main and scenario.quorum.adaptive is not False:
+    if protocol.has_quorum_levels and scenario.quorum.adaptive is not False:
         for level in range(scenario.quorum.initial_level + 1, scenario.quorum.top_level + 1):
             below = {"level": {"at_most": level - 1}}
             turns[f"from level {level}"] = from_level(scenario, level), below
-    places = ["spread", *_regions(scenario)] if is_main else []
+    places = ["spread", *_regions(scenario)] if protocol.has_registration else []
     places += ["seats"] if "seats" in request.powers else []
     corruption: dict[str, Any] | None = None
     if "corruption" in request.powers:

@@ -91,7 +91,8 @@ class Replays:
         duration_ns = DEADLINES * self._scenario.deadline_ns
         if full.outage or not (replay.peers or replay.agents_ppm):
             # Failover, new seats and the suspension of leaders all take their time.
-            epochs = full.is_main * (1 + full.epochs_to_join + full.epochs_to_lead)
+            has_epochs = full.baseline.protocol.has_epochs
+            epochs = 1 + full.epochs_to_join + full.epochs_to_lead if has_epochs else 0
             duration_ns = max(2 * duration_ns, _WAITS * epochs * full.epoch_ns)
         plain = with_load_of(self._scenario, full.plain)
         plain["duration"] = DURATION.format(duration_ns)
@@ -159,7 +160,7 @@ class Replays:
         if replay.buys_seats:
             dealt = stakes(design.validators, Chance(design.seed, 0))
             least_ppm = max(least_ppm, min(dealt) * PPM // sum(dealt) + 1)
-        elif self._strategy.full.is_main:
+        elif design.protocol.has_ledger:
             least_ppm = max(least_ppm, least_stake_ppm(design, 1))
         price = None if self._request.quick else self._price()
         cheaper = [ppm for ppm in STAKES_PPM if price is None or ppm < price * PPM]
@@ -218,7 +219,7 @@ def cast_attack(
         if isinstance(value, Sybils):
             ppm = value.stake_ppm * stake_ppm // replay.stake_ppm
             most = network.count // 3 if value.seated else market.most_identities(ppm / PPM)
-            if not network.is_main:
+            if not network.baseline.protocol.has_registration:
                 value = replace(value, seated=True)
                 most = market.seats(ppm / PPM, splits_evenly=False)
             count = max(1, min(value.identities, most))

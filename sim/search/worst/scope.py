@@ -13,7 +13,7 @@ from sim.scenario.model import Scenario
 from sim.scenario.notes.exposure import genesis_stakes
 from sim.search.worst.dht import DHT_MOVES
 from sim.search.worst.known import goals_of
-from sim.search.worst.networks import IDENTITIES_PER_VALIDATOR, omitted_parts, suspends_leaders
+from sim.search.worst.networks import IDENTITIES_PER_VALIDATOR, omitted_parts
 from sim.search.worst.result import Attempt, share_text
 from sim.search.worst.steps import SearchSteps
 from sim.search.worst.strategy import Strategy, epochs_followed
@@ -34,7 +34,7 @@ def scope_of(steps: SearchSteps) -> tuple[tuple[str, str], ...]:
         return tuple(_replayed_lines(steps))
     lines = [*_known_lines(steps), *_given_lines(steps), *_replayed_lines(steps)]
     lines += steps.rules.scope()
-    if request.goal == "slow" and suspends_leaders(steps.scenario):
+    if request.goal == "slow" and steps.scenario.uses_backup_leaders:
         lines.append(("short runs", _SHORT_RUNS))
     if steps.dht.tried:
         lines.append(("without stake", _dht_text(steps.dht.tried)))
@@ -204,7 +204,7 @@ def _plan_lines(steps: SearchSteps) -> Lines:
     if parts := ", ".join(omitted_parts(steps.scenario)):
         text = f"The attacks on the validators alone ran without the scenario's {parts}."
         lines.append(("omitted", text))
-    if not strategy.small.is_main:
+    if not steps.scenario.protocol.has_registration:
         return lines
     baseline = strategy.full.baseline
     rule = (

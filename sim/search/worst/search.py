@@ -118,7 +118,7 @@ def worst(
 
 def _inherent_powers(loaded: Scenario, goal: str) -> list[str]:
     """Return `seats` where nobody can register, and for `deny`, since newcomers serve no agents."""
-    return ["seats"] if loaded.protocol.kind != "creto" or goal == "deny" else []
+    return ["seats"] if not loaded.protocol.has_registration or goal == "deny" else []
 
 
 def _networks(loaded: Scenario, request: WorstRequest) -> tuple[BaselineNetwork, BaselineNetwork]:

@@ -73,7 +73,7 @@ def _rung(stake_ppm: int) -> int:
 def epochs_followed(network: BaselineNetwork) -> int:
     """Return for how many epochs an attack is followed: long enough for the design to react."""
     baseline = network.baseline
-    if not network.is_main:
+    if not baseline.protocol.has_epochs:
         return 3
     epochs = 3 if baseline.weights.stake_ppm == PPM else 4
     if baseline.quorum.adaptive is not False:
@@ -258,7 +258,8 @@ class Strategy:
     def _below(self, price_ppm: int) -> int | None:
         """Return the stake that beats a price, or None if that pays for no identity."""
         rung = _rung(price_ppm) - self._better
-        least_ppm = least_stake_ppm(self.small.baseline, 1) if self.small.is_main else 0
+        design = self.small.baseline
+        least_ppm = least_stake_ppm(design, 1) if design.protocol.has_ledger else 0
         return STAKES_PPM[rung] if rung >= 0 and STAKES_PPM[rung] >= least_ppm else None
 
     def _best_plan(self) -> Plan | None:

@@ -53,7 +53,7 @@ def highest_level(scenario: Scenario, absent: int) -> int:
     A custom rule may choose any level.
     """
     start = scenario.quorum.initial_level
-    if scenario.protocol.kind != "creto" or scenario.quorum.adaptive is False:
+    if not scenario.protocol.has_quorum_levels or scenario.quorum.adaptive is False:
         return start
     if scenario.quorum.stability is None:
         return scenario.quorum.top_level

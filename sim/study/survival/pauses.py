@@ -38,8 +38,7 @@ class LeaderWalk:
             timer_backoff_ppm=consensus.timer_backoff_ppm,
             timer_max_ns=consensus.longest_timer_ns,
         )
-        is_main = scenario.protocol.kind == "creto"
-        self._has_backup = is_main and consensus.leader_reputation is not None
+        self._has_backup = scenario.uses_backup_leaders
         self._view_s = view_s
         self._interval_s = consensus.min_block_interval_ns / SECOND_NS
         self._round_trip_s = max(0, view_s - self._interval_s)

@@ -132,7 +132,7 @@ class Trials:
         if expected.chain != GOES_ON or self._budget.is_ample:
             return None
         # In a graph, and with leaders in a fixed order, it matters who is lost, not just how much.
-        is_ordered = scenario.consensus.leader != "weighted" and scenario.protocol.kind != "creto"
+        is_ordered = scenario.consensus.leader != "weighted" and not scenario.protocol.has_epochs
         if self.graph is not None or is_ordered or scenario.network.rules:
             return None
         is_covered = any(each.chain == GOES_ON and each.is_confirmed for each in heavier)

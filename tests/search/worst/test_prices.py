@@ -28,6 +28,8 @@ def equal(count: int, changes: dict[str, Any]) -> sim.Scenario:
     [
         # 100 identities hold 1/11 of the stake, and 0.4 / 11 + 0.6 / 2 = 33.6 % of the weight.
         ({}, True, 1 / 11),
+        # Without uptime, half follows stake: 127 / 1,127 / 2 + 127 / 227 / 2 = 33.6 %.
+        ({"validators.initial_uptime": "0 %"}, True, 127 / 1127),
         (BY_STAKE, True, 0.336),
         ({"weights.combine": "stake_multiplied"}, True, 0.336),
         # 33 identities take seats from 33 members, and need (33.6 % - 0.6 x 33 %) / 0.4 = 34.5 %

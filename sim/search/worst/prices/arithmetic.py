@@ -13,14 +13,16 @@ In the other protocols, weight equals stake, and an attacker's identities replac
 from __future__ import annotations
 
 from dataclasses import dataclass
-from functools import cache, cached_property
+from functools import cache, cached_property, lru_cache
 from itertools import accumulate
 
 from sim.engine import genesis
 from sim.engine.attacks.twins_sides import split_by_weight
+from sim.protocol.policies import Member
 from sim.protocol.units import PPM
-from sim.protocol.weighted_voting import capped_table
+from sim.protocol.weighted_voting import Phase7Weights, WeightParameters, capped_table
 from sim.scenario.model import Scenario
+from sim.scenario.notes.exposure import formula_of
 from sim.scenario.notes.stake_notes import voting_weights
 from sim.scenario.sybils import honest_stake, seats_taken
 from sim.search.worst.networks import IDENTITIES_PER_VALIDATOR
@@ -35,6 +37,16 @@ _FEW_VALIDATORS = 30
 """Among more validators, one seat hardly changes how evenly the honest ones can be split."""
 
 
+@lru_cache(maxsize=1 << 15)
+def _part_by_stake(
+    formula: WeightParameters, reputation_ppm: int, uptime_ppm: int, members: int
+) -> float:
+    """Return c, from what the protocol's formula gives one member for a second unit of stake."""
+    alike = Member(1, 1, reputation_ppm, uptime_ppm)
+    raw = Phase7Weights(formula).weigh([alike._replace(id=0, stake=2), *[alike] * (members - 1)])
+    return (raw[0] - raw[1]) * (members + 1) / max(1, sum(raw))
+
+
 @dataclass(frozen=True)
 class Market:
     """The ways in which an attacker can turn stake into weight. Shares are fractions of 1."""
@@ -43,14 +55,6 @@ class Market:
     is_open: bool = True
     """Whether the attacker brings its own identities. Otherwise it buys the smallest validators."""
 
-    @property
-    def is_main(self) -> bool:
-        return self.scenario.protocol.kind == "creto"
-
-    @property
-    def _least_stake(self) -> int:
-        return self.scenario.ledger.min_stake if self.is_main else 1
-
     @cached_property
     def _stakes(self) -> list[int]:
         return list(genesis.stakes(self.scenario.validators, Chance(self.scenario.seed, 0)))
@@ -58,27 +62,26 @@ class Market:
     @property
     def _members(self) -> list[int]:
         """The stakes of the honest members, in ascending order."""
-        return sorted(each for each in self._stakes if each >= self._least_stake)
+        return sorted(each for each in self._stakes if each >= self.scenario.least_stake)
 
     def _by_stake(self, members: int) -> float:
         """Return the part of the weight that follows stake, among some number of members."""
-        weights = self.scenario.weights
-        validators = self.scenario.validators
-        if not self.is_main:
+        if not self.scenario.protocol.has_weight_formula:
             return 1.0
-        if weights.one_vote_each:
-            return 0.0
-        if weights.combine == "raw_scores":
-            scores = weights.reputation_ppm * validators.initial_reputation_ppm
-            scores += weights.uptime_ppm * validators.initial_uptime_ppm
-            return weights.stake_ppm / max(1, weights.stake_ppm + members * scores / PPM)
-        return weights.stake_ppm / PPM if weights.combine == "additive" else 1.0
+        validators = self.scenario.validators
+        scores = validators.initial_reputation_ppm, validators.initial_uptime_ppm
+        return _part_by_stake(self._formula, *scores, max(2, members))
+
+    @cached_property
+    def _formula(self) -> WeightParameters:
+        return formula_of(self.scenario.weights)
 
     def _cap(self, identities: int) -> float:
         """Return the most weight that some identities may hold."""
         cap = self.scenario.weights.cap_ppm / PPM
         return identities * max(cap, 1 / (self.scenario.validators.count + identities))
 
+    @cached_property
     def _entries(self) -> list[tuple[int, int, int, float, float]]:
         """Return each number of identities with its least stake, the honest stake that keeps a
         seat beside it, the weight that it gets whatever its stake, and the part that follows
@@ -115,7 +118,7 @@ class Market:
             count = next(enough, len(members))
             return sum(members[:count]) / total
         seats = self.scenario.ledger.max_seats or 10**9
-        for count, least, *_ in self._entries():
+        for count, least, *_ in self._entries:
             honest = members[max(0, len(members) + count - seats) :]
             low = least / (least + total)
             for halving in range(_HALVINGS if low < best else 0):
@@ -180,7 +183,7 @@ class Market:
         amount = sum(self._stakes) * stake / (1 - stake)
         weights = {
             count: min(by_stake * amount / (amount + honest) + free, self._cap(count))
-            for count, least, honest, free, by_stake in self._entries()
+            for count, least, honest, free, by_stake in self._entries
             if least <= amount <= count * (self.scenario.ledger.max_stake or amount)
         }
         return max(weights, key=lambda k: (weights[k], -abs(k - _PLAIN_SPLIT)), default=0)
@@ -188,7 +191,7 @@ class Market:
     def most_identities(self, stake: float) -> int:
         """Return the largest number of identities that a stake can seat, or 0."""
         amount = sum(self._stakes) * stake / (1 - stake)
-        return max((count for count, least, *_ in self._entries() if least <= amount), default=0)
+        return max((count for count, least, *_ in self._entries if least <= amount), default=0)
 
     def seats(self, stake: float, *, splits_evenly: bool) -> int:
         """Return how many validators an attacker with a stake replaces, or 0 if it has too little.
@@ -203,7 +206,7 @@ class Market:
             near = (each for each in (count, count - 1, count + 1) if 1 <= each <= most)
             count = min(near, key=self._imbalance)
         amount = honest_stake(self._stakes, count) * stake / (1 - stake)
-        return count if amount >= count * self._least_stake else 0
+        return count if amount >= count * self.scenario.least_stake else 0
 
     def _imbalance(self, seats: int) -> float:
         """Return the heavier side's share of the honest stake, if the attacker has some seats."""
@@ -216,7 +219,7 @@ class Market:
     def buy_members(self, stake: float) -> tuple[list[int], float]:
         """Return the smallest members that a stake buys, and the share that they really hold."""
         stakes = self._stakes
-        least = self._least_stake
+        least = self.scenario.least_stake
         order = sorted((i for i, s in enumerate(stakes) if s >= least), key=stakes.__getitem__)
         sums = [each / sum(stakes) for each in accumulate(stakes[i] for i in order)]
         count = sum(each <= stake for each in sums)
@@ -224,7 +227,7 @@ class Market:
 
     def price(self, weight: float) -> float:
         """Return the least share of all stake that gets a share of the weight."""
-        if self.is_open and not self.is_main:
+        if self.is_open and not self.scenario.protocol.has_registration:
             return weight
         if self.scenario.weights.rule is not None:
             return self._price_by_rule(weight)
@@ -242,7 +245,7 @@ class Market:
             return next(enough, 1.0)
         amounts = {
             count: max(least, honest * needed / (by_stake - needed) if needed > 0 else 0)
-            for count, least, honest, free, by_stake in self._entries()
+            for count, least, honest, free, by_stake in self._entries
             if ((needed := weight - free) < by_stake or needed <= 0) and self._cap(count) >= weight
         }
         most = self.scenario.ledger.max_stake

@@ -11,7 +11,7 @@ from sim.protocol.units import PPM
 from sim.scenario.model import Scenario
 from sim.scenario.notes.fault_model import fault_model_of
 from sim.scenario.rules.protocol import NEXT_LEADER_COLLECTS
-from sim.search.worst.networks import newcomers_lead_late, suspends_leaders
+from sim.search.worst.networks import newcomers_lead_late
 from sim.search.worst.plans import VICTIM, from_level
 from sim.search.worst.trial import PUNISHED, AttackOutcome
 from sim.settings.quantities import SHARE
@@ -99,15 +99,10 @@ class Goal:
         return max(quorum.initial_level, level_by_stability(scenario, absent_ppm))
 
 
-def adapts(design: Scenario) -> bool:
-    """Return whether a design raises its quorum when it is attacked."""
-    return design.protocol.kind == "creto" and design.quorum.may_change
-
-
 def _spares_offenders(design: Scenario) -> bool:
     """Return whether a validator that votes twice raises the quorum and keeps its own vote."""
     terms = ledger_parameters(design).stake
-    return adapts(design) and not terms.jails("double_vote") and terms.double_vote_ppm < PPM
+    return design.quorum_adapts and not terms.jails("double_vote") and terms.double_vote_ppm < PPM
 
 
 def _can_mute(design: Scenario) -> bool:
@@ -125,14 +120,14 @@ _QUIET_HALTS = (
     KnownAttack(
         f"{_MUTING} until the quorum is {{top}}, then fall silent",
         ({**_MUTE, "when": _BELOW_TOP}, {"kind": "silent", "when": _AT_TOP}),
-        suits=adapts,
+        suits=lambda each: each.quorum_adapts,
     ),
-    KnownAttack(_MUTING, (_MUTE,), lambda each: _can_mute(each) and not adapts(each)),
+    KnownAttack(_MUTING, (_MUTE,), lambda each: _can_mute(each) and not each.quorum_adapts),
 )
 _PROVOKED_HALT = KnownAttack(
     "a quarter vote twice, and the rest fall silent once the quorum is {top}",
     ({"kind": "silent", "when": _AT_TOP},),
-    suits=adapts,
+    suits=lambda each: each.quorum_adapts,
     provokes=True,
 )
 _PAID_HALT = KnownAttack(
@@ -145,13 +140,13 @@ _VETOES = (
     KnownAttack(
         "a quarter vote twice, and the rest refuse to vote for the operation",
         (_VETO,),
-        suits=adapts,
+        suits=lambda each: each.quorum_adapts,
         provokes=True,
     ),
     KnownAttack(
         "withhold proposals while the quorum is below {top}, and refuse to vote for the operation",
         ({**_NO_PROPOSALS, "when": _BELOW_TOP}, _VETO),
-        suits=adapts,
+        suits=lambda each: each.quorum_adapts,
     ),
     KnownAttack("refuse to vote for the operation", (_VETO,)),
 )
@@ -173,12 +168,12 @@ _DELAYS = (
     KnownAttack(
         "ignore the votes, and propose just before the timer ends",
         ({"kind": "delay_proposals"},),
-        suits=suspends_leaders,
+        suits=lambda each: each.uses_backup_leaders,
         splits_fully=True,
     ),
     # A leader that is then suspended fails only once, which a short run would take for a rate.
-    KnownAttack("fall silent", ({"kind": "silent"},), lambda each: not suspends_leaders(each)),
-    KnownAttack(_MUTING, (_MUTE,), lambda each: _can_mute(each) and not suspends_leaders(each)),
+    KnownAttack("fall silent", ({"kind": "silent"},), lambda each: not each.uses_backup_leaders),
+    KnownAttack(_MUTING, (_MUTE,), lambda each: _can_mute(each) and not each.uses_backup_leaders),
     KnownAttack("withhold proposals", (_NO_PROPOSALS,), suits=_can_only_withhold),
 )
 _SHUNNING = KnownAttack(

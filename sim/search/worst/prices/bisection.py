@@ -12,7 +12,7 @@ from sim.search.worst.ladder import STAKES_PPM, lowest_success
 from sim.search.worst.networks import AttackedNetwork, BaselineNetwork
 from sim.search.worst.plans import VICTIM
 from sim.search.worst.prices.arithmetic import Market
-from sim.search.worst.prices.attacks import Goal, KnownAttack, adapts
+from sim.search.worst.prices.attacks import Goal, KnownAttack
 from sim.search.worst.runs import AttackRuns
 from sim.search.worst.strategy import epochs_followed
 from sim.search.worst.trial import AttackOutcome, Job
@@ -121,7 +121,7 @@ class Bisection:
         if not self.is_open:
             ids, share = market.buy_members(stake)
             return StakeOffer(share, len(ids), tuple(ids))
-        if market.is_main:
+        if market.scenario.protocol.has_registration:
             return StakeOffer(stake, market.identities(stake))
         seats = market.seats(stake, splits_evenly=self.goal.judged_as == "fork")
         return StakeOffer(stake, seats, is_seated=True)
@@ -202,7 +202,7 @@ class Bisection:
         best = None
         weight = self.goal.weight(baseline, is_open=self.is_open)
         weight = _GUESSED_WEIGHT[self.goal.judged_as] if weight is None else weight
-        if adapts(baseline) and baseline.quorum.stability is None:
+        if baseline.quorum_adapts and baseline.quorum.stability is None:
             weight *= _RAISING.get(self.goal.judged_as, 1)
         guess = Market(baseline, self.is_open).price(weight)
         start = bisect_left([each.stake for each in offers], guess)

@@ -15,7 +15,7 @@ from sim.scenario.loading.load import scenario_of
 from sim.scenario.model import Scenario
 from sim.search.worst.networks import BaselineNetwork, full_network, loses_graph, small_network
 from sim.search.worst.prices.arithmetic import Market
-from sim.search.worst.prices.attacks import GOALS, Goal, adapts
+from sim.search.worst.prices.attacks import GOALS, Goal
 from sim.search.worst.prices.bisection import Bisection
 from sim.search.worst.request import SMALL
 from sim.search.worst.runs import AttackRuns
@@ -121,7 +121,7 @@ def _for_goal(network: BaselineNetwork, goal: Goal) -> BaselineNetwork:
 
 def _row(bisection: Bisection, market: Market) -> dict[str, Any]:
     weight = bisection.goal.weight(market.scenario, is_open=market.is_open)
-    if market.scenario.quorum.rule is not None and adapts(market.scenario):
+    if market.scenario.quorum.rule is not None and market.scenario.quorum_adapts:
         weight = None
     row: dict[str, Any] = {
         "validators": bisection.network.count,

@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from sim.answers.errors import Unworkable
+from sim.answers.valid import valid_scenario
 from sim.attacks.message_rules import MessageRules
 from sim.attacks.rule_settings import MessageRule
 from sim.attacks.sybils import Sybils
@@ -23,7 +24,7 @@ from sim.scenario.geography import peer_source
 from sim.scenario.model import Scenario
 from sim.scenario.notes.fault_model import fault_model_of
 from sim.scenario.sections.validators import DEALT_STAKES
-from sim.search.worst.networks import checked, full_network, shrink_validators, with_load_of
+from sim.search.worst.networks import full_network, shrink_validators, with_load_of
 from sim.settings.fields import to_plain
 from sim.settings.quantities import DURATION, RATE, SHARE
 from sim.settings.selection import RunningVersion
@@ -62,7 +63,7 @@ class LoadedNetwork:
     @classmethod
     def of(cls, plain: dict[str, Any], attackers: Sequence[int]) -> LoadedNetwork:
         """Return the network in which some validators attack. They must be the lightest ones."""
-        alone = checked(plain)
+        alone = valid_scenario(plain)
         census = census_of(alone, Chance(alone.seed, 0))
         stake_ppm = _share_ppm(census.stakes, attackers)
         weight_ppm = _share_ppm(census.weights, attackers)
@@ -71,7 +72,7 @@ class LoadedNetwork:
             nodes = {"lightest": SHARE.format(weight_ppm)}
         attack = {"kind": "message_rules", "nodes": nodes, "rules": to_plain(NO_RULES)}
         plain = {**plain, "adversaries": [attack]}
-        return cls(plain, checked(plain), len(attackers), stake_ppm, weight_ppm)
+        return cls(plain, valid_scenario(plain), len(attackers), stake_ppm, weight_ppm)
 
     @classmethod
     def as_stated(cls, scenario: Scenario, index: int) -> LoadedNetwork:
@@ -90,7 +91,7 @@ class LoadedNetwork:
         plain = {**with_load(scenario), "adversaries": [attack]}
         stake_ppm = _share_ppm(census.stakes, attackers)
         weight_ppm = _share_ppm(census.weights, attackers)
-        baseline = checked({**plain, "duration": DURATION.format(scenario.duration_ns)})
+        baseline = valid_scenario({**plain, "duration": DURATION.format(scenario.duration_ns)})
         return cls(plain, baseline, len(attackers), stake_ppm, weight_ppm)
 
     @property
@@ -111,7 +112,7 @@ class LoadedNetwork:
         """Return the network in which an attacker is the first leader."""
         first = {"first_leader": self.plain["adversaries"][0]["nodes"]}
         plain = {**self.plain, "consensus": self.plain.get("consensus", {}) | first}
-        return replace(self, plain=plain, baseline=checked(plain))
+        return replace(self, plain=plain, baseline=valid_scenario(plain))
 
     def under(self, rules: Rules | None, seed: int, duration_ns: int) -> Scenario:
         """Return the scenario in which the attackers follow some rules, or crash for None."""
@@ -168,7 +169,7 @@ def _lightest_first(weights: Sequence[int]) -> list[int]:
 def with_attackers(scenario: Scenario, count: int) -> LoadedNetwork:
     """Return a scenario's network in which so many of the smallest validators attack."""
     plain = with_load(scenario)
-    census = census_of(checked(plain), Chance(scenario.seed, 0))
+    census = census_of(valid_scenario(plain), Chance(scenario.seed, 0))
     return LoadedNetwork.of(plain, _lightest_first(census.weights)[:count])
 
 
@@ -179,7 +180,7 @@ def attacked_networks(scenario: Scenario, stake_ppm: int | None) -> list[LoadedN
     and then as many as the protocol tolerates.
     """
     plain = with_load(scenario)
-    census = census_of(checked(plain), Chance(scenario.seed, 0))
+    census = census_of(valid_scenario(plain), Chance(scenario.seed, 0))
     order = _lightest_first(census.weights)
 
     def fitting(amounts: Sequence[int], share_ppm: int) -> int:
@@ -195,8 +196,7 @@ def attacked_networks(scenario: Scenario, stake_ppm: int | None) -> list[LoadedN
     # No validator is so small, so the smallest one gives up the rest of its stake.
     amounts = list(census.stakes)
     amounts[order[0]] = (sum(amounts) - amounts[order[0]]) * stake_ppm // (PPM - stake_ppm)
-    least = scenario.ledger.min_stake if scenario.protocol.kind == "creto" else 1
-    if scenario.validators.file is not None or amounts[order[0]] < least:
+    if scenario.validators.file is not None or amounts[order[0]] < scenario.least_stake:
         return []
     plain["validators"]["stake"] = {"kind": "listed", "amounts": amounts}
     return [replace(LoadedNetwork.of(plain, order[:1]), is_cut=True)]
@@ -214,11 +214,11 @@ def small_copy(full: LoadedNetwork) -> LoadedNetwork:
         if not _thin_agents(plain, baseline, full.count):
             return full
         plain["adversaries"] = full.plain["adversaries"]
-        return replace(full, plain=plain, baseline=checked(plain))
+        return replace(full, plain=plain, baseline=valid_scenario(plain))
     honest = (PPM - full.weight_ppm) // (count - attackers)
     amounts = [max(1, full.weight_ppm // attackers)] * attackers + [honest] * (count - attackers)
     shrink_validators(plain, baseline, [100 * amount for amount in amounts])
-    if baseline.protocol.kind == "creto":
+    if baseline.protocol.has_weight_formula:
         # The stakes of the copy are its voting weights.
         plain["weights"] = BY_STAKE_ALONE
         limits = ("max_stake", "max_seats")

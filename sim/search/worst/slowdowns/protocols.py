@@ -11,12 +11,12 @@ from typing import Any
 import polars as pl
 
 from sim.answers.errors import Problem
+from sim.answers.valid import valid_scenario
 from sim.answers.work import SearchProgress, Work, Workers
 from sim.paths import user_path
 from sim.protocol.units import PPM
 from sim.scenario.sections.protocols import Protocol
 from sim.search.protocols import ProtocolLike, parts_of, short_name
-from sim.search.worst.networks import checked
 from sim.search.worst.request import SEEDS
 from sim.search.worst.slowdowns.bench import WaitRuns
 from sim.search.worst.slowdowns.networks import (
@@ -145,7 +145,9 @@ def _networks(name: str, protocol: Mapping[str, Any], size: int) -> dict[str, Lo
     validators = {"count": size, "placement": ["aws:us-east-1"]}
     plain = {"name": "slowdown", "protocol": protocol, "consensus": consensus, **_NETWORK}
     plain |= _MAIN if protocol["kind"] == "creto" else {}
-    scenario = checked({**plain, "validators": validators}, f"{name} cannot run on this network")
+    scenario = valid_scenario(
+        {**plain, "validators": validators}, f"{name} cannot run on this network"
+    )
     most_ppm = tolerated_ppm(scenario) // 1_000 * 1_000
     sizes = {"one tiny validator": (1, 10_000), "10 %": (1, 100_000)}
     sizes["the most that is tolerated"] = (2 if size >= _TWO_FROM else 1, most_ppm)

@@ -37,6 +37,8 @@ class InputPath(str):
     """Why the file cannot be used."""
     is_copy: bool = False
     """Whether the file is the copy that a stored run keeps."""
+    is_stored: bool = False
+    """Whether it is in the folder of any result, which a stricter release must still read."""
 
     @classmethod
     def read(cls, text: str, origin: Path) -> InputPath:

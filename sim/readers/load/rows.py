@@ -67,6 +67,8 @@ class LoadFile(DatedFile):
     """How to fill missing rows: hold the previous rate, assume no load, or spread the previous
     count over the gap. Default: `zero` for CloudWatch and wherever other series have rows,
     otherwise `hold`."""
+    interpolation: Literal["step", "linear"] | None = None
+    """Whether a rate holds until the next row, or ramps to that row's rate. Default: `step`."""
 
 
 def is_cloudwatch(table: CellTable) -> bool:

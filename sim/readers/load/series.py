@@ -27,6 +27,9 @@ from sim.settings.quantities import DURATION, plural
 Whole: TypeAlias = NDArray[np.int64]
 Floats: TypeAlias = NDArray[np.float64]
 _S = 10**9
+_STEPS_PER_RAMP = 200
+_MOST_STEPS = 100_000
+"""The ramps of a long series have fewer steps each, so that it is read quickly."""
 
 
 class Spans(NamedTuple):
@@ -35,6 +38,8 @@ class Spans(NamedTuple):
     begins_ns: Whole
     ends_ns: Whole
     rates_nhz: Floats
+    is_padded: bool = False
+    """Whether they begin or end with rows that have no value."""
 
 
 def load_spans(table: CellTable, source: LoadFile) -> tuple[Spans, TimeReader, list[str]]:
@@ -51,6 +56,7 @@ def load_spans(table: CellTable, source: LoadFile) -> tuple[Spans, TimeReader, l
     clock = reader()
     times_ns = clock.times_ns(time) if time else []
     if requests is not None:
+        _check_no_ramp(table, source)
         time = time or table.need("time")
         clock.settle(time, times_ns, [None] * len(table))
         begins_ns = _times_ns(table, time, times_ns, requests)
@@ -61,20 +67,30 @@ def load_spans(table: CellTable, source: LoadFile) -> tuple[Spans, TimeReader, l
         rates_nhz = np.bincount(at, requests[requests >= 0]) * 1e18 / step_ns
         remark = f"each row is a request, counted in intervals of {DURATION.format(step_ns)}"
         return Spans(starts_ns, starts_ns + step_ns, rates_nhz), clock, [remark]
-    lengths = None if end else lengths_ns(table, ROLES["duration"])
+    lengths = None if end else lengths_ns(table, ROLES["duration"], "time")
     if time is None:
         if lengths is None:
             table.need("time")
         times_ns = np.cumsum([0, *(each or 0 for each in lengths or ())])[:-1].tolist()
     values, unit = load_values(table, source)
     rows = _LoadRows(table, source, clock, time or table.headers[0], times_ns, values)
-    if end or lengths:
-        if end:
-            ends_ns = _times_ns(table, end, clock.ends_ns(end, times_ns), values)
-        else:
-            ends_ns = rows.times_ns + _times_ns(table, rows.column, lengths or [], values)
-        return rows.with_ends(ends_ns, unit, is_sure=bool(end or not time)), clock, rows.remarks
-    return rows.sampled(unit), clock, rows.remarks
+    if end or lengths or unit in ("count", "counter"):
+        _check_no_ramp(table, source)
+    if end:
+        ends_ns = _times_ns(table, end, clock.ends_ns(end, times_ns), values)
+        spans = rows.with_ends(ends_ns, unit, is_sure=True)
+    elif lengths:
+        ends_ns = rows.times_ns + _times_ns(table, rows.column, lengths, values)
+        spans = rows.with_ends(ends_ns, unit, is_sure=not time)
+    else:
+        spans = rows.sampled(unit)
+    return rows.with_empty_ends(spans), clock, rows.remarks
+
+
+def _check_no_ramp(table: CellTable, source: LoadFile) -> None:
+    """Refuse `interpolation: linear` for a table whose rows describe whole intervals."""
+    if source.interpolation == "linear":
+        table.fail("`interpolation: linear` needs rates at points in time, without durations")
 
 
 def _times_ns(table: CellTable, column: str, cells: Sequence[int | None], values: Floats) -> Whole:
@@ -161,6 +177,36 @@ class _LoadRows:
         scale = 1e18 / (ends_ns - begins_ns) if unit == "count" else 1
         return Spans(begins_ns, ends_ns, self._values[rows] * scale)
 
+    def with_empty_ends(self, spans: Spans) -> Spans:
+        """Extend spans to the first and last rows, if these have no value and mean no load.
+
+        Raises TableErrors if the run would replay such rows and no key says what they mean.
+        """
+        source = self._source
+        stamps_ns = self.times_ns[self.times_ns >= 0]
+        valued_ns = self.times_ns[self._rows]
+        before_ns = int(valued_ns.min() - stamps_ns.min())
+        after_ns = int(stamps_ns.max() - valued_ns.max())
+        # Earlier releases skipped such rows, and their stored runs keep that meaning.
+        if source.is_stored or not (before_ns or after_ns):
+            return spans
+        first_ns = int(spans.begins_ns.min())
+        last_ns = int(spans.ends_ns.max())
+        if source.gaps == "zero" or self._is_cloudwatch:
+            whole = Spans(
+                np.array([first_ns - before_ns]), np.array([last_ns + after_ns]), np.zeros(1)
+            )
+            return _concat_spans([spans, whole])._replace(is_padded=True)
+        ends = ("first", "start", before_ns, first_ns), ("last", "end", after_ns, last_ns)
+        for which, key, empty_ns, time_ns in ends:
+            if empty_ns and getattr(source, key) is None:
+                self._table.complain_of_file(
+                    f"the {which} row has no value; add `{key}: '{self._clock.text(time_ns)}'` to "
+                    "skip such rows, or `gaps: zero` if they have no load"
+                )
+        self._table.check()
+        return spans
+
     def sampled(self, unit: str | None) -> Spans:
         """Return the spans of rows that each hold until the next one of their series."""
         series = [self._merge_rows(rows) for rows in self._groups(unit)]
@@ -223,6 +269,8 @@ class _LoadRows:
         if unit == "count":
             values = values * 1e18 / np.where(is_gap, usual_ns, lengths)
         spans = Spans(stamps_ns, np.where(is_empty, inner_ns[0], ends_ns), values)
+        if self._source.interpolation == "linear":
+            spans = _ramps(spans, np.where(is_empty, values, np.append(values[1:], values[-1])))
         missing_rows = float((lengths[is_held] / usual_ns - 1).sum())
         return spans, (int(is_empty.sum()), int(is_held.sum()), missing_rows)
 
@@ -316,6 +364,20 @@ class _LoadRows:
         self.remarks.append(f"`{name:.60}` is excluded as a total")
 
 
+def _ramps(spans: Spans, targets_nhz: Floats) -> Spans:
+    """Divide spans into steps that lead from their rates to their targets.
+
+    Each step has the mean rate of its part of the ramp, so the number of arrivals is exact.
+    """
+    steps = max(1, min(_STEPS_PER_RAMP, _MOST_STEPS // len(targets_nhz)))
+    offsets_ns = np.outer(spans.ends_ns - spans.begins_ns, np.arange(steps + 1) / steps)
+    edges_ns = spans.begins_ns[:, None] + np.rint(offsets_ns).astype(np.int64)
+    edges_ns[:, -1] = spans.ends_ns
+    rises_nhz = np.outer(targets_nhz - spans.rates_nhz, (np.arange(steps) + 0.5) / steps)
+    rates_nhz = spans.rates_nhz[:, None] + rises_nhz
+    return Spans(edges_ns[:, :-1].ravel(), edges_ns[:, 1:].ravel(), rates_nhz.ravel())
+
+
 def _only_grows(values: Floats) -> bool:
     """Return whether counts look like a running total: they rise, apart from rare resets."""
     rises = (np.diff(values) > 0).sum()
@@ -334,4 +396,5 @@ def _median(steps_ns: Whole) -> int:
 
 
 def _concat_spans(parts: Sequence[Spans]) -> Spans:
-    return Spans(*map(np.concatenate, zip(*parts, strict=True)))
+    begins_ns, ends_ns, rates_nhz, _ = zip(*parts, strict=True)
+    return Spans(np.concatenate(begins_ns), np.concatenate(ends_ns), np.concatenate(rates_nhz))

@@ -109,7 +109,7 @@ class _LoadWindow(NamedTuple):
 
 
 _KEYS = ("start", "end", "time_zone", "dates", "unit", "repeated", "interval_ns", "gaps")
-_EXTRACT = ExtractForm("load", _LoadWindow, _KEYS)
+_EXTRACT = ExtractForm("load", _LoadWindow, (*_KEYS, "interpolation"))
 
 
 @remembered
@@ -159,6 +159,8 @@ def _read_window(source: LoadTable) -> tuple[_LoadWindow, tuple[str, ...], bool]
     account = table.account(*remarks, f"{total:,.0f} arrivals in total", *table.unused())
     since_ns = [each - start_ns for each in (*begins_ns.tolist(), end_ns)]
     is_whole = table.is_whole() and (start_ns, end_ns) == (first_ns, last_ns)
+    # A whole copy would be read as earlier releases did, without its empty first and last rows.
+    is_whole &= not spans.is_padded
     return _LoadWindow(since_ns, rates_nhz.tolist(), text), account, is_whole
 
 

@@ -24,7 +24,8 @@ from sim.readers.table.headers import (
     title_of,
 )
 from sim.readers.table.json_lists import PLUS
-from sim.readers.table.rows import is_summary, page_hint, page_sign
+from sim.readers.table.pages import page_hint, page_sign
+from sim.readers.table.rows import is_summary
 from sim.readers.table.source import TableFile
 
 if TYPE_CHECKING:
@@ -139,7 +140,7 @@ class InputTable:
         last = [cell for cell in rows[-1] if cell.strip()]
         footnote = last[0] if len(last) == 1 and width > 1 else ""
         self._captions = f"{self.title}; {footnote}"[-2000:]
-        self.page_doubts = [] if source.partial else self._check_pages()
+        self.page_doubts = [] if source.partial else self._check_pages(grid.missing_page)
         """A warning if the rows may be one page of an answer. The account repeats it."""
         self.remarks += self.page_doubts
 
@@ -256,12 +257,17 @@ class InputTable:
             )
         self.remarks.append(f"there is no header, so {self.line(0)} is read as data")
 
-    def _check_pages(self) -> list[str]:
-        """Refuse one page of a longer answer, and return a warning if the rows may be one."""
+    def _check_pages(self, missing: str | None) -> list[str]:
+        """Refuse a part of a longer response, and return a warning if the rows may be one.
+
+        `missing` is what shows that a page is missing among joined responses.
+        """
         advice = "merge the pages, or add `partial: true`"
         counts = {path: it for path, it in self.around.items() if not self._is_stake_sum(path, it)}
         if sign := page_sign(counts, len(self), self._captions):
             self.fail(f"this is one page of a longer response: {sign}; {advice}")
+        if missing and not self.source.is_stored:
+            self.fail(f"a page of the response is missing: {missing}; {advice}")
         hint = page_hint(counts, len(self), is_joined=self.is_gathered)
         return [f"this may be one page of a longer response, as {hint}; {advice}"] if hint else []
 

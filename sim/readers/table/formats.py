@@ -91,7 +91,7 @@ def _from_console(grid: Grid) -> Grid:
     found.add(1, ("Id", "Value", "StatusCode", "Label", "Timestamp"))
     for line, row in zip(grid.lines[5:], grid.rows[5:], strict=True):
         columns = list(zip(*grid.rows[:2], *grid.rows[3:5], row, strict=False))[1:]
-        for name, status, full, label, value in (each for each in columns if each[-1].strip()):
+        for name, status, full, label, value in columns:
             statistic = re.findall(r" (?:Average|Minimum|Maximum|p[0-9.]+)\b", full)
             found.add(line, (name, value, status, label + "".join(statistic), row[0]))
     return found

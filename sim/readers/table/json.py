@@ -11,7 +11,16 @@ from typing import Any, NamedTuple, TypeAlias
 import numpy as np
 
 from sim.readers.table.grid import MAX_ROWS, Grid, Row, check_size, refuse
-from sim.readers.table.json_lists import Objects, lists_like, outermost, select_sheet, under
+from sim.readers.table.json_lists import (
+    PLUS,
+    Objects,
+    lists_like,
+    outermost,
+    rows_under,
+    select_sheet,
+    under,
+)
+from sim.readers.table.pages import Page, missing_page
 from sim.settings.input_files import NAMING_KEYS
 from sim.settings.quantities import plural
 
@@ -51,11 +60,16 @@ def json_grid(
         else:
             grid = Grid.counted(_json_rows(chosen))
         grid.is_gathered = bool(sheet and not outermost(value, sheet))
-        # Of several pages, the last shows whether more follow.
-        outer = value[-1] if sheet and isinstance(value, list) else value
-        around = dict(_around(outer)) if isinstance(outer, dict) else {}
-        grid.around = {path: json_cell(it) for path, it in around.items() if type(it) is not list}
-        grid.other_lists = {path: len(it) for path, it in around.items() if _is_other(it, grid)}
+        outer = value
+        if isinstance(value, list) and (sheet or grid.format):
+            paths = sheet.split(PLUS) if sheet else within
+            pages = [Page(rows_under(item, paths), _single_values(item)) for item in value]
+            if any(page.rows for page in pages):
+                grid.missing_page = missing_page(pages)
+                # The last page shows whether more follow.
+                outer = value[-1]
+        grid.around = _single_values(outer)
+        grid.other_lists = {path: len(it) for path, it in _around(outer) if _is_other(it, grid)}
         return grid
     except RecursionError:
         refuse(_TOO_DEEP)
@@ -102,12 +116,18 @@ def _check_structure(text: str) -> None:
         check_size(rows=MAX_ROWS + 1)
 
 
-def _around(record: dict[str, Any], prefix: str = "") -> Iterator[tuple[str, Any]]:
-    for key, item in record.items():
+def _around(value: Any, prefix: str = "") -> Iterator[tuple[str, Any]]:
+    """Yield the lists and single values in nested objects, with their dotted paths."""
+    for key, item in value.items() if isinstance(value, dict) else ():
         if isinstance(item, dict):
             yield from _around(item, f"{prefix}{key}.")
         else:
             yield prefix + key, item
+
+
+def _single_values(value: Any) -> dict[str, str]:
+    """Return the values that are in no list, by their dotted paths."""
+    return {path: json_cell(item) for path, item in _around(value) if not isinstance(item, list)}
 
 
 def _is_other(value: Any, grid: Grid) -> bool:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, TypeAlias
 
 from sim.readers.table.grid import refuse
@@ -82,6 +82,16 @@ def under(value: Any, path: str) -> Any:
     first, _, rest = path.partition(".")
     outer = outermost(value, first) if rest else None
     return outer and (under(outer, rest) or _inside_lists({first: outer}, rest) or None)
+
+
+def rows_under(value: Any, paths: Sequence[str]) -> int | None:
+    """Return the number of rows under some paths, or None if not even an empty list is there."""
+    if not isinstance(value, dict):
+        return None
+    rows = sum(len(under(value, path) or _inside_lists(value, path)) for path in paths)
+    keys = (path.rpartition(".")[2] for path in paths)
+    is_empty = any(outermost(value, key, may_be_empty=True) == [] for key in keys)
+    return rows if rows or is_empty else None
 
 
 def outermost(value: Any, key: str, *, may_be_empty: bool = False) -> Any:

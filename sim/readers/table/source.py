@@ -6,6 +6,7 @@ from pathlib import PurePath
 from typing import Annotated, Literal
 
 from sim.settings.fields import Flag, OneOf, Text, settings
+from sim.settings.input_files import InputPath
 from sim.settings.labels import Labels
 from sim.text import CODE_PAGES
 
@@ -16,7 +17,7 @@ class TableFile:
 
     file: Annotated[str, Text(300, what="the path of a table")]
     """Path of a CSV, TSV, JSON, Parquet or xlsx file, which may be gzipped. It is relative to the
-    working directory or else to the scenario file. In Python, it may be a data frame."""
+    scenario file. In Python, it may be a data frame."""
     columns: dict[str, Annotated[str, Text(200)]] | None = None
     """The column header for each role, or `none` if no column has that role. Default: columns are
     recognised by their usual names."""
@@ -44,3 +45,8 @@ class TableFile:
     def short_name(self) -> str:
         """The name of the file without its folder."""
         return PurePath(self.file).name
+
+    @property
+    def is_stored(self) -> bool:
+        """Whether the file is a result's copy, which a stricter release must still read."""
+        return isinstance(self.file, InputPath) and self.file.is_stored

@@ -281,9 +281,9 @@ class TimeReader:
         self.is_calendar = first * scale >= _FIRST_UNIX_TIME * 10**9
         if not unit and not self.is_calendar:
             self._table.fail(
-                f"the times in `{column}`, such as {first}, could be seconds or spreadsheet serial "
-                "dates; format them as dates, or set their unit, as in "
-                f"`units: {{{flow_text(column)}: s}}`"
+                f"the times in `{column}`, such as {first}, have no unit; add "
+                f"`units: {{{flow_text(column)}: UNIT}}` with `s`, `ms`, `us` or `ns`, or, if they "
+                "are a spreadsheet's serial dates, format them as dates"
             )
         found = [None if number is None else int(number * scale) for number in numbers]
         if _find_columns(self._table, ["months?"]) and not self.is_calendar:
@@ -373,9 +373,10 @@ def _find_columns(table: CellTable, names: Sequence[str]) -> list[str]:
     return [each[0] for each in takewhile(bool, found)]
 
 
-def lengths_ns(table: CellTable, names: Sequence[str]) -> list[int | None] | None:
+def lengths_ns(table: CellTable, names: Sequence[str], role: str) -> list[int | None] | None:
     """Return the durations in the column with one of these names, or None if there is none.
 
+    `role` is that of the table's times.
     Columns such as `hours` and `minutes` are added up if they can only be parts of one duration.
     """
     units = {}
@@ -385,6 +386,9 @@ def lengths_ns(table: CellTable, names: Sequence[str]) -> list[int | None] | Non
         if is_plain and (unit_ns := stated.scale(DURATION)) and (stated.nouns or each[-1] in "sS"):
             units[each] = int(unit_ns)
     named = table.find("duration") if len(units) < 2 else None
+    if named and any(cell and _is_date(cell) for cell in table.texts(named)):
+        advice = f"{choose(role, named)}, or add `columns: {{duration: none}}`"
+        table.fail(f"`{named}` holds dates, not durations; if they are the times, {advice}")
     # A column `period` may hold words such as `morning`.
     if named and (folded(named) != "period" or not table.has_only_words(named)):
         return table.quantities(named, DURATION)
@@ -417,9 +421,13 @@ def _since_epoch_ns(moment: datetime) -> int:
     return (moment - _EPOCH) // timedelta(microseconds=1) * 1000
 
 
+def _is_date(text: str) -> bool:
+    """Return whether a text begins with a date."""
+    return any(form.match(text) for form in (_DAY_AND_MONTH, _YEAR_FIRST, _WITH_MONTH))
+
+
 def _is_number(text: str) -> bool:
-    is_date = _DAY_AND_MONTH.match(text) or _YEAR_FIRST.match(text)
-    return not is_date and _NUMBER.fullmatch(text) is not None
+    return not _is_date(text) and _NUMBER.fullmatch(text) is not None
 
 
 def _iso(text: str) -> datetime | None:

@@ -23,6 +23,7 @@ Stakes: TypeAlias = Sequence[Decimal] | None
 
 _YES = ("true", "yes", "y", "t", "1", "x", "✓")
 _NO = ("false", "no", "n", "f", "0", "✗")
+_CODES = {"true", "false", "0", "1", "2", "3"}
 _OUT = "jailed|tombstoned|inactive|unbond(?:ed|ing)|exited|retired|removed|disabled|deactivated"
 _IN = "active|bonded|elected|activeset|validating|enabled"
 _ABSENT = "offline|down|delinquent"
@@ -183,16 +184,23 @@ def _unclear(table: CellTable, column: str, stakes: Stakes) -> str:
 
 
 def status_doubts(table: CellTable, free: Sequence[str], stakes: Stakes) -> Iterator[str]:
-    """Yield a warning for each column that may be a status in codes, although no rule knows it."""
+    """Yield a warning for each column that may be a status in codes, although no rule knows it.
+
+    In JSON so unfamiliar that `columns` must name its stake, any column of a few codes may be one.
+    """
     if "status" in (table.source.columns or ()):
         return
+    is_unfamiliar = not table.has_lines and "stake" in (table.source.columns or ())
+    known = (*table.joined_lists, *status_columns(table, free))
     for column in (each for each in free if each not in table.filtered):
-        if not re.fullmatch(_MAY_BE_STATUS, _name_of(column)):
-            continue
         values = _values_of(table, column)
         are_codes = all(cell.isdecimal() or cell.lower() in _YES + _NO for cell in values)
         has_inactive = any(_STATUS_OUT.fullmatch(folded(cell)) for cell in values)
-        if (are_codes or has_inactive) and 1 < len(values) <= _MOST_CHOICES:
+        is_named = re.fullmatch(_MAY_BE_STATUS, _name_of(column)) and (are_codes or has_inactive)
+        is_flag = {cell.lower() for cell in values} <= _CODES and len(values) < len(table)
+        is_open = column not in known and not re.search(_ABSENT, _name_of(column))
+        is_suspect = is_named or (is_flag and is_open and is_unfamiliar)
+        if is_suspect and 1 < len(values) <= _MOST_CHOICES:
             yield f"all rows are kept, but {_unclear(table, column, stakes)}"
 
 

@@ -8,7 +8,8 @@ from decimal import Decimal
 from typing import NamedTuple
 
 from sim.readers.table.files import CellTable, folded
-from sim.readers.table.rows import TOTAL_WORDS
+from sim.readers.table.numbers import NO_VALUE
+from sim.readers.table.rows import TOTAL_WORDS, flow_text
 from sim.readers.table.totals import total_rows
 from sim.readers.validators.exports import ChainExport
 from sim.scenario.files.active_set import (
@@ -60,6 +61,7 @@ def active_stakes(
         table.leave_out(other_periods(table, export), "from other periods")
     whole = exact_sum(rows.amounts)
     rows.leave_out_inactive(export, free)
+    _check_stakes_known(table, () if table.source.is_stored else parts)
     if not any(rows.amounts):
         table.fail(f"no validator has stake; expected 1 to {MAX_VALIDATORS:,} with stake")
     table.leave_out((row for row, stake in enumerate(rows.amounts) if not stake), "without stake")
@@ -82,6 +84,16 @@ def active_stakes(
     else:
         doubts += (*repeat_doubts(table, export), *change_doubts(table, export))
     return ActiveStakes(rows.amounts, rows.unknown, tuple(doubts))
+
+
+def _check_stakes_known(table: CellTable, parts: Sequence[str]) -> None:
+    """Note an error in each cell of the columns `parts` that says `n/a` or the like."""
+    for column in parts:
+        for row, cell in enumerate(table.texts(column)):
+            if cell and cell.lower() in NO_VALUE:
+                without = f"where: {{{flow_text(column)}: {flow_text(f'not {cell}')}}}"
+                advice = f"fill it in, or exclude such rows with `{without}`"
+                table.complain(row, column, f"the stake `{cell}` is unknown; {advice}")
 
 
 def _identities(table: CellTable, name: str | None, free: Sequence[str]) -> list[str]:

@@ -262,7 +262,7 @@ def _ends_ns(
     if until:
         ends_ns = clock.ends_ns(until, begins_ns, _ONGOING)
     cells = table.texts(until) if until else [None]
-    lengths = lengths_ns(table, ROLES["duration"]) if None in cells else None
+    lengths = lengths_ns(table, ROLES["duration"], "from") if None in cells else None
     if not until and lengths is None:
         return []
     clock.settle(begin, begins_ns)

@@ -7,7 +7,6 @@ that does not have the digest in the run's manifest.
 from __future__ import annotations
 
 import hashlib
-import logging
 import os
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
@@ -32,8 +31,6 @@ from sim.settings.input_files import (
 from sim.settings.user_code.own import COPIES, OwnKind, is_own, locate_kind
 from sim.settings.user_code.trust import CodeName, received_from
 from sim.world.crypto.costs import known_costs
-
-log = logging.getLogger("creto-sim")
 
 _FLOWS = (
     *("messages", "transactions", "registrations", "renewals"),
@@ -62,7 +59,7 @@ The positions in a list are left out."""
 def read_files(root: YamlNode, scenario: str) -> None:
     """Read the files that a tree names, each relative to the scenario file that names it.
 
-    Paths from the command line, and those of data files, are tried in the working folder first.
+    Only paths from the command line are tried in the working folder first.
     """
     for path, node in _leaves(root):
         text = node.content
@@ -82,7 +79,9 @@ def read_files(root: YamlNode, scenario: str) -> None:
         elif is_code:
             node.content = OwnKind.read(text, *[Path()] * typed, file.parent, file.parent / COPIES)
         else:
-            node.content = _data(str(text), file.parent, typed=typed)
+            # A scenario that comes through a pipe has no folder of its own.
+            folder = Path() if file.is_relative_to("/dev") and not file.is_file() else file.parent
+            node.content = _data(str(text), folder, typed=typed)
     _keep_apart(
         [node for _, node in _leaves(root) if isinstance(node.content, OwnKind | InputPath)]
     )
@@ -155,18 +154,26 @@ def _is_input(key: tuple[str, ...], text: str) -> bool:
 
 
 def _data(text: str, folder: Path, *, typed: bool) -> InputPath:
-    """Return a data file or a run, from the working folder or else from `folder`."""
+    """Return a data file or a run that a scenario in `folder`, or else the command line, names.
+
+    It gets its path from the working folder as its name.
+    """
     if os.path.exists(copy := folder / COPIES / copy_name(text)):
-        return InputPath.read(text, copy)
-    origin = resolve_latest(Path(os.path.expanduser(text)))
-    is_here = os.path.exists(origin)
-    if is_here and (typed or os.path.realpath(folder / text) == os.path.realpath(text)):
-        return InputPath.read(text, origin)
-    if os.path.exists(beside := resolve_latest(folder / text)):
-        if not is_here:
-            return InputPath.read(os.path.relpath(folder / text), beside)
-        log.warning("using %s in the working directory, not %s next to the scenario", text, beside)
-    return InputPath.read(text, origin)
+        kept = InputPath.read(text, copy)
+        kept.is_stored = True
+        return kept
+    written = Path(os.path.expanduser(text))
+    here = resolve_latest(written)
+    beside = resolve_latest(folder / written)
+    is_here = os.path.exists(here)
+    is_typed_here = typed and (is_here or not os.path.exists(beside))
+    if is_typed_here or os.path.realpath(folder / written) == os.path.realpath(written):
+        return InputPath.read(text, here)
+    found = InputPath.read(os.path.relpath(folder / written), beside)
+    if is_here and not os.path.exists(beside):
+        meant = os.path.relpath(written, folder)
+        found.problem = f"no such file; a path is relative to its scenario, so write `{meant}`"
+    return found
 
 
 def _module_of_run(text: str, run: Path, listed: Mapping[str, Any]) -> CodeName:
@@ -198,7 +205,7 @@ def _from_run(text: str, run: Path, listed: Mapping[str, Any], *, is_code: bool)
         if not expected:  # The run has no copy of this file.
             return InputPath.read(text, Path(text))
         found = InputPath.read(text, run / COPIES / name)
-        found.is_copy = True
+        found.is_copy = found.is_stored = True
         found.content = found.content and original(name, found.content)
         files = dict(_data_files(found))
     for name in dict.fromkeys([*expected, *files]):

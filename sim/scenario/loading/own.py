@@ -83,11 +83,7 @@ def _seen_from(folder: Path, value: Any) -> Any:
         file = Path(os.path.relpath(value.file.resolve(), folder)).as_posix()
         return f"{file}:{value.rpartition(':')[2]}"
     if isinstance(value, InputPath):
-        # Loading tries the working folder first, so the path must not lead to another file there.
-        near = Path(os.path.relpath(value.origin, folder))
-        paths = near, Path("..", folder.name, near), value.origin
-        path = next(each for each in paths if not each.exists() or each.resolve() == value.origin)
-        return rename_input(value, path.as_posix())
+        return rename_input(value, Path(os.path.relpath(value.origin, folder)).as_posix())
     return value
 
 

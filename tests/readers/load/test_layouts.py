@@ -163,7 +163,7 @@ SPARSE = "t (s),count|0,8|1,4|2,8|6,4"
         (f"time,rps|{AUTUMN}", {"repeated": "sum"}, "time_zone: Europe/Berlin", [1, 2, 3, 4, 5, 6]),
         ("time (CET),rps|2025-07-01 8:00,1|2025-07-01 9:00,2", {}, "time_zone: UTC+1", [1, 2]),
         ("time (IST),rps|@8:00,1|@9:00,2", {}, "time_zone: UTC+1", [1, 2]),
-        ("time,rps|0,1|1,2", {}, "units: {time: s}", [1, 2]),
+        ("time,rps|0,1|1,2", {}, "units: {time: UNIT}", [1, 2]),
         ("t (s),rps|0,1|1,2|1,2|2,3", {}, "repeated: mean", [1, 2, 3]),
         ("t (s),pod,rps|0,a,1|0,b,2|1,a,3", {}, "repeated: sum", [3, 3]),
         ("t (s),pod,rps|0,a,1|0,b,2|1,a,3", {}, "where: {pod: a}", [1, 3]),
@@ -224,7 +224,7 @@ def test_the_advice_leads_to_the_right_rates(
 ) -> None:
     with pytest.raises(sim.ScenarioErrors, match=re.escape(f"`{advice}`")):
         scenario(lines(table), **keys)
-    settled = keys | yaml.safe_load(advice.replace("HEADER", "duration (ms)"))
+    settled = keys | yaml.safe_load(advice.replace("HEADER", "duration (ms)").replace("UNIT", "s"))
     assert steps(lines(table), **settled)[1] == (rates or [1, 0, 1, 0, 2])
 
 

@@ -11,11 +11,12 @@ import polars as pl
 import pytest
 
 import sim
-from sim.readers.load.tables import NS_NHZ, LoadProfile
+from sim.readers.load.tables import NS_NHZ, LoadProfile, LoadTable, load_reading, read_load
 from sim.scenario.notes.data_notes import data_notes
 from sim.scenario.notes.offered import offered_requests
 from sim.scenario.notes.warnings import warnings_of
 from sim.search.capacity.resources import with_amount
+from sim.settings.input_files import InputPath
 
 S = 10**9
 STEPS = "time (s),tps\n0,100\n1,0\n2,8000\n3,100\n"
@@ -173,3 +174,69 @@ def test_only_expecting_more_than_clients_offer_gets_a_warning() -> None:
         return any("clients offer only about 8,200" in warning for warning in found)
 
     assert (warned(8000), warned(9000)) == (False, True)
+
+
+@pytest.mark.parametrize(
+    ("rows", "advice", "skipped", "zero"),
+    [
+        ("0,\n2,5\n4,9", {"start": "2 s"}, ([0, 2, 4], [5, 9]), ([0, 2, 4, 6], [0, 5, 9])),
+        ("0,5\n2,9\n4,n/a", {"end": "4 s"}, ([0, 2, 4], [5, 9]), ([0, 2, 4, 6], [5, 9, 0])),
+    ],
+)
+def test_an_empty_value_at_either_end_does_not_shorten_the_trace(
+    rows: str, advice: Any, skipped: Any, zero: Any
+) -> None:
+    table, ((key, time),) = f"time (s),tps\n{rows}", advice.items()
+    with pytest.raises(sim.ScenarioErrors, match=f"`{key}: '{time}'` .* `gaps: zero`"):
+        scenario(table)
+    assert steps(table, **advice) == skipped
+    assert steps(table, gaps="zero") == zero
+    source = scenario(table, gaps="zero").clients.arrivals
+    assert not load_reading(source).is_whole
+
+
+def test_the_copy_in_an_earlier_run_still_begins_at_its_first_value() -> None:
+    copy = InputPath("earlier.csv")
+    copy.content, copy.is_stored = b"time (s),tps\n0,\n2,5\n4,9", True
+    assert read_load(LoadTable(kind="table", file=copy)).rates_nhz == [5 * S, 9 * S]
+
+
+def test_a_load_ramps_between_its_rows() -> None:
+    table = "time (s),tps\n0,0\n20,100\n30,100\n34,0\n"
+    profile = scenario(table, interpolation="linear").clients.profile()
+    arrivals = [profile.integral(second * S) / NS_NHZ for second in (10, 20, 30, 32, 34)]
+    assert arrivals == pytest.approx([250, 1000, 2000, 2150, 2200])
+    for text in ("time (s),count\n0,5\n1,3", "duration,tps\n1 s,5\n1 s,3"):
+        with pytest.raises(sim.ScenarioErrors, match="needs rates at points in time"):
+            scenario(text, interpolation="linear")
+
+
+def test_times_without_a_unit_get_no_advice_for_seconds() -> None:
+    table = "timestamp,bytes\n0,512\n500,512\n1500,512"
+    with pytest.raises(sim.ScenarioErrors, match=r"{timestamp: UNIT}` with `s`, `ms`"):
+        scenario(table, unit="request")
+    assert steps(table, unit="request", units={"timestamp": "ms"}) == ([0, 1, 2], [2, 1])
+
+
+@pytest.mark.parametrize("header", ["period", "interval"])
+def test_dates_under_the_name_of_a_duration_get_one_error_with_advice(header: str) -> None:
+    table = f"{header},count\n2025-03-01 10:00,600\n2025-03-01 10:01,120"
+    with pytest.raises(sim.ScenarioErrors, match=f"`columns: {{time: {header}}}`") as raised:
+        scenario(table)
+    assert len(raised.value.errors) == 1
+    assert steps(table, columns={"time": header}) == ([0, 60, 120], [10, 2])
+
+
+@pytest.mark.parametrize("is_beside", [True, False])
+def test_a_path_is_relative_to_its_scenario(is_beside: bool) -> None:
+    Path("project").mkdir()
+    Path("load.csv").write_text("time (s),tps\n0,900\n1,900")
+    Path("project/s.yaml").write_text(
+        "validators: {count: 4}\nclients: {arrivals: {kind: table, file: load.csv}}"
+    )
+    if is_beside:
+        Path("project/load.csv").write_text("time (s),tps\n0,100\n1,100")
+        assert sim.load_scenario("project/s.yaml").clients.profile().rates_nhz == [100 * S] * 2
+    else:
+        with pytest.raises(sim.ScenarioErrors, match=r"so write `\.\./load\.csv`"):
+            sim.load_scenario("project/s.yaml")

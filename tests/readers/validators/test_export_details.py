@@ -260,3 +260,49 @@ def test_the_name_of_a_metric_is_not_that_of_a_validator():
     series = [{"metric": each, "value": [1735689600, "5"]} for each in labels]
     roster = read({"data": {"result": series}}, columns={"stake": "value"})
     assert roster.labels["name"] == ("a", "b")
+
+
+def page(at, **pagination):
+    return {"validators": cosmos(3, 3, 3)[at : at + 1], "pagination": pagination}
+
+
+FIRST, SECOND = page(0, next_key="a", total="3"), page(1, next_key="b", total="0")
+LAST, ERROR = page(2, next_key=None, total="0"), {"code": 8, "message": "slow down"}
+
+
+@pytest.mark.parametrize("join", [list, lambda pages: "\n".join(map(json.dumps, pages))])
+@pytest.mark.parametrize(
+    ("pages", "said"),
+    [
+        ([FIRST, ERROR], "`pagination.total` is 3 in response 1"),
+        ([FIRST, LAST], "`pagination.total` is 3 in response 1, but the file has 2 rows"),
+        ([page(0), ERROR, page(2)], "response 2 of 3 has no list"),
+        ([page(0, offset=0), page(2, offset=2)], "`pagination.offset` is 2 in response 2"),
+        ([page(0, page=1), page(2, page=3)], "`pagination.page` is 3 in response 2"),
+    ],
+)
+def test_a_missing_page_is_refused(join, pages, said):
+    assert said in refusal(join(pages), sheet="validators")
+    assert stakes(join(pages), sheet="validators", partial=True)[0] == 10
+
+
+def test_all_pages_are_read_and_one_page_with_an_error_is_not():
+    assert stakes([FIRST, SECOND, LAST, {"validators": []}], sheet="validators") == [10, 11, 12]
+    assert "a page of the response is missing" in refusal([FIRST, ERROR])
+
+
+@pytest.mark.parametrize("cell", ["n/a", "NaN", "-"])
+def test_an_unknown_stake_is_not_zero(cell):
+    text = f"name,stake,jailed\na,5,no\nb,{cell},no\nc,7,no\n"
+    assert f":3:2: column `stake`: the stake `{cell}` is unknown" in refusal(text)
+    assert stakes(text, where={"stake": f"not {cell}"}) == [5, 7]
+    assert stakes(text.replace(f"{cell},no", f"{cell},yes")) == [5, 7]
+
+
+def test_any_flag_in_the_export_of_an_unknown_chain_is_shown():
+    rows = [{"addr": f"A{n}", "state": {"algo": n, "onl": 1 + n // 50}} for n in (11, 23, 71)]
+    keys = {"columns": {"stake": "state.algo"}}
+    (doubt,) = read({"alloc": rows}, **keys).doubts
+    assert "`1` (2 rows, 34 in total), `2` (1 row, 71 in total)" in doubt
+    assert "`where: {state.onl: [VALUE, ...]}`" in doubt
+    assert stakes({"alloc": rows}, where={"state.onl": "1"}, **keys) == [11, 23]

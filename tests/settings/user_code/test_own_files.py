@@ -124,7 +124,7 @@ def test_inspecting_a_run_executes_no_user_code():
     assert not Path("ran").exists()
 
 
-def test_older_keys_try_the_working_folder_first():
+def test_paths_on_the_command_line_try_the_working_folder_first():
     costs = ROOT / "sim/world/crypto/data/costs.json"
     shutil.copy(costs, "lab")
     assert Path(load("crypto.costs=costs.json").crypto.costs) == Path("lab/costs.json")

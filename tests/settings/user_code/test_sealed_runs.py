@@ -155,8 +155,7 @@ def test_a_saved_scenario_names_the_same_files(caplog):
     assert origins == [Path("costs.json").resolve(), Path("sub/costs.json").resolve()]
     assert not caplog.text
     Path("sub/s.yaml").write_text(f"{SCENARIO}crypto: {{costs: costs.json}}\n")
-    load_scenario("sub/s.yaml")
-    assert "using costs.json in the working directory, not sub/costs.json" in caplog.text
+    assert load_scenario("sub/s.yaml").crypto.costs.origin == Path("sub/costs.json").resolve()
 
 
 @pytest.mark.integration

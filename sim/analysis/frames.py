@@ -29,7 +29,7 @@ from sim.record.folder.errors import NotRecorded
 from sim.record.folder.runs import Run, RunError
 from sim.record.metrics.asked import find_metric
 from sim.record.metrics.catalogue import METRICS
-from sim.record.metrics.derived import DERIVED, RATES_AND_HOPS
+from sim.record.metrics.derived import DERIVED, FRACTIONAL, USUAL
 from sim.record.metrics.histogram import bucket_edges
 from sim.record.tables.definitions import NO_ID, TABLES
 from sim.scenario.rules.rulebook import hint
@@ -171,20 +171,21 @@ def _typed_columns(path: str, texts: Sequence[str]) -> list[pl.Series]:
 def runs_frame(run: Run, metrics: Sequence[str] = ()) -> pl.DataFrame:
     """Return one row for each replicate: its settings, state, verdict and metrics.
 
-    `metrics` names the metrics to include; by default there are all but the mean latencies, and
-    those of honest users come first if attacks sent requests.
+    `metrics` names the metrics to include; by default there are all but the means of latencies
+    other than the commit latency, and those of honest users come first if attacks sent requests.
     Metrics are null where there was nothing to measure, and in
     replicates that are not complete. The column `lower_bounds` names the metrics of a row whose
     true value may be larger, because the run ended during a wait. The column `estimates` names
     those that are not known exactly, each with the range that holds its true value.
     """
     names = [metric_of(name).name for name in metrics]
-    fractional = [each.name for each in RATES_AND_HOPS]
-    results = results_of(run, names or fractional)
+    fractional = [each.name for each in FRACTIONAL]
+    usual = [each.name for each in USUAL]
+    results = results_of(run, names or usual)
     if not names:
         measured = (name for each in results.by_place.values() for name in each.result.metrics)
         names = [each.name for each in (honest_first() if results.has_attack_traffic else METRICS)]
-        names += fractional
+        names += usual
         names += sorted(filter(find_metric, set(measured) - set(names)))
     states = dict.fromkeys(results.damaged, "incomplete")
     with suppress(NotRecorded):

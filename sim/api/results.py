@@ -218,7 +218,8 @@ class Result(Answer, Run):
         Args:
             table: One of `tables()`, such as `"blocks"`. By default the frame lists the runs.
             metrics: The metrics to include for each run. The default is every metric with a value,
-                except mean latencies and percentiles that are not in the scenario's expectations.
+                except the means of latencies other than `commit_latency`, and percentiles that
+                are not in the scenario's expectations.
             point: Keep only this point of a sweep.
             replicate: Keep only the replicates with this number.
             empty: Whether to also list metrics that are null in every row. Even if they are not

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from typing import Annotated, ClassVar, Literal, TypeAlias
 
 from sim.faults.base import Injection, TimedFault
@@ -31,7 +32,7 @@ class OnLinks:
     probability_ppb: int
 
     def delays_ns(self) -> tuple[int, int]:
-        """Return the fixed extra delay of a message, and the maximum of its random extra delay."""
+        """Return the fixed extra delay of a message, and the maximum of its varying extra delay."""
         return 0, 0
 
     def link_rule(
@@ -83,9 +84,17 @@ class DelayRule(NetworkRule):
     """Extra delay of each affected message."""
     probability_ppb: Annotated[int, probability()] = 10**9
     """Probability that a message is delayed."""
+    within_period: Annotated[bool, Flag()] | None = None
+    """Whether the extra delay is cut short at the rule's `end`. Default: false."""
 
     def delays_ns(self) -> tuple[int, int]:
-        return self.amount_ns, 0
+        return (0, self.amount_ns) if self.within_period else (self.amount_ns, 0)
+
+    def link_rule(
+        self, verdict: str, ends: Sequence[tuple[int, ...]], at_ns: int, until_ns: int | None
+    ) -> LinkRule:
+        rule = OnLinks.link_rule(self, verdict, ends, at_ns, until_ns)
+        return replace(rule, holds_until_end=bool(self.within_period))
 
 
 @settings

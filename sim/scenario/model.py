@@ -35,6 +35,7 @@ from sim.scenario.sections.chain import (
 )
 from sim.scenario.sections.checks import DEADLINE_NS, Check, DurationCheck, Safety
 from sim.scenario.sections.lockstep import Lockstep
+from sim.scenario.sections.partial_synchrony import PartialSynchrony
 from sim.scenario.sections.protocols import (
     CRETO,
     Clients,
@@ -97,6 +98,8 @@ class Scenario:
     """How much detail the run records in its tables."""
     network: NetworkSettings = NetworkSettings()
     """Bandwidth, delay and loss of the links between validators."""
+    partial_synchrony: PartialSynchrony | None = None
+    """The idealised network of a paper, in place of realistic links and costs. Default: none."""
     validators: Validators
     """The validators at genesis, and candidates that may join later."""
     consensus: Consensus = Consensus()
@@ -198,6 +201,12 @@ class Scenario:
     def deadline_ns(self) -> int:
         """The time within which a request counts as served in time."""
         return self.request_deadline_ns or DEADLINE_NS
+
+    @property
+    def gst_ns(self) -> int | None:
+        """The global stabilisation time, if the scenario states one."""
+        model = self.partial_synchrony
+        return self.consensus.stable_from_ns if model is None else model.gst_ns
 
     @property
     def least_stake(self) -> int:

@@ -43,6 +43,7 @@ HOSTED = ROOT / "scenarios/networks/hosted_validators.csv"
 NOT_THE_ENGINE_S: dict[str, tuple[str, ...]] = {
     "Scenario": (
         *("schema_version", "defaulted", "question", "sweep", "until", "request_deadline_ns"),
+        "partial_synchrony",
     ),
     "GridDesign": ("grid", "names"),
     "Sobol": ("sobol", "base", "draw"),
@@ -64,13 +65,15 @@ NOT_THE_ENGINE_S: dict[str, tuple[str, ...]] = {
         *("sheet", "decimal", "encoding", "unplaced", "keep_labels"),
     ),
     "Sybils": ("name",),
+    "PartialSynchrony": ("delta_ns", "gst_ns", "held_ppb"),
     "Disk": ("size_bytes", "retention_ns", "payload"),
 }
 """What a scenario says to readers, and what studies read: sweeps, whose points are scenarios of
 their own, and when replicates are enough; and what rules that are exported tell, what deployment
 plans and bills alone are made of, what says how to read a file when the scenario is loaded,
  and what a topology promises, which its own rules hold it to. The engine reads the deadline through
-a property of the scenario, and `agents/test_honest.py` tests its effect."""
+a property of the scenario, and `agents/test_honest.py` tests its effect. Loading turns
+`partial_synchrony` into other settings."""
 
 
 def reachable(kind: Any, found: dict[type[Any], None] | None = None) -> list[type[Any]]:
@@ -171,7 +174,7 @@ def everywhere() -> list[dict[str, Any]]:
     rules = [
         {"kind": kind, "from": {"ids": [0]}, "to": {"regions": [EAST]}, **more, "end": "500 ms"}
         for kind, more in (
-            ("delay", {"amount": "1 ms", "probability": "50 %"}),
+            ("delay", {"amount": "1 ms", "probability": "50 %", "within_period": True}),
             ("drop", {"probability": "1 %"}),
             ("duplicate", {"probability": "1 %"}),
             ("corrupt", {"probability": "1 %", "start": "100 ms"}),

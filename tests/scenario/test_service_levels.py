@@ -140,7 +140,8 @@ def test_a_misspelt_metric_gets_no_second_error_about_its_bound(bound):
 
 @pytest.mark.parametrize("name", [metric.name for metric in DERIVED])
 def test_a_derived_metric_is_refused_with_one_to_use_instead(name):
-    check = {"metric": name, "at_most": "1 s" if name.endswith("_ns") else 1}
+    bound = "1 s" if name.endswith("_ns") else "1 kB" if "bytes" in name else 1
+    check = {"metric": name, "at_most": bound}
     _, [(path, why)] = validate(BASE | {"expect": [check]})
     assert (path[-1], "is a derived metric" in why) == ("metric", True)
     usable = check | {"metric": why.split("`")[-2]}

@@ -199,6 +199,7 @@ class Coding:
         # Each chunk is taken to bring a new root, until the validator has those of all slices.
         new_roots = min(unverified, part.chunks.bit_count())
         found.roots += new_roots
+        self._inbound.signature_checks += new_roots
         return new_roots * self._costs.verify_ns
 
     def on_chunks(self, node: Node, sent: Transmission, part: CodedPart) -> None:

@@ -95,6 +95,7 @@ class Inbound(Verifier):
         self._shut_outs = [ShutOuts(limits.shut_out_ns) for _ in self._nodes if limits.shut_out_ns]
         self._verified = RecentOfEach(len(self._nodes), _VERIFIED_KEPT)
         """Certificates that each node has verified."""
+        self.signature_checks = 0
 
     def loop_back(self, node: Node, message: Message, ready_ns: int) -> None:
         """Deliver a validator's message to itself once it is signed, at no further cost."""
@@ -220,6 +221,7 @@ class Inbound(Verifier):
                 self._accounts.count_loss(copy, "duplicate")
                 return
             fresh = further
+        self.signature_checks += sent.loose
         work = sent.work_ns + fresh
         slowdown = node.cpu.slowdown_ppm
         if slowdown != PPM:
@@ -280,14 +282,16 @@ class Inbound(Verifier):
             self._accounts.count_loss(copy, "receiver_down")
 
     def _new_certificates_ns(self, node: Node, sent: Transmission) -> int:
-        """Return the CPU time to verify the certificates of a message that are new to `node`."""
+        """Count the checks of a message's certificates that are new to `node`; return the time."""
         work = 0
         for key, signatures in sent.certificates:
             if self._verified.has(node.id, key):
                 continue
             if self._aggregate_ns is None:
+                self.signature_checks += signatures
                 work += signatures * self._verify_ns
             else:
+                self.signature_checks += 1
                 work += self._verify_ns + signatures * self._aggregate_ns
         return work
 

@@ -60,6 +60,7 @@ class Transmission:
         "form",
         "group",
         "hop_delays_ns",
+        "loose",
         "made_ns",
         "message",
         "part",
@@ -87,6 +88,7 @@ class Transmission:
         self.sender = sender
         self.message = message
         self.size_bytes = size_bytes
+        self.loose = load.loose
         self.certificates = load.certificates
         self.work_ns = work_ns
         self.flow = flow
@@ -133,7 +135,7 @@ class Transmission:
 
     def copy(self) -> Transmission:
         """Return an equal transmission that no receiver has seen."""
-        load = Load(0, self.certificates)
+        load = Load(self.loose, self.certificates)
         twin = Transmission(
             self.sender, self.message, self.size_bytes, load, self.work_ns, self.flow, self.risk
         )

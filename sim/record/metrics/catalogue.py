@@ -318,6 +318,13 @@ METRICS: tuple[RunMetric, ...] = (
             "bytes of all certificates that were formed, each counted once",
             total("certificates", "size_bytes"),
         ),
+        signature_checks=(
+            "signature checks",
+            "signatures that validators verified in consensus messages; each verifies a "
+            "certificate once, and an aggregate counts as one; not measured with "
+            "`validators.process`",
+            None,
+        ),
         timeouts=(
             "view timeouts",
             "views that some validator entered because the previous view timed out",
@@ -367,6 +374,12 @@ METRICS: tuple[RunMetric, ...] = (
             "longest time without a commit",
             "longest time without a commit, including both ends of the run but not idle periods",
             unfinished.longest_gap_ns,
+        ),
+        first_commit_after_gst_ns=(
+            "time from GST to the first commit",
+            "time from `partial_synchrony.gst` or `consensus.stable_from` until a quorum has "
+            "committed the next block",
+            None,
         ),
         halted_since_ns=(
             "start of the halt",

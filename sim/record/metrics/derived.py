@@ -1,4 +1,4 @@
-"""The metrics that are computed when a stored run is read: rates, hops, means and percentiles.
+"""The metrics that are computed when a stored run is read: rates, ratios, means and percentiles.
 
 They need no setting in the scenario, so every stored run has them.
 """
@@ -31,11 +31,28 @@ _RATES = {
     "block_rate_per_s": ("blocks per second", "blocks_committed", ""),
 }
 """For each rate: its title, the metric that it counts, and the one that shows a load."""
+_PER_DECISION = {
+    "messages_per_decision": "consensus_messages",
+    "bytes_per_decision": "consensus_bytes",
+    "signature_checks_per_decision": "signature_checks",
+}
+"""The total that each cost of a decision divides."""
 _HOPS = "lookup_hops"
-RATES_AND_HOPS = (
+FRACTIONAL = (
     *(
         RunMetric(name, "count", f"`{counted}` per simulated second of service", None, title=title)
         for name, (title, counted, _) in _RATES.items()
+    ),
+    *(
+        RunMetric(
+            name,
+            "count",
+            f"`{total}` divided by `blocks_committed`; it includes the work on the blocks that "
+            "are undecided at the end, so it is too high in a short run",
+            None,
+            title=name.replace("_", " "),
+        )
+        for name, total in _PER_DECISION.items()
     ),
     RunMetric(
         _HOPS,
@@ -59,7 +76,9 @@ _MEANS = {
     for median in METRICS
     if median.name.endswith("_latency_p50_ns")
 }
-DERIVED = (*RATES_AND_HOPS, *_MEANS.values())
+DERIVED = (*FRACTIONAL, *_MEANS.values())
+USUAL = (*FRACTIONAL, _MEANS["commit_latency_mean_ns"])
+"""The derived metrics that a frame has by default. Each other mean would cost more queries."""
 
 
 def derived_values(
@@ -78,6 +97,9 @@ def derived_values(
                 found[name] = rate_per_s(tables, stored, counted, result.simulated_ns)
             elif counted in stored:
                 found[name] = None
+        elif _PER_DECISION.get(name) in stored:
+            total, decisions = stored[_PER_DECISION[name]], stored["blocks_committed"]
+            found[name] = total / decisions if decisions and total is not None else None
         elif (basis := _basis(name)) in stored:
             place = run.path, result.point, result.replicate, result.digest
             try:

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple, TypeAlias, TypeVar, cast
 import polars as pl
 
 from sim.record.folder.runs import with_open_waits
-from sim.record.metrics import availability
+from sim.record.metrics import availability, unfinished
 from sim.record.metrics.catalogue import METRICS
 from sim.record.metrics.measures import (
     Measure,
@@ -46,6 +46,8 @@ def metrics_of(
     lost_messages: int | None = None,
     routing_ppm: tuple[int, int] | None = None,
     messages_expiring: int | None = None,
+    signature_checks: int | None = None,
+    gst_ns: int | None = None,
     standing: ChainState | None = None,
     deadline_ns: int = DEADLINE_NS,
     shared: SharedMetricData | None = None,
@@ -62,6 +64,9 @@ def metrics_of(
     found: Metrics = dict.fromkeys(metric.name for metric in METRICS)
     found["lost_messages"] = lost_messages
     found["messages_expiring"] = messages_expiring
+    found["signature_checks"] = signature_checks
+    if gst_ns is not None:
+        found["first_commit_after_gst_ns"] = unfinished.first_commit_after_ns(tables, gst_ns)
     if standing is not None:
         found["signing_weight_ppm"], found["quorum_weight_ppm"], found["halted_since_ns"] = standing
     found["routing_short_ppm"], found["routing_stale_ppm"] = routing_ppm or (None, None)

@@ -71,6 +71,17 @@ def longest_gap_ns(tables: Tables) -> int | None:
     return longest_of(max(waits.lengths_ns(), default=0), end_ns - waits.open_from_ns)
 
 
+def first_commit_after_ns(tables: Tables, from_ns: int) -> int | None:
+    """Return the wait from a time until a quorum has committed a block; a bound if none has."""
+    done_ns = pl.col("quorum_committed_ns")
+    later = tables("blocks").filter(done_ns > from_ns, status="committed")
+    first_ns: int | None = few(later.select(done_ns.min())).item()
+    if first_ns is not None:
+        return first_ns - from_ns
+    end_ns = ended_ns(tables) or 0
+    return AtLeast(end_ns - from_ns) if end_ns > from_ns else None
+
+
 def longest_of(ended_ns: int | None, open_ns: int | None) -> int | None:
     """Return the longer of a wait that ended and one that goes on, which is a lower bound."""
     return AtLeast(open_ns) if open_ns is not None and open_ns > (ended_ns or 0) else ended_ns

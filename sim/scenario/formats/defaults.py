@@ -15,23 +15,26 @@ from sim.faults.kinds import ShardLoss
 from sim.protocol.pacemaker import ConsensusParameters
 from sim.protocol.units import PPM, SECOND_NS
 from sim.scenario.rules.agents import gateways_and_regions
-from sim.scenario.sections.chain import Consensus, LedgerSettings, NetworkSettings, Weights
+from sim.scenario.sections.chain import Consensus, Crypto, LedgerSettings, NetworkSettings, Weights
 from sim.scenario.sections.connections import ConnectionSettings, Reconnect
+from sim.scenario.sections.partial_synchrony import PartialSynchrony
 from sim.scenario.sections.protocols import (
     AutobahnSettings,
     BullsharkSettings,
     ClientBatches,
+    Clients,
     Creto,
     MysticetiSettings,
     TendermintSettings,
     TuskSettings,
 )
-from sim.scenario.sections.validators import GraphStake, Workers
+from sim.scenario.sections.validators import GraphStake, Validators, Workers
 from sim.world.agents.directory_settings import DEFAULT_DIRECTORY, OneHop, Routing
 
 Sections: TypeAlias = Mapping[str, Any]
 """The settings of a scenario by their top-level keys."""
 
+_NETWORK = NetworkSettings()
 _BY_STAKE = Weights(stake_ppm=PPM, reputation_ppm=0, uptime_ppm=0, cap_ppm=PPM)
 _BATCHES = ClientBatches(size_bytes=500_000, age_ns=100_000_000)
 _JITTER_PERCENT = 40
@@ -52,6 +55,17 @@ class DependentDefault:
     @property
     def steps(self) -> tuple[str, ...]:
         return tuple(self.key.split("."))
+
+    def value(self, sections: Sections) -> Any:
+        """Return the default for a scenario, which its `partial_synchrony` may fix."""
+        model: PartialSynchrony | None = sections.get("partial_synchrony")
+        fixed = model.fixed_settings() if model else {}
+        return fixed[self.key] if self.key in fixed else self.choose(sections)
+
+
+def _unless_partially_synchronous(key: str, default: Any) -> DependentDefault:
+    """Return the row of a key whose default is constant, unless `partial_synchrony` fixes it."""
+    return DependentDefault(key, lambda _: default, "`partial_synchrony` sets this key.")
 
 
 def _connections(sections: Sections) -> ConnectionSettings | None:
@@ -124,7 +138,7 @@ DEFAULTS = (
     # These two are constant. They are listed so that a bill knows whether they were stated.
     DependentDefault(
         "network.bandwidth",
-        lambda _: NetworkSettings().bandwidth_bits_per_s,
+        lambda _: _NETWORK.bandwidth_bits_per_s,
         "If it is omitted, a bill pays only for the bandwidth that the run needed.",
     ),
     DependentDefault(
@@ -132,6 +146,15 @@ DEFAULTS = (
         lambda _: Workers(),
         "If they are omitted, a bill pays only for the cores that the run needed.",
     ),
+    _unless_partially_synchronous("network.flow_limit", _NETWORK.flow_limit_bits_per_s),
+    _unless_partially_synchronous("network.between_clouds", _NETWORK.between_clouds),
+    _unless_partially_synchronous("network.loss", _NETWORK.loss_ppb),
+    _unless_partially_synchronous("network.rules", _NETWORK.rules),
+    _unless_partially_synchronous("network.delays", _NETWORK.delays),
+    _unless_partially_synchronous("validators.fsync", Validators().fsync_ns),
+    _unless_partially_synchronous("crypto.costs", Crypto().costs),
+    _unless_partially_synchronous("signatures", None),
+    _unless_partially_synchronous("clients.costs", Clients().costs),
     DependentDefault(
         "network.connections", _connections, "In `lockstep`, which sets all delays, it is off."
     ),

@@ -17,7 +17,7 @@ from sim.settings.fields import yaml_key
 
 _STAND_INS: Sections = {"protocol": CRETO, "lockstep": None, "faults": (), "adversaries": ()}
 """What defaults are chosen by in place of an invalid section, so that other errors are found."""
-_NO_SUCH_KEY = object()
+NO_SUCH_KEY = object()
 """The value of a key whose section is absent, or whose map is of a kind that lacks the key."""
 
 
@@ -49,9 +49,9 @@ def fill_defaults(plain: Mapping[str, Any], valid: dict[str, Any], rest: Any = N
     for default in DEFAULTS:
         is_given = rest is None or default.steps[0] in plain
         is_open = not _is_stated(plain, default.steps) if is_given else default in inherited
-        if is_open and value_at(valid, default.steps) is not _NO_SUCH_KEY:
+        if is_open and value_at(valid, default.steps) is not NO_SUCH_KEY:
             defaulted.append(default.key)
-            _put(valid, default.steps, default.choose({**_STAND_INS, **valid}))
+            _put(valid, default.steps, default.value({**_STAND_INS, **valid}))
     valid["defaulted"] = tuple(dict.fromkeys(defaulted)) or None
 
 
@@ -79,10 +79,10 @@ def is_defaulted(scenario: Any, key: str) -> bool:
 
 def value_at(sections: Sections, steps: Sequence[str]) -> Any:
     """Return the setting at a path."""
-    value = sections.get(steps[0], _NO_SUCH_KEY)
+    value = sections.get(steps[0], NO_SUCH_KEY)
     for step in steps[1:]:
-        if value is None or value is _NO_SUCH_KEY or step not in _names(value.__class__):
-            return _NO_SUCH_KEY
+        if value is None or value is NO_SUCH_KEY or step not in _names(value.__class__):
+            return NO_SUCH_KEY
         value = getattr(value, _names(value.__class__)[step])
     return value
 
@@ -90,8 +90,8 @@ def value_at(sections: Sections, steps: Sequence[str]) -> Any:
 def _unchanged_defaults(sections: Sections) -> list[DependentDefault]:
     """Return the defaults that a scenario was given, and that no code has replaced since."""
     given = (each for each in DEFAULTS if each.key in (sections["defaulted"] or ()))
-    present = (each for each in given if value_at(sections, each.steps) is not _NO_SUCH_KEY)
-    return [each for each in present if value_at(sections, each.steps) == each.choose(sections)]
+    present = (each for each in given if value_at(sections, each.steps) is not NO_SUCH_KEY)
+    return [each for each in present if value_at(sections, each.steps) == each.value(sections)]
 
 
 @cache

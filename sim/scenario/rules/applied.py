@@ -22,6 +22,7 @@ from sim.scenario.rules import (  # noqa: F401
     machines,
     message_rules,
     network,
+    partial_synchrony,
     policies,
     programs,
     protocol,

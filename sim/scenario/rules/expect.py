@@ -49,6 +49,13 @@ def _is_stable_in_time(
             yield path, f"the network is declared stable while `{name}` is still active: {advice}"
 
 
+@needs("expect", "consensus", "partial_synchrony")
+def _gst_is_there(expect: Any, consensus: Any, partial_synchrony: Any) -> Iterator[Finding]:
+    if partial_synchrony is None and consensus.stable_from_ns is None:
+        for path, metric in expecting(expect, needing("gst")):
+            yield path, f"`{metric}` requires `partial_synchrony` or `consensus.stable_from`"
+
+
 @needs("expect", "compliance")
 def _compliance_is_there(expect: Any, compliance: Any) -> Iterator[Finding]:
     if compliance is None:

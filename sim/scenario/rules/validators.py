@@ -8,7 +8,7 @@ from dataclasses import replace
 from itertools import chain
 from typing import Any
 
-from sim.faults.kinds import RegionOutage, ZoneOutage
+from sim.faults.kinds import DelayRule, RegionOutage, ZoneOutage
 from sim.scenario.geography import region_named, region_names
 from sim.scenario.notes.exposure import genesis_stakes
 from sim.scenario.rules.faults import empty_place, nobody_there, which_links
@@ -371,7 +371,13 @@ def _window(duration: int, record: Record) -> Iterator[Finding]:
 @needs("network")
 def _links(network: NetworkSettings) -> Iterator[Finding]:
     for index, rule in enumerate(network.rules):
-        yield from which_links(("network", "rules", index), rule)
+        path = ("network", "rules", index)
+        is_hold = isinstance(rule, DelayRule) and rule.within_period
+        if is_hold and rule.end_ns is None:
+            yield (*path, "within_period"), "requires `end`"
+        # A hold may cover all links, as that of `partial_synchrony` does.
+        if not is_hold or rule.between is not None:
+            yield from which_links(path, rule)
 
 
 @needs("operations", "validators")

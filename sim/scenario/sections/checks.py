@@ -145,6 +145,9 @@ _DERIVED = {
     "throughput_per_s": "transactions_served",
     "message_rate_per_s": "messages_served",
     "block_rate_per_s": "blocks_committed",
+    "messages_per_decision": "consensus_messages",
+    "bytes_per_decision": "consensus_bytes",
+    "signature_checks_per_decision": "signature_checks",
     "lookup_hops": "lookup_hops_p50",
     **{f"{name}_mean{unit}": f"{name}_p50" for name in _LATENCIES for unit in ("", "_ns")},
 }

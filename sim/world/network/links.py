@@ -74,6 +74,7 @@ class LinkRule:
 
     - `drop`: the message is lost.
     - `delay`: it takes `delay_ns` longer, plus a uniform draw below `jitter_ns`, which can reorder.
+      With `holds_until_end`, the time left until `end_ns` replaces that draw, up to `jitter_ns`.
     - `duplicate`: a second copy arrives that much later.
     - `corrupt`: it arrives unreadable, but still costs bandwidth and processing.
     - `pass`: it is only shielded from later rules.
@@ -96,6 +97,7 @@ class LinkRule:
     active_ns: int = 0
     cause: str = ""
     shields: bool = False
+    holds_until_end: bool = False
 
     @property
     def drops_all(self) -> bool:
@@ -322,6 +324,8 @@ class LinkRules:
                     continue
                 if rule.jitter_ns:
                     jitter_ns = (drawn & 0xFFFFFFFF) * rule.jitter_ns >> 32
+                    if rule.holds_until_end:
+                        jitter_ns = min(rule.jitter_ns, rule.end_ns - now_ns)
                     effect = _effect(rule.verdict, rule.delay_ns + jitter_ns)
             each.has_applied = True
             if effect.dropped:

@@ -240,6 +240,8 @@ OPTIONAL = [metric.name for metric in METRICS if metric.needs not in ("", "batch
 # The engine supplies these, and only in runs with attacks.
 OPTIONAL += [metric.name for metric in METRICS if metric.name.startswith(("attacker_", "victim"))]
 OPTIONAL += ["mean_honest_wait_ns", "machine_overloaded_since_ns"]
+# `tests/scenario/test_partial_synchrony.py` has the values of these.
+OPTIONAL += ["signature_checks", "first_commit_after_gst_ns"]
 
 
 @pytest.mark.integration

@@ -58,6 +58,7 @@ def test_committed_costs_are_the_benched_figures() -> None:
         "cryptography": 237_000,
         "pqmagic": 224_500,
         "pypqc": 227_500,
+        "free": 0,
     }
     benched_us = {"pqcrypto": (13_295.4, 16_652.1), "pycryptodome": (482.4, 1_601.5)}
     for name, (mean_us, p99_us) in benched_us.items():

@@ -50,11 +50,11 @@ class TextTable:
 
         def row(cells: Sequence[str], tag: str) -> str:
             sides = ("left" if place < self.labels else "right" for place in range(len(cells)))
-            return _row(*(_cell(tag, *pair) for pair in zip(cells, sides, strict=True)))
+            return _html_row(*(_html_cell(tag, *pair) for pair in zip(cells, sides, strict=True)))
 
         rows = [row(self.heads, "th"), *(row(cells, "td") for cells in self.rows)]
         title = f"<div><b>{escape(self.title)}</b></div>" if self.title else ""
-        return title + _table(rows if self.rows else ()) + "".join(map(_note, self.notes))
+        return title + _html_table(rows if self.rows else ()) + "".join(map(_html_note, self.notes))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -111,7 +111,7 @@ class Card:
         if self.reservation:
             badge += f' <b style="color:{_WARNING}">{escape(self.reservation)}</b>'
         rows = [
-            _row(_cell("th", label, "left", look), _cell("td", text, "left", look))
+            _html_row(_html_cell("th", label, "left", look), _html_cell("td", text, "left", look))
             for pairs, look in ((self.warnings, f";color:{_WARNING}"), (self.lines, ""))
             for label, text in pairs
         ]
@@ -123,8 +123,8 @@ class Card:
             'padding:8px 12px;max-width:95%;overflow-x:auto">'
             f"<div><b>{escape(self.title)}</b>{badge if self.verdict else ''}</div>"
             f"{answer if self.answer else ''}"
-            f"{_table(rows)}{''.join(map(TextTable.html, self.tables))}"
-            f"{_note(self.footer)}</div>"
+            f"{_html_table(rows)}{''.join(map(TextTable.html, self.tables))}"
+            f"{_html_note(self.footer)}</div>"
         )
 
 
@@ -147,19 +147,19 @@ class Displayed:
         return self.card().rewritten(relative_paths).html()
 
 
-def _cell(tag: str, text: str, side: str, look: str = "") -> str:
+def _html_cell(tag: str, text: str, side: str, look: str = "") -> str:
     return f'<{tag} style="{_CELL};text-align:{side}{look}">{escape(text)}</{tag}>'
 
 
-def _row(*cells: str) -> str:
+def _html_row(*cells: str) -> str:
     return f'<tr style="background:none">{"".join(cells)}</tr>'
 
 
-def _table(rows: Sequence[str]) -> str:
+def _html_table(rows: Sequence[str]) -> str:
     return f'<table style="margin:6px 0;table-layout:auto">{"".join(rows)}</table>' if rows else ""
 
 
-def _note(text: str) -> str:
+def _html_note(text: str) -> str:
     return f'<div style="opacity:.7;font-size:85%">{escape(text)}</div>' if text else ""
 
 

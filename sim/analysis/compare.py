@@ -94,8 +94,8 @@ class Comparison(Displayed):
 
     def _table(self, rows: Sequence[Difference]) -> TextTable:
         if len(self.runs) == 2:
-            return TextTable(_HEADS, [_cells(row) for row in rows])
-        return TextTable(_HEADS_OF_SEVERAL, [_cells(row, row.side) for row in rows], 2)
+            return TextTable(_HEADS, [_difference_cells(row) for row in rows])
+        return TextTable(_HEADS_OF_SEVERAL, [_difference_cells(row, row.side) for row in rows], 2)
 
     def point_tables(self) -> dict[str, TextTable]:
         """Return a text table of differences for each point, keyed by the point's settings."""
@@ -171,7 +171,7 @@ def _are(count: int, noun: str) -> str:
     return f"{plural(count, noun)} {'is' if count == 1 else 'are'}"
 
 
-def _cells(row: Difference, *side: str) -> list[str]:
+def _difference_cells(row: Difference, *side: str) -> list[str]:
     return [
         row.metric.title + (" *" if row.clear else ""),
         *side,
@@ -217,7 +217,7 @@ def changed_settings(a: Scenario, b: Scenario, side: str = "B") -> str:
     labels = dict.fromkeys(("name", "title", "question", "defaulted"))
     changed = _changed_settings("", *(to_plain(each) | labels for each in (a, b)))
     found = [
-        f"{key}: {_value(key, before)} in A, {_value(key, after)} in {side}"
+        f"{key}: {_setting_text(key, before)} in A, {_setting_text(key, after)} in {side}"
         for key, before, after in changed
     ]
     rest = len(found) - _NAMED_CHANGES
@@ -238,7 +238,7 @@ def _changed_settings(path: str, a: object, b: object) -> Iterator[tuple[str, ob
         yield path[1:], a, b
 
 
-def _value(key: str, value: object) -> str:
+def _setting_text(key: str, value: object) -> str:
     unset = "off" if key in SWITCHES else "not set"
     text = unset if value is None else value_text(value)
     text = "set" if isinstance(value, dict) and len(text) > _LONGEST_VALUE else text
@@ -426,5 +426,6 @@ def _stops(run: Run, state: str) -> int:
 
 
 def _first(run: Run) -> str:
+    """Return the settings of a run's first point, as text."""
     text = ", ".join(f"{path} = {value}" for path, value in run.settings[0])
     return text or "no sweep"

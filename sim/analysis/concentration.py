@@ -99,7 +99,7 @@ def groupings(
     labels = {f"{n} (label)" if n in built_in else n: n for n in census.labels}
     columns = {**{shown: census.labels[n] for shown, n in labels.items()}, **built_in}
     found = {
-        name: _grouping(name, labels.get(name), columns[name], census.weights, quorum)
+        name: _group_by_value(name, labels.get(name), columns[name], census.weights, quorum)
         for name in [_resolve_label(name, columns) for name in by] or columns
     }
     if by:
@@ -138,7 +138,7 @@ def _areas(regions: Sequence[str], weights: Sequence[int]) -> list[str]:
     return [areas.get(region, region) for region in regions]
 
 
-def _grouping(
+def _group_by_value(
     by: str, label: str | None, values: Sequence[str], weights: Sequence[int], quorum: int
 ) -> Grouping:
     members: dict[object, list[int]] = {}

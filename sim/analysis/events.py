@@ -47,7 +47,7 @@ class EventLane:
 
 def lanes(data: RunData) -> list[EventLane]:
     """Return the rows of a replicate's timeline, by group and then by their first time."""
-    found = [*disturbances(data), *_chain_events(data), *_alerts(data)]
+    found = [*disturbances(data), *_chain_events(data), *_alert_lanes(data)]
     order = list(dict.fromkeys(lane.group for lane in found))
     return sorted(found, key=lambda lane: (order.index(lane.group), lane.first_ns, lane.name))
 
@@ -148,7 +148,7 @@ def _chain_events(data: RunData) -> Iterator[EventLane]:
             yield EventLane("chain", name, nature, spans, title)
 
 
-def _alerts(data: RunData) -> Iterator[EventLane]:
+def _alert_lanes(data: RunData) -> Iterator[EventLane]:
     if not data.has("alerts"):
         return
     end = data.scenario.duration_ns

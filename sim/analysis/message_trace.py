@@ -162,6 +162,7 @@ def _statements(rows: _ReplicateRows) -> Iterator[ReplayEvent]:
 
 
 def _chain(rows: _ReplicateRows) -> Iterator[ReplayEvent]:
+    """Yield the events of certificates and of the chain's progress."""
     for r in rows.of("certificates"):
         kind: Kind = "certified" if r["kind"] == "quorum" else "timeout_certified"
         note = f"{r['signers']} signatures"
@@ -193,6 +194,7 @@ def _branches(commits: pl.DataFrame, blocks: pl.DataFrame) -> dict[int, int]:
 
 
 def _disorder(rows: _ReplicateRows) -> Iterator[ReplayEvent]:
+    """Yield an event for each start and end of a fault or an attack."""
     effects = RecordedEffects(rows.table)
     for r in rows.of("faults"):
         note = f"{r['kind']} {r['index']} {r['event']}s"

@@ -205,7 +205,7 @@ def difference(
         right=_mean(of_right),
         difference=bounded_interval(changes, confidence),
         unmeasured=len(shared) - len(pairs),
-        marks=(_mark(of_left), _mark(of_right)),
+        marks=(_lower_bound_mark(of_left), _lower_bound_mark(of_right)),
         is_equal=all(change == _NO_CHANGE for change in changes),
     )
 
@@ -215,5 +215,5 @@ def _mean(values: Sequence[int]) -> Bounded:
     return Bounded(fmean(estimates), fmean(leasts), fmean(mosts))
 
 
-def _mark(values: Sequence[int]) -> str:
+def _lower_bound_mark(values: Sequence[int]) -> str:
     return "> " if any(isinstance(value, AtLeast) for value in values) else ""

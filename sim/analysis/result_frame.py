@@ -60,6 +60,7 @@ class ResultFrame(pl.DataFrame):
         return cls.of(frame.drop(*empty), empty)
 
     def _whole(self) -> pl.DataFrame:
+        """Return the frame with the omitted columns added as nulls."""
         absent = {name: kind for name, kind in self._left_out.items() if name not in self}
         nulls = {name: pl.lit(None, kind) for name, kind in absent.items()}
         return pl.DataFrame(self).with_columns(**nulls)

@@ -206,7 +206,7 @@ def _timelines(
         )
         named = ", ".join(map(names.short, sorted(party.spans)))
         own = replace(own, shared_ns=min(beside, default=None), validator_names=named)
-        yield replace(own, name=_given_name(scenario, party))
+        yield replace(own, name=_fault_name(scenario, party))
 
 
 def _seen_by_operators(alerts: pl.DataFrame, scenario: Scenario) -> Rows:
@@ -227,7 +227,7 @@ def _outages_of(party: _Party, outages: list[ServiceOutage], until_ns: int) -> l
     return [each for each in outages if each.end_ns <= until_ns or each.begin_ns < party.end_ns]
 
 
-def _given_name(scenario: Scenario, party: _Party) -> str:
+def _fault_name(scenario: Scenario, party: _Party) -> str:
     return (scenario.faults[party.index].name or "") if party.source == "fault" else ""
 
 

@@ -40,7 +40,7 @@ class StudiesAhead:
 
     def expect(self, scenarios: Sequence[Scenario]) -> None:
         """Work on the studies of these scenarios, in this order, and on no others."""
-        self.queue.want([self._study(scenario) for scenario in scenarios])
+        self.queue.want([self._queued_study(scenario) for scenario in scenarios])
 
     def take(
         self,
@@ -54,7 +54,7 @@ class StudiesAhead:
 
         It is unfinished, or None, if the search `is_late` before it ends.
         """
-        study = self._study(scenario)
+        study = self._queued_study(scenario)
         if begun is not None:
             study = QueuedStudy(scenario, own.parent, begun)
         self.queue.finish(study, progress, is_late)
@@ -62,7 +62,7 @@ class StudiesAhead:
             study.run = move_study(study.run, own)
         return study.run
 
-    def _study(self, scenario: Scenario) -> QueuedStudy:
+    def _queued_study(self, scenario: Scenario) -> QueuedStudy:
         digest = scenario.digest
         if digest not in self._studies:
             run = self._stored(self._out / folder_name(scenario.name), scenario)

@@ -36,7 +36,7 @@ def _time_task(run: Callable[[J], R], task: _Task[J]) -> tuple[R, float]:
     return run(task.job), (cpu_time_ns() - began_ns) / 1e9
 
 
-def _refuse(job: object, reason: str) -> Any:
+def _raise_run_failed(job: object, reason: str) -> Any:
     raise RunError(f"the run of {job} failed: {reason}")
 
 
@@ -55,7 +55,7 @@ class JobJournal(Generic[J, R]):
         run: Callable[[J], R | None],
         read: Callable[..., R],
         *,
-        on_error: Callable[[J, str], R] = _refuse,
+        on_error: Callable[[J, str], R] = _raise_run_failed,
         slots: Callable[[], Sequence[WorkerSlot]] | None = None,
     ) -> None:
         self.work = work
@@ -121,12 +121,12 @@ class JobJournal(Generic[J, R]):
             line = json.dumps([task.key, asdict(found), round(cpu_s, 3)])  # type: ignore[call-overload]
             with self.file.open("a", encoding="utf-8") as file:
                 file.write(f"\n{line}")
-            self._keep(task.key, found)
+            self._keep_result(task.key, found)
 
     def on_failure(self, task: _Task[J], reason: str) -> None:
-        self._keep(task.key, self._on_error(task.job, reason))
+        self._keep_result(task.key, self._on_error(task.job, reason))
 
-    def _keep(self, key: str, result: R) -> None:
+    def _keep_result(self, key: str, result: R) -> None:
         self.results[key] = result
         del self._waiting[key]
         self._then()

@@ -106,16 +106,16 @@ class StoredAnswer(Answer):
         """Return the stored image as a figure."""
         from sim.plots.simple import note, picture
 
-        file = self._picture(".png")
+        file = self._picture_file(".png")
         return note("No figure is stored with this result.") if file is None else picture(file)
 
     def _figure_html(self) -> str:
-        if (file := self._picture(".png")) is None:
+        if (file := self._picture_file(".png")) is None:
             return ""
         data = b64encode(file.read_bytes()).decode()
         return f'<img alt="figure" style="max-width:100%" src="data:image/png;base64,{data}">'
 
-    def _picture(self, suffix: str) -> Path | None:
+    def _picture_file(self, suffix: str) -> Path | None:
         return next((e for e in self._files if e.suffix == suffix and e.is_file()), None)
 
     def __getattr__(self, name: str) -> Any:

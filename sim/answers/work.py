@@ -286,7 +286,7 @@ class Work(ExitStack):
         It is copied if another search of this kind has it. Raises OutOfTime and SearchInterrupted.
         """
         own = self.path / place / folder_name(scenario.name)
-        found = stored_study(own, scenario) or self._borrow_study(own, scenario)
+        found = stored_study(own, scenario) or self._copy_earlier_study(own, scenario)
         if found is None and self._ahead is None:
             left = stored_study(self.path / AHEAD / own.name, scenario)
             found = left and move_study(left, own)
@@ -376,7 +376,7 @@ class Work(ExitStack):
                 return found
         return None
 
-    def _borrow_study(self, own: Path, scenario: Scenario) -> Run | None:
+    def _copy_earlier_study(self, own: Path, scenario: Scenario) -> Run | None:
         if (found := self._elsewhere(own, scenario)) is None:
             return None
         # A copy that is interrupted must not look like a complete study.

@@ -206,7 +206,7 @@ class Replayed(Answer):
         return Card(
             title=f"replay of {start} to {end} of {self.run.path}{place}",
             lines=[("", line) for line in self._events(self.scene)] if self.scene else (),
-            table=self._messages() if self.scene else None,
+            table=self._message_table() if self.scene else None,
             footer="\n".join([*self.pictures, *ending]),
         )
 
@@ -229,7 +229,7 @@ class Replayed(Answer):
         if len(lines) > EVENTS:
             yield f"{plural(len(lines) - EVENTS, 'more event')}: shorten the window to see all"
 
-    def _messages(self) -> TextTable:
+    def _message_table(self) -> TextTable:
         messages = self.frame()
         own = self.scene.names if self.scene else {}
         rows = [
@@ -300,7 +300,7 @@ def replay(
         RunError: If the run has no such window.
     """
     named = validators if isinstance(validators, str | None) else ",".join(map(str, validators))
-    work = Work(0, progress, problems=_problems(start, end, detail, named))
+    work = Work(0, progress, problems=_replay_problems(start, end, detail, named))
     run = open_run(result)
     check_simulated(run)
     stretch = _window(run, start, end, point, replicate)
@@ -339,7 +339,7 @@ def _window(
     return first
 
 
-def _problems(
+def _replay_problems(
     start: str | None, end: str | None, detail: str, named: str | None
 ) -> Iterator[Problem]:
     if detail not in ("blocks", "messages"):
@@ -409,7 +409,7 @@ class Timeline(Answer):
         labels = ["scenario", "first alerts"][: 2 if self.has_alerts else 1]
         rows = []
         for row in self.data.iter_rows(named=True):
-            times = (self._time(row, column) for column in _TIMES.values())
+            times = (self._time_cell(row, column) for column in _TIMES.values())
             rows.append([*[self._name(row), row["alert"].replace("_", " ")][: len(labels)], *times])
         is_shared = any(cell.endswith("*") for row in rows for cell in row[len(labels) :])
         reasons = set(self.data["recovery_unknown"])
@@ -436,7 +436,7 @@ class Timeline(Answer):
             why = OBSTACLES[obstacle]
             yield f"?: the alert may have another cause. No control run was made because {why}."
 
-    def _time(self, row: dict[str, Any], column: str) -> str:
+    def _time_cell(self, row: dict[str, Any], column: str) -> str:
         if column == "recovered_s" and row["recovery_unknown"]:
             return "unknown"
         if (time_s := row[column]) is None:
@@ -449,6 +449,7 @@ class Timeline(Answer):
         return f"{time_s:.2f}{'*' * is_shared}"
 
     def _name(self, row: dict[str, Any]) -> str:
+        """Return the label of a row in the printed table."""
         is_swept = self.data.filter(scenario=row["scenario"])["point"].n_unique() > 1
         place = (
             str(row["point"]) if is_swept else "",

@@ -75,7 +75,7 @@ def curve(
         ValueError: An argument, a scenario or the table is not valid.
         RunError: A simulation failed.
     """
-    problems = _problems(replicates)
+    problems = _replicate_problems(replicates)
     if not _LEAST_POINTS <= points <= MOST_POINTS:
         problems.append(f"a curve needs {_LEAST_POINTS} to {MOST_POINTS} points, not {points}")
     if statistic is not None and statistic not in STATISTICS:
@@ -146,7 +146,7 @@ def fit(
             determine the costs.
         RunError: A simulation failed.
     """
-    problems = _problems(replicates)
+    problems = _replicate_problems(replicates)
     if crashed not in ("first", "last"):
         problems.append(f"`crashed` must be first or last, not `{crashed}`")
     with Work(workers, progress, budget, problems) as work, suppress(OutOfTime):
@@ -165,6 +165,6 @@ def fit(
     return work.give_up(f"Costs fitted for {loaded.name}")
 
 
-def _problems(replicates: int | None) -> list[str]:
+def _replicate_problems(replicates: int | None) -> list[str]:
     is_valid = replicates is None or replicates >= 1
     return [] if is_valid else [f"a point needs at least 1 replicate, not {replicates}"]

@@ -154,7 +154,7 @@ def export_plans(
         warnings=[each for each in texts if each[0] == "warning"],
         lines=[each for each in texts if each[0] != "warning"],
         table=TextTable(regions.columns, rows, 3, [note]),
-        footer="\n".join(_files_written(folder, written)),
+        footer="\n".join(_written_file_lines(folder, written)),
     )
     draw = partial(bars, card.title, "vCPUs", dict(regions.select("region", "vCPUs").rows()))
     return PlainAnswer("export", card, {"regions": regions}, draw, {"folder": folder})
@@ -174,7 +174,7 @@ def _regions(whole: CloudDeployment) -> pl.DataFrame:
     return pl.DataFrame(rows, columns, orient="row")
 
 
-def _files_written(folder: Path, written: Sequence[PlanFile]) -> list[str]:
+def _written_file_lines(folder: Path, written: Sequence[PlanFile]) -> list[str]:
     lines = []
     for what in dict.fromkeys(plan.what for plan in written):
         first, *others = (plan.path for plan in written if plan.what == what)

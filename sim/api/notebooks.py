@@ -26,7 +26,7 @@ def notebook_result(source: ScenarioLike | Run) -> Result:
     Raises:
         ValueError: If a relative path exists in both folders.
     """
-    found = _located(source)
+    found = _find_run_or_scenario(source)
     if isinstance(found, Run):
         return open_run(found)
     is_single = found.sweep is None and found.replicates == 1 and found.until is None
@@ -39,11 +39,11 @@ def notebook_scenario(source: ScenarioLike | Run) -> Scenario:
     Args:
         source: As for `notebook_result`.
     """
-    found = _located(source)
+    found = _find_run_or_scenario(source)
     return open_run(found).scenario if isinstance(found, Run) else found
 
 
-def _located(source: ScenarioLike | Run) -> Scenario | Run:
+def _find_run_or_scenario(source: ScenarioLike | Run) -> Scenario | Run:
     if isinstance(source, Run):
         return source
     if not isinstance(source, str | os.PathLike):

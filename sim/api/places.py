@@ -44,7 +44,7 @@ def regions(
     network, listed = _network(scenario, edition)
     asked = list(dict.fromkeys(_resolve_region(network, name, listed) for name in names))
     if not asked:
-        return _places(network, listed)
+        return _places_frame(network, listed)
     shown = asked if len(asked) > 1 else list(dict.fromkeys([*asked, *listed]))
     paths = paths_between(network, shown)
     p50_ns, p99_ns = paths.p50_ns, paths.p99_ns
@@ -101,7 +101,7 @@ def _resolve_region(network: NetworkSettings, text: str, listed: Sequence[str]) 
     return name
 
 
-def _places(network: NetworkSettings, names: Sequence[str]) -> pl.DataFrame:
+def _places_frame(network: NetworkSettings, names: Sequence[str]) -> pl.DataFrame:
     places = [region_at(network, name) for name in names]
     kinds = paths_between(network, names).kind
     others = kinds[~np.eye(len(names), dtype=np.bool_)].reshape(len(names), len(names) - 1)

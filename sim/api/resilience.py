@@ -119,6 +119,7 @@ def _report_ended_runs(work: ExperimentWork, study: Scenario) -> None:
 
 
 def _rated(study: Result) -> list[ReplicateResult]:
+    """Return the results of a study with their rates of blocks and transactions."""
     rated = results_of(study, ("block_rate_per_s", "throughput_per_s"))
     return [each.result for each in rated.by_place.values()]
 

@@ -230,7 +230,7 @@ class Result(Answer, Run):
         """
         if table == "means":
             return self.means(metrics)
-        found = frames.frame_of(self, table, _names(metrics), point, replicate)
+        found = frames.frame_of(self, table, _metric_names(metrics), point, replicate)
         return found if empty or table or metrics else ResultFrame.without_empty(found)
 
     def point_names(self) -> list[str]:
@@ -260,15 +260,15 @@ class Result(Answer, Run):
                 It includes histogram bucket error, which is all it reflects for one replicate. For
                 a lower bound, `upper` is infinite.
         """
-        return frames.means_frame(self, _names(metrics) or default_metrics(self), confidence)
+        return frames.means_frame(self, _metric_names(metrics) or default_metrics(self), confidence)
 
     def to_latex(self, metrics: Sequence[str] = (), confidence: float = 0.95) -> str:
         """Return the `means` as a LaTeX table with units and intervals. It needs no packages."""
-        return latex_table(means_table(self, _names(metrics), confidence))
+        return latex_table(means_table(self, _metric_names(metrics), confidence))
 
     def to_markdown(self, metrics: Sequence[str] = (), confidence: float = 0.95) -> str:
         """Return the `means` as a Markdown table with units and intervals."""
-        return markdown_table(means_table(self, _names(metrics), confidence))
+        return markdown_table(means_table(self, _metric_names(metrics), confidence))
 
     def plots(self) -> list[str]:
         """Return the names of the standard plots for which this result has data."""
@@ -439,7 +439,7 @@ class Result(Answer, Run):
         return Result, (self.path, self.manifest, self._fresh)
 
 
-def _names(metrics: Sequence[str]) -> Sequence[str]:
+def _metric_names(metrics: Sequence[str]) -> Sequence[str]:
     return [metrics] if isinstance(metrics, str) else metrics
 
 
@@ -543,7 +543,7 @@ def compare(
     if not others:
         raise RunError("there is no result to compare with the first one")
     first, second, *more = map(open_run, (a, *others))
-    found = comparisons.compare(first, second, _names(metrics), confidence, more)
+    found = comparisons.compare(first, second, _metric_names(metrics), confidence, more)
     return ComparisonAnswer.of(found)
 
 

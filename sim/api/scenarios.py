@@ -59,7 +59,7 @@ class Scenario(model.Scenario, Displayed):
         overridden setting is removed from the sweep.
         """
         given = {**(changes or {}), **keys}
-        return _public(load.from_values(removal.before_changes(self, given), given))
+        return _api_scenario(load.from_values(removal.before_changes(self, given), given))
 
     def with_attack(self, kind: str | type, **settings: Any) -> Scenario:
         """Return a copy with an attack appended to `adversaries`.
@@ -110,7 +110,7 @@ class Scenario(model.Scenario, Displayed):
         it. For example, removing the last attack drops the expectation that offenders are slashed.
         A removed setting reverts to its default, and an optional feature is disabled.
         """
-        return _public(load.from_values(removal.without(self, paths)))
+        return _api_scenario(load.from_values(removal.without(self, paths)))
 
     def to_dict(self) -> dict[str, Any]:
         """Return all settings, defaults included, as a dict that `load_scenario` accepts."""
@@ -129,6 +129,7 @@ class Scenario(model.Scenario, Displayed):
         return file
 
     def _with_item(self, section: str, kind: str | type, settings: Mapping[str, Any]) -> Scenario:
+        """Return the scenario with one more entry in the list `section`."""
         item = {"kind": kind, **{key.removesuffix("_"): value for key, value in settings.items()}}
         plain = to_plain(self)
         changes = {section: [*plain[section], item]}
@@ -152,7 +153,7 @@ class Scenario(model.Scenario, Displayed):
         if not isinstance(other, model.Scenario):
             return NotImplemented
         unstated = {"defaulted": None}
-        return _settings(self) | unstated == _settings(other) | unstated
+        return _field_values(self) | unstated == _field_values(other) | unstated
 
     def __hash__(self) -> int:
         return hash(self.digest)
@@ -209,20 +210,20 @@ def load_scenario(
         return loaded
     if isinstance(path, model.Scenario):
         if not overrides and seed is None and replicates is None:
-            return _public(path)
+            return _api_scenario(path)
         texts = [overrides] if isinstance(overrides, str) else overrides
         plain = to_plain(path)
         leave_out_defaults(path, plain, [text.partition("=")[0] for text in texts])
         path = plain
     if isinstance(path, Mapping):
-        return _public(load.from_values(path, overrides, seed, replicates, run_code=run_code))
+        return _api_scenario(load.from_values(path, overrides, seed, replicates, run_code=run_code))
     assert not isinstance(path, model.Scenario)
-    return _public(load.load_scenario(path, overrides, seed, replicates, run_code=run_code))
+    return _api_scenario(load.load_scenario(path, overrides, seed, replicates, run_code=run_code))
 
 
-def _settings(scenario: model.Scenario) -> dict[str, Any]:
+def _field_values(scenario: model.Scenario) -> dict[str, Any]:
     return {item.name: getattr(scenario, item.name) for item in fields(scenario)}
 
 
-def _public(scenario: model.Scenario) -> Scenario:
-    return scenario if isinstance(scenario, Scenario) else Scenario(**_settings(scenario))
+def _api_scenario(scenario: model.Scenario) -> Scenario:
+    return scenario if isinstance(scenario, Scenario) else Scenario(**_field_values(scenario))

@@ -129,13 +129,13 @@ class AnyMessage(ValidatorAttack):
     def change(self, me: int, effect: Edited, now_ns: int) -> tuple[Edited]:
         if not isinstance(effect, Broadcast) and not (isinstance(effect, Send) and effect.to != me):
             return (effect,)
-        forger = self._forger(me)
+        forger = self._new_forger(me)
         if forger.below(4) and not isinstance(effect.message, BlocksResponse):
             return (effect,)
         return (effect._replace(message=forger.changed(effect.message)),)
 
     def on_alarm(self, me: int, token: Any, now_ns: int) -> list[Edited]:
-        forger = self._forger(me)
+        forger = self._new_forger(me)
         heavy = not forger.below(_HEAVY_ODDS) and now_ns >= self._heavy_ns.get(me, 0)
         messages = forger.heavy() if heavy else [forger.message()]
         to = forger.below(2 * self.coalition.identities)
@@ -150,7 +150,7 @@ class AnyMessage(ValidatorAttack):
         sent = [Broadcast(each) if everybody else Send(to, each) for each in messages]
         return [*sent, Alarm("message", self.every_ns)]
 
-    def _forger(self, me: int) -> Forger | WordForger:
+    def _new_forger(self, me: int) -> Forger | WordForger:
         self._made += 1
         forger = Forger(self._seen, self.coalition, me, self._made)
         validator = self.coalition.cores[me]
@@ -175,13 +175,13 @@ class ReceivedParts:
             for item in value:
                 self.add(item, name)
         elif kind in _FORGEABLE:
-            self._keep(kind, value)
+            self._remember_value(kind, value)
             for field in _fields(kind):
                 self.add(getattr(value, field), field)
         elif kind is int:
-            self._keep(name, value)
+            self._remember_value(name, value)
 
-    def _keep(self, key: Any, value: Any) -> None:
+    def _remember_value(self, key: Any, value: Any) -> None:
         known = self._known.setdefault(key, [])
         known.append(value)
         if len(known) > _KEPT:
@@ -214,7 +214,7 @@ class Forger:
         way = self.below(4)
         old = self._seen.of(kind)
         if way == 0 or not old:
-            return self._new(kind)
+            return self._forge_instance(kind)
         return self._pick(old) if way == 1 else self.changed(self._pick(old))
 
     # Large, nested and expensive messages
@@ -227,7 +227,7 @@ class Forger:
             case 1:
                 return [EvidenceMessage(self._padded_proof())]
             case 2:
-                return [self._inflate(self._new(self._pick(_SWELLING)))]
+                return [self._inflate(self._forge_instance(self._pick(_SWELLING)))]
             case 3:
                 return [self._costly_response()] * self._pick((1, 4))
             case 4:
@@ -291,7 +291,7 @@ class Forger:
         if get_origin(hint) is tuple:
             return tuple(self._any(inner[0], name) for _ in range(self.below(4)))
         if hint is int:
-            return self._number(name)
+            return self._forge_number(name)
         if hint is bytes:
             return self._any(Block, name).id if self.below(8) else digest(self.below(1 << 32))
         known = self._seen.of(hint) or (
@@ -300,9 +300,9 @@ class Forger:
         # A block is never built here, because its parent's id would need another block.
         if known and (hint is Block or self.below(3)):
             return known[-1] if self.below(2) else self._pick(known)
-        return self._new(hint)
+        return self._forge_instance(hint)
 
-    def _number(self, name: str) -> int:
+    def _forge_number(self, name: str) -> int:
         if name in _SIGNERS.values() and self.below(4):
             return int(self._pick(self._coalition.members or (self._me,)))
         known = self._seen.of(name)
@@ -311,7 +311,7 @@ class Forger:
         near = known[-1] if self.below(2) else self._pick(known)
         return max(0, near + self._pick((0, 0, 0, 1, 1, 2, -1, -2)))
 
-    def _new(self, kind: type) -> Any:
+    def _forge_instance(self, kind: type) -> Any:
         if kind in _MAKERS:
             return _MAKERS[kind](self)
         fields = {name: self._any(hint, name) for name, hint in _fields(kind).items()}
@@ -468,9 +468,9 @@ class Forger:
         return Chunk(**fields)._replace(filler_bytes=self._pick((0, 0, 1_000, 64_000)))
 
     def _operation(self) -> Operation:
-        amount = self._number("amount")
+        amount = self._forge_number("amount")
         nonce = self.below(4)
-        who = self._number("validator")
+        who = self._forge_number("validator")
         operation = Operation(self._pick(_OPERATIONS), who, amount, nonce)
         signed: Operation = self._sign(operation, None)
         return signed
@@ -480,7 +480,7 @@ class Forger:
         outline = outline_of(block or self._any(Block, ""))
         if self.below(4):
             return outline
-        return replace(outline, justify=outline.justify._replace(view=self._number("view")))
+        return replace(outline, justify=outline.justify._replace(view=self._forge_number("view")))
 
     def _accusation(self) -> Evidence:
         """Return evidence of a random kind, from two statements of one signer if there are two."""
@@ -569,6 +569,7 @@ _PARTS = (
 
 @cache
 def _classes(module: str) -> dict[str, list[ast.stmt]]:
+    """Return the statements of each class in a module's source, by the name of the class."""
     tree = ast.parse(source_of(module).read_bytes())
     return {each.name: each.body for each in tree.body if isinstance(each, ast.ClassDef)}
 

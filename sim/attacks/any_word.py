@@ -76,25 +76,25 @@ class WordForger:
             case 1:
                 return replica.heard.missing()._replace(view=0, height=0, of_others=True)
             case 2:
-                return BlocksRequest(self._block().id, self._pick(_FAR), 0)
+                return BlocksRequest(self._recent_block().id, self._pick(_FAR), 0)
             case 3:
-                return self.changed(BlocksResponse((self._block(),)))
+                return self.changed(BlocksResponse((self._recent_block(),)))
             case 4:
                 return self.changed(self._pick(self._messages(self._slot())))
             case 5:
                 return self._state_sync_message()
-        return self._forge(self._slot(), replica.me)
+        return self._forge_word(self._slot(), replica.me)
 
     def _state_sync_message(self) -> Any:
         """Return a request for a snapshot or a chunk, or an invented answer to one."""
-        block = self._block()
-        height = self._near(block.height + self._pick((0, 100)))
-        request = ChunkRequest(self.below(LEDGER + 2), height, self._near(0))
+        block = self._recent_block()
+        height = self._number_near(block.height + self._pick((0, 100)))
+        request = ChunkRequest(self.below(LEDGER + 2), height, self._number_near(0))
         checkpoint = Checkpoint(0, height, block.id, (digest(height),) * self._pick((0, 1, 2_000)))
         return self._pick(
             (
-                SnapshotRequest(self._near(0), self._near(0)),
-                SnapshotOffer(height, self._near(0), (), (checkpoint,) * self._pick((1, 4))),
+                SnapshotRequest(self._number_near(0), self._number_near(0)),
+                SnapshotOffer(height, self._number_near(0), (), (checkpoint,) * self._pick((1, 4))),
                 request,
                 Chunk(request, digest(height), self._pick(_FAR), self._pick((None, block))),
             )
@@ -103,7 +103,7 @@ class WordForger:
     def heavy(self) -> list[Any]:
         """Return one large, deeply nested or expensive message, or a burst of messages."""
         replica = self._replica
-        signed = self._sign(replica.me, self._forge(self._slot(), replica.me))
+        signed = self._sign(replica.me, self._forge_word(self._slot(), replica.me))
         match self.below(7):
             case 0:
                 # Each level repeats the one below, so a few objects can stand for terabytes.
@@ -121,11 +121,11 @@ class WordForger:
                 heard = ((type(signed), 1, 0, 1, 0),) * self._pick((0, 4_096, 5_000))
                 return [Missing(0, 0, heard, True)] * (1 if heard else 64)
             case 4:
-                block = self._block()
+                block = self._recent_block()
                 wide = replace(block, others=(block.id,) * self._pick((0, 1, 5_000)))
                 return [BlocksResponse((wide,) * self._pick((1, 64, 65)))]
             case 5:
-                return [BlocksRequest(self._block().id, 0, 0)] * 64
+                return [BlocksRequest(self._recent_block().id, 0, 0)] * 64
         return [self.message()] * self._pick((8, 64))
 
     def changed(self, message: Any) -> Any:
@@ -137,7 +137,7 @@ class WordForger:
         if not isinstance(message, Word):
             return self.message()
         if message.by == self._replica.me:
-            return self._forge((type(message), message.view, message.height), message.by)
+            return self._forge_word((type(message), message.view, message.height), message.by)
         moved = message._replace(view=message.view + 1)
         return self._pick((message._replace(proof=()), moved, self._pick(self._phases)(*message)))
 
@@ -148,21 +148,21 @@ class WordForger:
         phase, view, height = self._pick([*known, (self._phases[0], replica.view, replica.epoch)])
         if not self.below(2):
             phase = self._pick(self._phases)
-        return phase, self._near(view), height and self._near(height)
+        return phase, self._number_near(view), height and self._number_near(height)
 
-    def _near(self, number: int) -> int:
+    def _number_near(self, number: int) -> int:
         near = number + self._pick((0, 0, 0, 0, 0, 1, 1, -1, 2))
         return int(near if self.below(30) else self._pick(_FAR))
 
-    def _block(self) -> Block:
+    def _recent_block(self) -> Block:
         block: Block = self._pick(
             [*islice(reversed(self._replica.blocks.held.values()), self._pick((2, 8)))]
         ).block
         return block
 
-    def _forge(self, slot: tuple[Phase, int, int], by: int) -> Any:
+    def _forge_word(self, slot: tuple[Phase, int, int], by: int) -> Any:
         phase, view, height = slot
-        value = self._value(phase.holds if self.below(30) else int, slot, by)
+        value = self._forge_value(phase.holds if self.below(30) else int, slot, by)
         proof = () if self.below(4) else (self._certificate(),)
         if isinstance(value, Block):
             parent = self._replica.blocks.parent(value)
@@ -174,32 +174,32 @@ class WordForger:
         """Return others' messages for a (phase, view, height), and a new one per attacker."""
         received = self._replica.heard.said(*slot).by.values()
         honest = [each for each in received if each.by not in self._members]
-        return honest + [self._sign(who, self._forge(slot, who)) for who in self._members]
+        return honest + [self._sign(who, self._forge_word(slot, who)) for who in self._members]
 
-    def _value(self, holds: Any, slot: tuple[Phase, int, int], by: int) -> Any:
+    def _forge_value(self, holds: Any, slot: tuple[Phase, int, int], by: int) -> Any:
         _, view, height = slot
         kinds = get_args(holds)
         if holds is bytes:
             values = [*self._replica.heard.said(*slot).weights]
-            known = self._block().id
+            known = self._recent_block().id
             return self._pick([*values, *values, known, known, NIL, YES, digest(view)])
         if holds is int:
-            return self._near(self._pick((0, view, self._block().height)))
+            return self._number_near(self._pick((0, view, self._recent_block().height)))
         if holds is Block:
-            on = self._block()
-            others = () if self._replica.chained else (self._block().id,)
+            on = self._recent_block()
+            others = () if self._replica.chained else (self._recent_block().id,)
             salted = QC(self.below(3), on.view, on.id, 0)
             new = Block(height, view, on.height + 1, by, on.id, salted, others=others)
             return new if self.below(6) else on
         if holds is Certificate:
             return self._certificate()
         if get_origin(holds) is UnionType:
-            return self._value(self._pick(kinds), slot, by)
+            return self._forge_value(self._pick(kinds), slot, by)
         if holds in self._phases and holds is not slot[0]:
             return self._pick(self._messages((holds, view, height)))
         if kinds[1:] == (...,) and kinds[0] in self._phases:
             return tuple(each for each in self._messages((kinds[0], view, height)) if self.below(8))
-        inner = tuple(self._value(kind, slot, by) for kind in kinds if kind is not ...)
+        inner = tuple(self._forge_value(kind, slot, by) for kind in kinds if kind is not ...)
         return inner if kinds else None
 
     def _certificate(self) -> Certificate:
@@ -208,7 +208,7 @@ class WordForger:
         tally = self._replica.heard.said(*slot)
         if not self.below(3):
             return tally.certificate or self._replica.heard.high(phase)
-        value = self._value(bytes, slot, self._replica.me)
+        value = self._forge_value(bytes, slot, self._replica.me)
         messages = {who: signed for who, signed in tally.by.items() if signed.value == value}
         messages |= {who: self._sign(who, phase(view, height, value, who)) for who in self._members}
         signers = sum(1 << who for who in messages) | (0 if self.below(8) else self.below(1 << 12))

@@ -147,16 +147,16 @@ class Coalition:
         return self._is_coded is not None and self._is_coded(message)
 
     def copy(self, me: int) -> Validator:
-        return self._copy(self._member(me))
+        return self._copy(self._owned_member(me))
 
     def clone(self, me: int) -> tuple[Validator, PersistentState | None]:
-        return (self.copy(me), None) if self._clone is None else self._clone(self._member(me))
+        return (self.copy(me), None) if self._clone is None else self._clone(self._owned_member(me))
 
     def sign(self, me: int, message: Message) -> Message:
-        return self._sign(self._member(me), with_exact_types(message))
+        return self._sign(self._owned_member(me), with_exact_types(message))
 
     def sign_operation(self, operation: Operation) -> Operation:
-        self._member(operation.validator)
+        self._owned_member(operation.validator)
         return self._sign_operation(with_exact_types(operation))
 
     def select(self, end: End | None) -> tuple[int, ...]:
@@ -189,7 +189,7 @@ class Coalition:
         """Return the validators that the coalition does not control now, in ascending order."""
         return [i for i in range(self.identities) if not self.owns(i)]
 
-    def _member(self, me: int) -> int:
+    def _owned_member(self, me: int) -> int:
         if me not in self.cores:
             raise PermissionError(f"the attack controls only {self._named}, not validator {me}")
         return int(me)

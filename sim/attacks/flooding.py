@@ -106,13 +106,13 @@ class PeerFlood(ValidatorAttack):
 
     def on_alarm(self, me: int, token: Any, now_ns: int) -> list[Edited]:
         validator = self.coalition.cores[me]
-        message = self._message(me)
+        message = self._flood_message(me)
         leaders = {validator.leader(validator.view + ahead) for ahead in range(_LEADERS)}
         victims = sorted(leaders) if self.victims is None else self.coalition.select(self.victims)
         sends = [Send(to, message) for to in victims if not self.coalition.owns(to)]
         return [*sends, Alarm(_MESSAGE, self.every_ns)]
 
-    def _message(self, me: int) -> Message:
+    def _flood_message(self, me: int) -> Message:
         if self.what in ("requests", "blocks"):
             validator = self.coalition.cores[me]
             request = BlocksRequest(b"", validator.chain.epoch.root_height, validator.epoch)

@@ -141,14 +141,14 @@ class DelayProposals(ValidatorAttack):
         self._held: tuple[int, int] | None = None
         self._cautious = CautiousDelay()
 
-    def _is_cautious(self, me: int) -> bool:
+    def _avoids_timeouts(self, me: int) -> bool:
         return self.amount_ns is None and self.coalition.cores[me].has_reputation
 
     def receive(self, me: int, event: Event, now_ns: int) -> list[Edited] | None:
-        return [] if self._is_cautious(me) and self._cautious.ignores(event) else None
+        return [] if self._avoids_timeouts(me) and self._cautious.ignores(event) else None
 
     def change(self, me: int, effect: Edited, now_ns: int) -> list[Edited]:
-        if self._is_cautious(me):
+        if self._avoids_timeouts(me):
             return [self._cautious.changed(self.coalition.cores[me], effect, now_ns)]
         if isinstance(effect, TimeoutCertified):
             self._learn((effect.tc.epoch, effect.tc.view), lost=True)
@@ -157,10 +157,10 @@ class DelayProposals(ValidatorAttack):
             if effect.reason == "certificate":
                 self._learn((effect.epoch, effect.view - 1), lost=False)
         elif isinstance(effect, Broadcast) and (block := proposed_block(effect.message)):
-            return [Delayed(effect, self._hold_ns(me, (block.epoch, block.view), now_ns))]
+            return [Delayed(effect, self._proposal_delay_ns(me, (block.epoch, block.view), now_ns))]
         return [effect]
 
-    def _hold_ns(self, me: int, view: tuple[int, int], now_ns: int) -> int:
+    def _proposal_delay_ns(self, me: int, view: tuple[int, int], now_ns: int) -> int:
         if self.amount_ns is not None:
             return self.amount_ns
         # The others started their timers on entering the view. Estimate that time by the earliest

@@ -36,7 +36,7 @@ def apply_lie(lie: str, validator: Any, message: Message) -> list[Message]:
     if lie == "invent" and isinstance(message, VoteMessage):
         return [_forge_chain(validator, message.vote.view), message]
     if lie == "flood" and isinstance(message, Proposal):
-        return [*(_twin(message.block, number) for number in range(_TWINS)), message]
+        return [*(_rival_proposal(message.block, number) for number in range(_TWINS)), message]
     if lie in AT_RANDOM:
         return [message]
     if isinstance(message, Proposal):
@@ -61,13 +61,13 @@ def echo(me: int, heard: Message) -> list[Message]:
 def of_twin(me: int, message: Message) -> Message:
     """Return a message of a validator's second copy, whose new blocks differ from the first's."""
     if isinstance(message, Proposal) and message.block.proposer == me:
-        return _twin(message.block, 0)
+        return _rival_proposal(message.block, 0)
     if isinstance(message, BlockWord) and message.value.view == message.view:
         return message._replace(value=twin_of(message.value))
     return message
 
 
-def _twin(block: Block, number: int) -> Proposal:
+def _rival_proposal(block: Block, number: int) -> Proposal:
     idle = Operation("unjail", block.proposer, 0, (1 << 32) + number, MARK)
     return Proposal(replace(block, operations=(idle,)))
 
@@ -90,7 +90,7 @@ def _falsify_proposal(lie: str, validator: Any, proposal: Proposal) -> Proposal:
     block = proposal.block
     epoch = validator.chain.epoch
     if lie == "two_faced":
-        return _twin(block, 0)
+        return _rival_proposal(block, 0)
     on = QC(epoch.epoch, 0, epoch.root, 0)
     height = epoch.root_height + 1
     if lie == "forge" and block.view > 1:

@@ -149,6 +149,7 @@ class RuleAttack(ValidatorAttack):
         return _select_rules(self._rules, is_sent, names)
 
     def _rules_of(self, is_sent: bool, message: Any, is_coded: bool = False) -> list[MessageRule]:
+        """Return the rules that name a message's kind, for sending or for receiving it."""
         key = (is_sent, type(message), subject_of(message), is_coded)
         if key not in self._by_class:
             names = (*names_of(*key[1:3]), CODED_CHUNK if is_coded else None)
@@ -212,14 +213,14 @@ class RuleAttack(ValidatorAttack):
             return self._broadcast(me, effect, now_ns)
         return (effect,)
 
-    def _rule_to(self, me: int, to: int, message: Any) -> MessageRule | None:
+    def _rule_for_send(self, me: int, to: int, message: Any) -> MessageRule | None:
         if not (rules := self._rules_of(SENT, message)):
             return None
         view = view_of(Send(to, message), self.coalition.cores[me])
         return self._first(self._due(rules, me, view), me, to)
 
     def _edit_send(self, me: int, effect: Edited, to: int, message: Any) -> list[Edited]:
-        return self._apply_rule(self._rule_to(me, to, message), [effect])
+        return self._apply_rule(self._rule_for_send(me, to, message), [effect])
 
     def _without_dropped(self, me: int, effect: Send) -> Send:
         """Return a retransmission without the signed messages that the rules drop."""
@@ -227,7 +228,7 @@ class RuleAttack(ValidatorAttack):
             return effect
         kept = []
         for part in effect.message.proof:
-            rule = self._rule_to(me, effect.to, part) if isinstance(part, Word) else None
+            rule = self._rule_for_send(me, effect.to, part) if isinstance(part, Word) else None
             if rule is None or rule.action != "drop":
                 kept.append(part)
             else:
@@ -351,13 +352,13 @@ class MessageRules(RuleAttack):
         self._certain = list(takewhile(lambda rule: not _may_let_through(rule), self._hop_rules))
         """The rules before the first that tells relayed messages apart, and lets some through."""
 
-    def _follow_phase(self, now_ns: int) -> None:
+    def _track_stall_phase(self, now_ns: int) -> None:
         is_stalled = now_ns - self._commit_ns >= self._stall_ns
         self._phase_number += is_stalled != self._is_stalled
         self._is_stalled = is_stalled
 
     def on_alarm(self, me: int, token: Replay, now_ns: int) -> list[Edited]:
-        self._follow_phase(now_ns)
+        self._track_stall_phase(now_ns)
         if token.rule.phase is not None and token.phase_number != self._phase_number:
             return []
         if token.sends:
@@ -374,11 +375,11 @@ class MessageRules(RuleAttack):
                 self._used.clear()
             elif type(effect) is RequestPayload and _asks_for_new(effect):
                 self._asking[me] = effect.request_id
-        self._follow_phase(now_ns)
+        self._track_stall_phase(now_ns)
         return super().edit(me, effects, now_ns)
 
     def receive(self, me: int, event: Event, now_ns: int) -> list[Edited] | None:
-        self._follow_phase(now_ns)
+        self._track_stall_phase(now_ns)
         if type(event) is PayloadReady:
             return self._filter_payload(me, event, now_ns)
         if not isinstance(event, MessageReceived | BlocksReceived):
@@ -429,6 +430,7 @@ class MessageRules(RuleAttack):
         return [Alarm(Postponed(event._replace(refs=())), 0)]
 
     def _due_carried(self, is_sent: bool, kind: str, me: int) -> _Due:
+        """Return the rules in force for a kind of content that travels inside other messages."""
         if (is_sent, kind) not in self._carried:
             rules = self._rules_named(is_sent, names_of_carried(kind))
             self._carried[is_sent, kind] = list(filter(_is_plain, rules))
@@ -439,12 +441,12 @@ class MessageRules(RuleAttack):
         self, kind: str, me: int, peer: int, now_ns: int, bits: int, *, is_sent: bool
     ) -> MessageRule | None:
         """Return the rule that drops or delays one of `CARRIED`. `bits` seed its random draws."""
-        self._follow_phase(now_ns)
+        self._track_stall_phase(now_ns)
         return self._note_effect(self._first(self._due_carried(is_sent, kind, me), me, peer, bits))
 
     def rule_for_hop(self, me: int, hop: Hop, now_ns: int) -> MessageRule | None:
         """Return the rule that drops or delays one hop of a message that peers relay."""
-        self._follow_phase(now_ns)
+        self._track_stall_phase(now_ns)
         validator = self.coalition.cores[me]
         names = names_of_hop(hop.message, hop.part, is_sent=hop.is_sent)
         view = view_of(Send(me, hop.message), validator)
@@ -459,7 +461,7 @@ class MessageRules(RuleAttack):
         self, kind: str, me: int, now_ns: int, *, is_sent: bool
     ) -> list[tuple[MessageRule, tuple[int, ...]]]:
         """Return the rules in force for one of `CARRIED`, each with the peers that it selects."""
-        self._follow_phase(now_ns)
+        self._track_stall_phase(now_ns)
         everybody = range(self.coalition.identities)
         peers = [who for who in everybody if who != me and not self._is_spared(me, who)]
         found = [

@@ -165,7 +165,7 @@ class AttendanceTheft(ValidatorAttack):
             if vote is not None:
                 signed = self.coalition.sign(me, VoteMessage(vote))
                 assert isinstance(signed, VoteMessage)
-                self._remember(signed.vote)
+                self._remember_vote(signed.vote)
             elif isinstance(effect, Send) and isinstance(effect.message, LateVotes):
                 votes = self._without_victims(effect.message.votes)
                 if not votes:
@@ -177,7 +177,7 @@ class AttendanceTheft(ValidatorAttack):
     def _without_victims(self, votes: tuple[Vote, ...]) -> tuple[Vote, ...]:
         return tuple(vote for vote in votes if vote.voter not in self._victims)
 
-    def _remember(self, vote: Vote) -> None:
+    def _remember_vote(self, vote: Vote) -> None:
         self._votes[vote.epoch, vote.view, vote.voter] = vote
         while len(self._votes) > 16 * len(self.coalition.members):
             del self._votes[next(iter(self._votes))]

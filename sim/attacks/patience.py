@@ -83,15 +83,15 @@ class Sleeper(ValidatorAttack):
         self._then.join(self.coalition)
 
     def receive(self, me: int, event: Event, now_ns: int) -> list[Edited] | None:
-        return self._then.receive(me, event, now_ns) if self._is_awake(me) else None
+        return self._then.receive(me, event, now_ns) if self._has_waited_enough(me) else None
 
     def edit(self, me: int, effects: list[Edited], now_ns: int) -> list[Edited]:
-        return self._then.edit(me, effects, now_ns) if self._is_awake(me) else effects
+        return self._then.edit(me, effects, now_ns) if self._has_waited_enough(me) else effects
 
     def on_alarm(self, me: int, token: Any, now_ns: int) -> list[Edited]:
         return self._then.on_alarm(me, token, now_ns)
 
-    def _is_awake(self, me: int) -> bool:
+    def _has_waited_enough(self, me: int) -> bool:
         if not self.awake:
             validator = self.coalition.cores[me]
             self.awake = (
@@ -233,7 +233,7 @@ class AdaptiveCorruption(ValidatorAttack):
             self._paces_ns.append((self._now_ns - self._turn_ns) // (turn[1] - last[1]))
         self._turn = turn
         self._turn_ns = self._now_ns
-        self._release(lambda target: target.turn is not None and target.turn < turn)
+        self._release_targets(lambda target: target.turn is not None and target.turn < turn)
         if getattr(validator, "has_secret_leaders", False):
             lottery_ns = self.coalition.timer_ns // LOTTERY_WAITS_PER_TIMER
             self._chases = self.delay_ns < max(self._pace_ns() or 0, lottery_ns)
@@ -242,6 +242,7 @@ class AdaptiveCorruption(ValidatorAttack):
             self._ambush(_likely_leaders(validator, self.coalition))
 
     def _is_hit(self, turn: Turn, at_ns: int) -> bool:
+        """Return whether the target of a leader's turn is corrupted by `at_ns`."""
         return any(target.turn == turn and target.owned_ns <= at_ns for target in self._targets)
 
     def _pace_ns(self) -> int | None:
@@ -275,16 +276,16 @@ class AdaptiveCorruption(ValidatorAttack):
         """Choose a validator that has just learnt that it is a secret leader."""
         for view in (validator.view, validator.view + 1):
             if validator.leads(view):
-                self._replace_rival(validator.me, (validator.epoch, view))
+                self._retarget_turn(validator.me, (validator.epoch, view))
 
-    def _replace_rival(self, who: int, turn: Turn) -> None:
-        self._release(lambda target: target.turn == turn and target.node != who)
+    def _retarget_turn(self, who: int, turn: Turn) -> None:
+        self._release_targets(lambda target: target.turn == turn and target.node != who)
         self._take(who, turn)
 
     def _ambush(self, by_chance: list[int]) -> None:
         """Hold the first of some validators, which are ordered by their chance to be elected."""
         wanted = by_chance[: self.budget]
-        self._release(lambda target: target.turn is None and target.node not in wanted)
+        self._release_targets(lambda target: target.turn is None and target.node not in wanted)
         for who in wanted:
             self._take(who, None)
 
@@ -296,7 +297,7 @@ class AdaptiveCorruption(ValidatorAttack):
         self._targets.append(Target(who, self._now_ns + self.delay_ns, turn))
         return True
 
-    def _release(self, is_spent: Callable[[Target], bool]) -> None:
+    def _release_targets(self, is_spent: Callable[[Target], bool]) -> None:
         if self.mobile:
             kept = [target for target in self._targets if not is_spent(target)]
             self.has_acted |= len(kept) < len(self._targets)

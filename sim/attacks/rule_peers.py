@@ -51,12 +51,12 @@ class PeerSets:
             return set(drawn[count:] if peers.others else drawn[:count])
         if (me, peers) not in self._fixed:
             if isinstance(peers, PeersByWeight):
-                self._fixed[me, peers] = frozenset(self._by_weight(peers, me))
+                self._fixed[me, peers] = frozenset(self._peers_by_weight(peers, me))
             else:
                 self._fixed[me, peers] = frozenset(coalition.select(peers))
         return self._fixed[me, peers]
 
-    def _by_weight(self, peers: PeersByWeight, me: int) -> list[int]:
+    def _peers_by_weight(self, peers: PeersByWeight, me: int) -> list[int]:
         coalition = self._coalition
         everybody = range(coalition.identities)
         # Under a rollout, every validator may become an attacker.

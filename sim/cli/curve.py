@@ -97,9 +97,9 @@ def curve(
     pool = options.workers_of(workers, scheduler)
     if table and beside is None:
         raise UsageError("--table requires --beside")
-    return _answer(
-        sim.curve, *(load(each, set_, seed) for each in scenarios), vary=_axes(vary),
-        beside=beside and table_keys(beside, table), where=_conditions(where), points=points,
+    return _run_and_print(
+        sim.curve, *(load(each, set_, seed) for each in scenarios), vary=_parse_vary(vary),
+        beside=beside and table_keys(beside, table), where=_parse_where(where), points=points,
         statistic=statistic, replicates=replicates, out=out, workers=pool, budget=budget, csv=csv,
         json=json, labels=label or (),
     )  # fmt: skip
@@ -147,14 +147,14 @@ def fit(
 
     pool = options.workers_of(workers, scheduler)
     costs = [name.strip() for each in cost or () for name in each.split(",")]
-    return _answer(
+    return _run_and_print(
         sim.fit, load(scenario, set_, seed), table_keys(points, table), costs=costs or USUAL_COSTS,
-        size=size or (), crashed=crashed, where=_conditions(where), replicates=replicates, out=out,
+        size=size or (), crashed=crashed, where=_parse_where(where), replicates=replicates, out=out,
         workers=pool, budget=budget, csv=csv, json=json,
     )  # fmt: skip
 
 
-def _axes(vary: Sequence[str] | None) -> dict[str, list[Any]]:
+def _parse_vary(vary: Sequence[str] | None) -> dict[str, list[Any]]:
     from sim.settings.document import read_value
     from sim.settings.errors import ScenarioError
 
@@ -168,10 +168,10 @@ def _axes(vary: Sequence[str] | None) -> dict[str, list[Any]]:
     return found
 
 
-def _conditions(where: Sequence[str] | None) -> dict[str, object]:
+def _parse_where(where: Sequence[str] | None) -> dict[str, object]:
     return {key: alternatives(text) for key, text in pairs("--where", where).items()}
 
 
-def _answer(function: Callable[..., sim.Answer], *given: Any, **named: Any) -> int:
+def _run_and_print(function: Callable[..., sim.Answer], *given: Any, **named: Any) -> int:
     with advice_as_options():
         return answer(function, *given, **named)

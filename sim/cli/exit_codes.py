@@ -55,7 +55,7 @@ def with_exit_code(command: Callable[P, int | None]) -> Callable[P, None]:
 
     @functools.wraps(command)
     def run(*args: P.args, **kwargs: P.kwargs) -> None:
-        raise typer.Exit(_exit_code(lambda: command(*args, **kwargs)))
+        raise typer.Exit(_run_for_exit_code(lambda: command(*args, **kwargs)))
 
     # `--help` would keep the source's line breaks in all paragraphs but the first, so remove them.
     paragraphs = (command.__doc__ or "").split("\n\n")
@@ -63,7 +63,7 @@ def with_exit_code(command: Callable[P, int | None]) -> Callable[P, None]:
     return run
 
 
-def _exit_code(command: Callable[[], int | None]) -> int:
+def _run_for_exit_code(command: Callable[[], int | None]) -> int:
     token = IN_COMMAND.set(True)
     try:
         code = command() or MET
@@ -87,6 +87,7 @@ def _exit_code(command: Callable[[], int | None]) -> int:
 
 
 def _error_code(error: BaseException) -> int:
+    """Print an error that ended a command, and return its exit code."""
     if lack := memory_error(error):
         print_error(f"creto-sim: {lack}")
         return USAGE

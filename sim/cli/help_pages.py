@@ -20,7 +20,7 @@ class PlainCommand(TyperCommand):
 
     def collect_usage_pieces(self, ctx: Any) -> list[str]:
         arguments = [each for each in self.params if each.param_type_name == "argument"]
-        return ["[OPTIONS]", *map(_in_usage, arguments)]
+        return ["[OPTIONS]", *map(_usage_term, arguments)]
 
     def format_help(self, ctx: Any, formatter: Any) -> None:
         screen = console()
@@ -69,7 +69,7 @@ def print_terms(screen: Console, heading: str, terms: Mapping[str, str]) -> None
         print_hanging(screen, f"  {term if fits else '':<{width}}  ", text)
 
 
-def _in_usage(argument: Any) -> str:
+def _usage_term(argument: Any) -> str:
     name = _term(argument)
     return name if argument.required or name.startswith("[") else f"[{name}]"
 

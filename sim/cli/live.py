@@ -135,9 +135,9 @@ def live(
     loaded = load_scenario(find(scenario), set_ or (), seed) if mode else load(scenario, set_, seed)
     try:
         if validator is not None:
-            return _serve(loaded, validator, peers, listen, data)
+            return _serve_validator(loaded, validator, peers, listen, data)
         if collect is not None:
-            return _collect(loaded, collect, out or Path("results"))
+            return _collect_records(loaded, collect, out or Path("results"))
         from sim.api.experiments import run_live
 
         asked: dict[str, Any] = {"links": links.value, "hosts": hosts, "save": save}
@@ -148,7 +148,7 @@ def live(
         return USAGE
 
 
-def _serve(
+def _serve_validator(
     scenario: Scenario, name: str, file: Path | None, listen: str | None, data: Path | None
 ) -> int:
     # The first process of a container ignores SIGTERM unless it has a handler.
@@ -167,7 +167,7 @@ def _serve(
     return MET
 
 
-def _collect(scenario: Scenario, folder: Path, out: Path) -> int:
+def _collect_records(scenario: Scenario, folder: Path, out: Path) -> int:
     from sim.live.collect import collect
 
     outcome = collect(scenario, folder, out, invocation())

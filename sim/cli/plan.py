@@ -17,16 +17,16 @@ from sim.cli.table_keys import TableKeys, advice_as_options, table_keys
 app = typer.Typer()
 
 
-def _demand(text: str) -> typer.models.OptionInfo:
+def _count_option(text: str) -> typer.models.OptionInfo:
     option: typer.models.OptionInfo = typer.Option(metavar="COUNT", help=text)
     return option
 
 
 _Agents = Annotated[
-    str | None, _demand("Expected agents, such as 3000000 or 3M. Default: the scenario's.")
+    str | None, _count_option("Expected agents, such as 3000000 or 3M. Default: the scenario's.")
 ]
-_Low = Annotated[str | None, _demand("A low estimate of agents, planned separately.")]
-_High = Annotated[str | None, _demand("A high estimate of agents, planned separately.")]
+_Low = Annotated[str | None, _count_option("A low estimate of agents, planned separately.")]
+_High = Annotated[str | None, _count_option("A high estimate of agents, planned separately.")]
 _Months = Annotated[
     int, typer.Option(min=0, help="Budget for so many months of growth from --agents to --high.")
 ]

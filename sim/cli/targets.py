@@ -106,7 +106,7 @@ def targets(
         None if skip_agents else judged,
         second,
         topology=lost,
-        limits=_limits_of(limit or []),
+        limits=_parse_limits(limit or []),
         out=out,
         workers=workers,
         names=[] if run else [name],
@@ -131,7 +131,7 @@ def _only_one(options: dict[str, object]) -> None:
         raise UsageError(f"{given[0]} cannot be combined with {given[1]}")
 
 
-def _limits_of(texts: list[str]) -> dict[str, str]:
+def _parse_limits(texts: list[str]) -> dict[str, str]:
     if wrong := [text for text in texts if "=" not in text]:
         raise UsageError(f"--limit {', '.join(wrong)}: expected TARGET=LIMIT, such as agents=50k")
     pairs = (text.partition("=") for text in texts)

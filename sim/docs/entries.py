@@ -57,13 +57,13 @@ def paragraphs(*parts: str) -> str:
 
 def table(heads: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     """Return a Markdown table, or an empty text if there are no rows."""
-    lines = ["| " + " | ".join(map(_cell, row)) + " |" for row in rows]
+    lines = ["| " + " | ".join(map(_markdown_cell, row)) + " |" for row in rows]
     return "\n".join(
         [f"| {' | '.join(heads)} |", "|---" * len(heads) + "|", *lines] if lines else []
     )
 
 
-def _cell(text: str) -> str:
+def _markdown_cell(text: str) -> str:
     return " ".join(prose(text).split()).replace("|", "&#124;")
 
 

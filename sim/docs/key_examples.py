@@ -16,19 +16,19 @@ _WIDTH = 76
 
 
 @cache
-def _stated_values() -> dict[str, dict[str, Any]]:
+def _example_values() -> dict[str, dict[str, Any]]:
     text = Path(__file__).with_suffix(".toml").read_text("utf-8")
     return tomllib.loads(text, parse_float=Decimal)
 
 
 def base() -> dict[str, Any]:
     """Return the scenario that every example extends."""
-    return _stated_values()["base"]
+    return _example_values()["base"]
 
 
 def data_files() -> dict[str, str]:
     """Return the text of each data file that examples name."""
-    return _stated_values()["files"]
+    return _example_values()["files"]
 
 
 def _look_up(table: str, key: DocumentedKey, shortest: int = 1) -> Any:
@@ -36,7 +36,7 @@ def _look_up(table: str, key: DocumentedKey, shortest: int = 1) -> Any:
     steps = ["", *key.path.split(".")]
     ends = (".".join(steps[first:]) for first in range(len(steps) - shortest + 1))
     return next(
-        (_stated_values()[table][end] for end in ends if end in _stated_values()[table]), None
+        (_example_values()[table][end] for end in ends if end in _example_values()[table]), None
     )
 
 
@@ -51,12 +51,12 @@ def value_of(key: DocumentedKey) -> Any:
     if key.children:
         first = next(iter(key.children.values()))
         return _around(first, value_of(first))
-    return key.default if has_default else _simplest(key.schema)
+    return key.default if has_default else _simplest_value(key.schema)
 
 
-def _simplest(schema: Schema) -> Any:
+def _simplest_value(schema: Schema) -> Any:
     if schema.get("type") == "array" and (inner := item_schema(schema)):
-        return [_simplest(inner)]
+        return [_simplest_value(inner)]
     for listed in ("examples", "enum"):
         if listed in schema:
             return schema[listed][0]
@@ -96,7 +96,7 @@ def example_of(key: DocumentedKey) -> dict[str, Any]:
     needs = dict[str, Any]()
     while key.parent is not None:
         for part in _look_up("needs", key) or ():
-            needs = merged(needs, _stated_values()["parts"][part])
+            needs = merged(needs, _example_values()["parts"][part])
         value = _around(key, value)
         key = key.parent
     return merged(needs, value)

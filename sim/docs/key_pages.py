@@ -82,18 +82,18 @@ class KeyPages:
         self._firsts: dict[object, DocumentedKey] = {}
         """By a row or a text that sections may share: the first section that has it."""
         for key in self._titles:
-            self._place(key, "common-values.md")
-        self._place(root(), "scenario-keys.md")
+            self._assign_to_page(key, "common-values.md")
+        self._assign_to_page(root(), "scenario-keys.md")
 
     def text(self, page: str) -> str:
         """Return the sections of one page."""
         return paragraphs(*self._sections(page))
 
-    def _place(self, key: DocumentedKey, page: str) -> None:
+    def _assign_to_page(self, key: DocumentedKey, page: str) -> None:
         page = self._homes[key] = OWN_PAGES.get(key.path, page)
         for child in key.children.values():
             if child.is_kind or (child.children and self._home_of(child) is None):
-                self._place(child, page)
+                self._assign_to_page(child, page)
 
     def _home_of(self, key: DocumentedKey) -> DocumentedKey | None:
         """Return the key whose section describes the maps that `key` takes, if there is one."""
@@ -113,7 +113,7 @@ class KeyPages:
             return code(key.name)
         return code(key.path) if key.parent else "Top level"
 
-    def _target(self, key: DocumentedKey, page: str) -> str:
+    def _link_target(self, key: DocumentedKey, page: str) -> str:
         home = self._homes[key]
         return ("" if home == page else home) + anchor(self._heading(key))
 
@@ -122,10 +122,10 @@ class KeyPages:
         home = self._home_of(key)
         assert home is not None
         if key.is_kind:
-            return f"[{code(key.name)}]({self._target(key, page)})"
+            return f"[{code(key.name)}]({self._link_target(key, page)})"
         title = self._titles.get(home, "map with a `kind`" if key.has_kinds else "map")
         lacks = [name for name in home.children if name not in key.children]
-        return f"a [{title}]({self._target(home, page)})" + (
+        return f"a [{title}]({self._link_target(home, page)})" + (
             f" other than {code(*lacks)}" if lacks else ""
         )
 
@@ -152,7 +152,7 @@ class KeyPages:
         """Return a link from the section of `key` to that of `other`."""
         is_sibling = other.is_kind and other.parent is key.parent
         label = code(other.name) if is_sibling else self._heading(other)
-        return f"[{label}]({self._target(other, page)})"
+        return f"[{label}]({self._link_target(other, page)})"
 
     def _text_once(self, kind: DocumentedKey, page: str) -> str:
         """Return the description of a kind, or a link to an earlier kind that it also describes."""

@@ -60,7 +60,7 @@ class DocumentedKey:
     @cached_property
     def maps(self) -> list[Schema]:
         """The schemas of the maps that the key holds, directly or as items."""
-        return list(_maps(self.schema))
+        return list(_object_schemas(self.schema))
 
     @property
     def has_kinds(self) -> bool:
@@ -130,7 +130,7 @@ class DocumentedKey:
             return f"{many}; `creto-sim explain {self.path}` lists the choices"
         if "enum" in self.schema:
             return f"one of {code(*names)}"
-        described = (_takes(each, maps) for each in schemas)
+        described = (_accepted_values_text(each, maps) for each in schemas)
         return ", or ".join(dict.fromkeys(described))
 
 
@@ -145,17 +145,17 @@ def root() -> DocumentedKey:
     return DocumentedKey("", schema)
 
 
-def _maps(schema: Schema) -> Iterator[Schema]:
+def _object_schemas(schema: Schema) -> Iterator[Schema]:
     if "$ref" in schema:
         yield root().schema["$defs"][schema["$ref"].rpartition("/")[2]]
     elif "properties" in schema:
         yield schema
     else:
-        for inner in _choices(schema) or filter(None, [item_schema(schema)]):
-            yield from _maps(inner)
+        for inner in _alternatives(schema) or filter(None, [item_schema(schema)]):
+            yield from _object_schemas(inner)
 
 
-def _choices(schema: Schema) -> list[Schema]:
+def _alternatives(schema: Schema) -> list[Schema]:
     return [*schema.get("oneOf", ()), *schema.get("anyOf", ())]
 
 
@@ -172,11 +172,11 @@ def _kind_names(schema: Schema) -> list[str]:
     return list(kind.get("enum", [kind.get("const", OWN)]))
 
 
-def _takes(schema: Schema, maps: str) -> str:
+def _accepted_values_text(schema: Schema, maps: str) -> str:
     if "$ref" in schema or "properties" in schema:
         return maps
-    if choices := _choices(schema):
-        return ", or ".join(dict.fromkeys(_takes(each, maps) for each in choices))
+    if choices := _alternatives(schema):
+        return ", or ".join(dict.fromkeys(_accepted_values_text(each, maps) for each in choices))
     if "$comment" in schema:
         return str(schema["$comment"])
     if "const" in schema:
@@ -184,7 +184,7 @@ def _takes(schema: Schema, maps: str) -> str:
     if "enum" in schema:
         return f"one of {code(*schema['enum'])}"
     inner = item_schema(schema)
-    each = f", each item {_takes(inner, maps)}" if inner else ""
+    each = f", each item {_accepted_values_text(inner, maps)}" if inner else ""
     match schema.get("type"):
         case "array":
             is_pair = schema.get("minItems") == schema.get("maxItems") == 2

@@ -79,7 +79,7 @@ def look_up(name: str) -> list[Entry]:
     if not name.strip():
         text = "Name one of these keys to see more, or name tables, metrics or alerts."
         return [replace(entry_of(root()), category="The top level of a scenario", text=text)]
-    candidates = list(_candidates())
+    candidates = list(_all_named_entries())
     exact = [each for each in candidates if wanted in each.names]
     ending = [each for each in candidates if any(n.endswith(f".{wanted}") for n in each.names)]
     found = exact or ending
@@ -89,10 +89,10 @@ def look_up(name: str) -> list[Entry]:
     if len(found) <= _MOST_SHOWN:
         return [each.entry() for each in found]
     text = f"{len(found)} entries match. Name one of them to see more."
-    return [_listing(wanted, text, [each.entry() for each in found])]
+    return [_list_entry(wanted, text, [each.entry() for each in found])]
 
 
-def _candidates() -> Iterator[_Candidate]:
+def _all_named_entries() -> Iterator[_Candidate]:
     seen: set[object] = set()
     for key in root().descendants():
         same = key.name, key.text, key.takes(), repr(key.default)
@@ -101,7 +101,7 @@ def _candidates() -> Iterator[_Candidate]:
     groups = {name: entries() for name, entries in _LISTS.items()}
     for name, entries in groups.items():
         text = "Name one of these to see more."
-        yield _Candidate((name,), partial(_listing, name, text, entries))
+        yield _Candidate((name,), partial(_list_entry, name, text, entries))
     groups["tables"] += result_entries.columns()
     groups["alerts"] += result_entries.alert_metrics()
     for group, entries in groups.items():
@@ -120,7 +120,7 @@ def _without_kinds(key: DocumentedKey) -> str:
     return ".".join(reversed(steps))
 
 
-def _listing(name: str, text: str, entries: list[Entry]) -> Entry:
+def _list_entry(name: str, text: str, entries: list[Entry]) -> Entry:
     rows = [(code(entry.name), first_sentence(entry.text)) for entry in entries]
     return Entry(name=name, category="list", text=text, heads=("Name", "Description"), rows=rows)
 

@@ -27,7 +27,7 @@ _MEMBERS = (property, cached_property, classmethod, staticmethod)
 def commands(program: Any) -> dict[str, str]:
     """Return an overview of a program's commands, their shared options, and a section for each."""
     shared = shared_descriptions(
-        option for command in program.commands.values() for option in _options(command)
+        option for command in program.commands.values() for option in _option_rows(command)
     )
     rows = []
     sections = []
@@ -38,7 +38,7 @@ def commands(program: Any) -> dict[str, str]:
         for command in members:
             link = f"[{code(command.name)}]({anchor(f'creto-sim {command.name}')})"
             rows.append((heading, link, first_sentence(_unescape(command.help))))
-            sections.append(_command(command, shared))
+            sections.append(_command_section(command, shared))
     return {
         "overview": table(("Group", "Command", "Purpose"), rows),
         "shared": table(("Option", "Description"), shared.items()),
@@ -46,8 +46,8 @@ def commands(program: Any) -> dict[str, str]:
     }
 
 
-def _command(command: Any, shared: Mapping[str, str]) -> str:
-    rows = [_row(each) for each in command.params if not each.hidden]
+def _command_section(command: Any, shared: Mapping[str, str]) -> str:
+    rows = [_parameter_row(each) for each in command.params if not each.hidden]
     own = [(usage, text) for usage, text in rows if shared.get(usage) != text]
     others = ", ".join(usage for usage, text in rows if shared.get(usage) == text)
     example = command.epilog.removeprefix("Example: ")
@@ -60,16 +60,16 @@ def _command(command: Any, shared: Mapping[str, str]) -> str:
     )
 
 
-def _options(command: Any) -> list[tuple[str, str]]:
+def _option_rows(command: Any) -> list[tuple[str, str]]:
     return [
-        _row(each)
+        _parameter_row(each)
         for each in command.params
         if each.param_type_name == "option" and not each.hidden
     ]
 
 
-def _row(parameter: Any) -> tuple[str, str]:
-    return code(_usage(parameter)), _unescape(parameter.help or "") + _default(parameter)
+def _parameter_row(parameter: Any) -> tuple[str, str]:
+    return code(_usage_text(parameter)), _unescape(parameter.help or "") + _default_text(parameter)
 
 
 def _unescape(help_text: str) -> str:
@@ -77,14 +77,14 @@ def _unescape(help_text: str) -> str:
     return help_text.replace("\\[", "[")
 
 
-def _usage(parameter: Any) -> str:
+def _usage_text(parameter: Any) -> str:
     if parameter.param_type_name == "argument":
         return str(parameter.metavar or parameter.name.upper())
     names = ", ".join([*parameter.opts, *parameter.secondary_opts])
     return names if parameter.is_flag else f"{names} {parameter.metavar or 'VALUE'}"
 
 
-def _default(parameter: Any) -> str:
+def _default_text(parameter: Any) -> str:
     if parameter.required:
         return " Required."
     default = parameter.default
@@ -114,7 +114,7 @@ def python_api() -> dict[str, str]:
         sections.append(f"{'##' if name in public else '###'} `{name}`")
         first = first_names.setdefault(id(value), name)
         if first == name:
-            sections.append(_describe(name, value, shared))
+            sections.append(_api_markdown(name, value, shared))
         else:
             sections.append(f"See [{code(first)}]({anchor(first)}).")
     return {
@@ -135,7 +135,7 @@ def _with_members(public: Mapping[str, Any]) -> dict[str, Any]:
     return values
 
 
-def _describe(name: str, value: Any, shared: Mapping[str, str]) -> str:
+def _api_markdown(name: str, value: Any, shared: Mapping[str, str]) -> str:
     is_function = inspect.isfunction(value) or inspect.ismethod(value)
     return paragraphs(
         f"```python\n{_signature(name, value)}\n```" if is_function else "",
@@ -194,13 +194,13 @@ def _markdown(docstring: str, shared: Mapping[str, str]) -> str:
             language = "pycon" if ">>>" in body else "text"
             parts.append(f"```{language}\n{dedent(body)}\n```")
         elif head in ("Args:", "Attributes:", "Raises:"):
-            parts.append(_list(body, shared if head == "Args:" else {}))
+            parts.append(_argument_list(body, shared if head == "Args:" else {}))
         else:
             parts.append(prose(body))
     return paragraphs(*parts)
 
 
-def _list(body: str, shared: Mapping[str, str]) -> str:
+def _argument_list(body: str, shared: Mapping[str, str]) -> str:
     items = list(_items(body))
     lines = [f"- {name}: {prose(text)}" for name, text in items if shared.get(name) != text]
     if others := ", ".join(name for name, text in items if shared.get(name) == text):

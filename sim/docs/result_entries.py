@@ -32,10 +32,10 @@ _OVER = {"max": "The maximum of", "min": "The minimum of", "increase": "The incr
 
 def tables() -> list[Entry]:
     """Return an entry for each table of a run."""
-    return [_table(table) for table in TABLES.values()]
+    return [_table_entry(table) for table in TABLES.values()]
 
 
-def _table(table: TableDefinition) -> Entry:
+def _table_entry(table: TableDefinition) -> Entry:
     detail = table.detail != "rounds"
     return Entry(
         name=table.name,
@@ -43,7 +43,7 @@ def _table(table: TableDefinition) -> Entry:
         text=table.meaning
         + (f" It is recorded from `record.detail: {table.detail}` on." if detail else ""),
         heads=("Column", "Description", "Type"),
-        rows=[(code(each.name), _meaning(each), _type(each)) for each in table.columns],
+        rows=[(code(each.name), _column_description(each), _type(each)) for each in table.columns],
     )
 
 
@@ -53,7 +53,7 @@ def columns() -> list[Entry]:
         Entry(
             name=f"{table.name}.{each.name}",
             category="column",
-            text=_meaning(each),
+            text=_column_description(each),
             facts=[("Type", _type(each))],
         )
         for table in TABLES.values()
@@ -61,7 +61,7 @@ def columns() -> list[Entry]:
     ]
 
 
-def _meaning(column: Column) -> str:
+def _column_description(column: Column) -> str:
     return sentence(column.meaning) + (f" Values: {code(*column.values)}." if column.values else "")
 
 
@@ -72,10 +72,10 @@ def _type(column: Column) -> str:
 
 def metrics() -> list[Entry]:
     """Return an entry for each metric of a replicate."""
-    return [_metric(metric) for metric in (*METRICS, *DERIVED)]
+    return [_metric_entry(metric) for metric in (*METRICS, *DERIVED)]
 
 
-def _metric(metric: RunMetric) -> Entry:
+def _metric_entry(metric: RunMetric) -> Entry:
     needs = f" Needs {_NEEDS[metric.needs]}." if metric.needs else ""
     name = _EXPECTED_AS.get(metric.name)
     return Entry(
@@ -92,10 +92,10 @@ def _metric(metric: RunMetric) -> Entry:
 
 def alert_rules() -> list[Entry]:
     """Return an entry for each built-in alert rule."""
-    return [_rule(rule) for rule in shipped_rules().values()]
+    return [_alert_rule_entry(rule) for rule in shipped_rules().values()]
 
 
-def _rule(rule: alerting.AlertRule) -> Entry:
+def _alert_rule_entry(rule: alerting.AlertRule) -> Entry:
     plain = to_plain(rule)
     value = code(rule.metric)
     if rule.over != "last":

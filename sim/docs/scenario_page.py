@@ -23,7 +23,7 @@ def folders() -> dict[str, str]:
 def section(file: Path) -> str:
     """Return the section that says what a scenario asks and what a run of it checks."""
     scenario = load_scenario(file, run_code=False)
-    expected = "; ".join(_expectation(to_plain(check)) for check in scenario.expect)
+    expected = "; ".join(_expectation_text(to_plain(check)) for check in scenario.expect)
     checks = f"*Checked:* {expected}."
     if any(point.scenario.expect != scenario.expect for point in scenario.points()):
         checks += " The sweep changes these expectations from point to point."
@@ -34,7 +34,7 @@ def section(file: Path) -> str:
     )
 
 
-def _expectation(check: Mapping[str, Any]) -> str:
+def _expectation_text(check: Mapping[str, Any]) -> str:
     if "safety" in check:
         return _SAFETY[check["safety"]]
     if liveness := check.get("liveness"):
@@ -44,12 +44,12 @@ def _expectation(check: Mapping[str, Any]) -> str:
         verbs = {"reached": "reaches", "returned": "returns to"}
         return "the quorum " + " and ".join(f"{verbs[key]} level {level[key]}" for key in level)
     place = f" in {check['region']}" if "region" in check else ""
-    return f"{code(check['metric'])}{place} {_bounds(check)}"
+    return f"{code(check['metric'])}{place} {_bounds_text(check)}"
 
 
-def _bounds(check: Mapping[str, Any]) -> str:
-    least = _number(check.get("at_least"))
-    most = _number(check.get("at_most"))
+def _bounds_text(check: Mapping[str, Any]) -> str:
+    least = _bound_text(check.get("at_least"))
+    most = _bound_text(check.get("at_most"))
     if most in (least, "0"):
         return f"exactly {most}"
     if least and most:
@@ -57,5 +57,5 @@ def _bounds(check: Mapping[str, Any]) -> str:
     return f"at least {least}" if least else f"at most {most}"
 
 
-def _number(bound: int | str | None) -> str:
+def _bound_text(bound: int | str | None) -> str:
     return f"{bound:,}" if isinstance(bound, int) else bound or ""

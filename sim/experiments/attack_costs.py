@@ -47,10 +47,10 @@ def measure_attacks(scenarios: Iterable[Scenario | str | Path]) -> pl.DataFrame:
     for each in loaded:
         if each.sweep is not None or not each.adversaries:
             raise ValueError(f"{each.name}: expected a scenario with `adversaries` and no `sweep`")
-    return pl.concat([_measure(each) for each in loaded])
+    return pl.concat([_compare_with_baseline(each) for each in loaded])
 
 
-def _measure(scenario: Scenario) -> pl.DataFrame:
+def _compare_with_baseline(scenario: Scenario) -> pl.DataFrame:
     once = replace(scenario, replicates=1, until=None)
     both = once, replace(once, adversaries=(), expect=(Safety(safety="held"),))
     with tempfile.TemporaryDirectory() as out:

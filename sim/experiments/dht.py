@@ -188,6 +188,7 @@ def cost(plan: StudySize) -> pl.DataFrame:
 
 
 def _cost(count: int, style: int, plan: StudySize) -> dict[str, int]:
+    """Measure the CPU time and memory of building a DHT of `count` nodes and of its lookups."""
     lookups = min(plan.lookups, COST_LOOKUPS[style])
     begun = time.process_time_ns()
     settings = {"style": style, "k": COST_K[style], "proximity": False, **plan.routing}
@@ -261,7 +262,7 @@ def hierarchy(plan: StudySize) -> pl.DataFrame:
             sources = rng.integers(0, plan.nodes, plan.lookups)
             targets = rng.integers(0, plan.nodes, plan.lookups)
             near = rng.random(plan.lookups) * 100 < percent
-            targets[near] = _same_region(rng, region, sources[near])
+            targets[near] = _draw_from_same_region(rng, region, sources[near])
             own = region[sources] == region[targets]
             for kind, dht in zip(kinds, dhts, strict=True):
                 out = ask(dht, sources, dht.node["ident"][targets].copy(), region[targets])
@@ -279,7 +280,7 @@ def hierarchy(plan: StudySize) -> pl.DataFrame:
     return pl.DataFrame(rows)
 
 
-def _same_region(rng: np.random.Generator, region: Any, sources: Any) -> Any:
+def _draw_from_same_region(rng: np.random.Generator, region: Any, sources: Any) -> Any:
     order = np.argsort(region, kind="stable")
     first = np.searchsorted(region[order], region[sources])
     size = np.bincount(region)[region[sources]]
@@ -496,12 +497,12 @@ def dht_frame(
         data = cost(plan)
     else:
         jobs = [(study, replace(plan, first=n, replicates=n + 1)) for n in range(plan.replicates)]
-        data = pl.DataFrame([row for rows in starmap(_rows_of, jobs) for row in rows or ()])
+        data = pl.DataFrame([row for rows in starmap(_run_study_rows, jobs) for row in rows or ()])
     text = ", ".join(f"{name} {value}" for name, value in settings.items() if value is not None)
     return data.with_columns(settings=pl.lit(text)) if text and len(data) else data
 
 
-def _rows_of(study: str, plan: StudySize) -> list[dict[str, Any]]:
+def _run_study_rows(study: str, plan: StudySize) -> list[dict[str, Any]]:
     return STUDIES[study](plan).to_dicts()
 
 
@@ -514,7 +515,7 @@ def _routing(stated: Mapping[str, Any]) -> dict[str, int]:
             raise ValueError(f"replicas {stated['replicas']}: must be 1 to {routing.MAX_REPLICAS}")
     for name, key in (("timeout", "rpc_timeout_ns"), ("deadline", "deadline_ns")):
         if name in stated:
-            found[key] = _duration_ns(name, stated[name], "1 ms", "1 h")
+            found[key] = _parse_duration_ns(name, stated[name], "1 ms", "1 h")
     RoutingParameters(**found)  # Refuses values that are out of range before anything runs.
     return found
 
@@ -530,14 +531,14 @@ def _sessions(stated: Mapping[str, Any]) -> WeibullSessions:
         shape = getattr(KAD, f"{state}_shape_micro") / 1e6
         mean_ns = weibull_mean_ns(shape, getattr(KAD, f"{state}_scale_ns"))
         if name in stated:
-            mean_ns = _duration_ns(name, stated[name], "10 s", "2 d")
+            mean_ns = _parse_duration_ns(name, stated[name], "10 s", "2 d")
         shape = stated.get("shape", shape)
         changes[f"{state}_shape_micro"] = round(shape * 1e6)
         changes[f"{state}_scale_ns"] = round(mean_ns / weibull_mean_ns(shape, 1.0))
     return replace(KAD, **changes)
 
 
-def _duration_ns(name: str, text: str, shortest: str, longest: str) -> int:
+def _parse_duration_ns(name: str, text: str, shortest: str, longest: str) -> int:
     marker = duration(shortest, longest)
     try:
         return marker.parse(marker.spelled(text))

@@ -71,10 +71,10 @@ class GrowingPause:
         """Handle an event like a validator, but lengthen the timer of a view that goes on."""
         out = self._validator.handle(event, now_ns)
         if isinstance(event, TimerFired) and event.timer_id[2] == "view":
-            out = [self._back_off(e, event) if isinstance(e, SetTimer) else e for e in out]
+            out = [self._backed_off_timer(e, event) if isinstance(e, SetTimer) else e for e in out]
         return out
 
-    def _back_off(self, timer: SetTimer, fired: TimerFired) -> SetTimer:
+    def _backed_off_timer(self, timer: SetTimer, fired: TimerFired) -> SetTimer:
         if timer.timer_id != fired.timer_id:
             return timer
         view, pause_ns = self._pause
@@ -97,13 +97,13 @@ def measure_healing(seed: int = 1, lengths_ns: Sequence[int] = LENGTHS_NS) -> pl
         are resent (the protocol uses "steady"). `waited_ns` is the time from healing to the first
         commit of a new block, and `bound_ns` is its upper bound at the steady pace.
     """
-    return pl.DataFrame(list(_waits(lengths_ns, seed)))
+    return pl.DataFrame(list(_measure_waits(lengths_ns, seed)))
 
 
-def _waits(lengths_ns: Sequence[int], seed: int) -> Iterator[dict[str, object]]:
+def _measure_waits(lengths_ns: Sequence[int], seed: int) -> Iterator[dict[str, object]]:
     for down in DOWN:
         for number, length_ns in enumerate(lengths_ns):
-            scenario = _scenario(length_ns, down, seed + number)
+            scenario = _healing_scenario(length_ns, down, seed + number)
             for pace, validator_class in (("steady", Validator), ("growing", GrowingPause)):
                 probe = Probe(scenario, rows=NullRecorder())
                 ledger = probe.world.ledger
@@ -124,11 +124,11 @@ def _waits(lengths_ns: Sequence[int], seed: int) -> Iterator[dict[str, object]]:
 
 def bound_ns(down: int) -> int:
     """Return the bound on the time from a partition's end to a commit, with `down` crashed."""
-    parameters = consensus_parameters(_scenario(NS, (), 0))
+    parameters = consensus_parameters(_healing_scenario(NS, (), 0))
     return healing_ns(parameters, 4 * down, MESSAGE_NS)
 
 
-def _scenario(length_ns: int, down: tuple[int, ...], seed: int) -> Scenario:
+def _healing_scenario(length_ns: int, down: tuple[int, ...], seed: int) -> Scenario:
     healed_ns = CUT_NS + length_ns
     cut = Partition(kind="partition", groups=(IdsEnd(ids=SIDE),), at_ns=CUT_NS, until_ns=healed_ns)
     scenario = Scenario(

@@ -205,7 +205,7 @@ def has_outcome(unit: DiagramTask) -> bool:
     """Simulate one run; return True if it broke safety or halted, whichever the task asks."""
     probe = Probe(scenario(unit), unit.replicate, rows=NullRecorder())
     if unit.outcome == "safety_violated":
-        return _disagree(probe.run(_disagree, every_ns=LOOK_NS).world)
+        return _violates_agreement(probe.run(_violates_agreement, every_ns=LOOK_NS).world)
     return not _has_committed(probe.run(_has_committed, every_ns=LOOK_NS).world)
 
 
@@ -213,7 +213,7 @@ def _has_committed(replicate: Replicate) -> bool:
     return replicate.chain_rows.blocks_committed > 0
 
 
-def _disagree(replicate: Replicate) -> bool:
+def _violates_agreement(replicate: Replicate) -> bool:
     return any(m.violation is not None for m in replicate.monitors.active if m.name == "agreement")
 
 

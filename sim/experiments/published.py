@@ -249,11 +249,11 @@ def compare(
         runs = {name: [next(results) for _ in step] for name, step in plan.items()}
         if all(map(all, runs.values())):
             lost = {"lost %": one.lost_percent} if quirks and one.lost_percent else {}
-            rows += [_row(one.name, *each, runs) for each in {**one.ms, **lost}.items()]
+            rows += [_compare_figure(one.name, *each, runs) for each in {**one.ms, **lost}.items()]
     return rows
 
 
-def _row(
+def _compare_figure(
     name: str, figure: str, published: Sequence[int], runs: Mapping[str, list[dict[str, float]]]
 ) -> PublishedRow:
     plain, *_, last = runs.values()

@@ -213,7 +213,7 @@ def _draw(
             back.rto_ns - back.consensus_ns, FOREVER_NS if move.back_ns is None else move.back_ns
         )
         of_agents = {"agents_cut_off": move.agents, "agents_rto_ns": waited_ns}
-        yield _row(place.scope, place.name, length, found) | of_agents
+        yield _episode_row(place.scope, place.name, length, found) | of_agents
 
 
 def _weight_needed(trials: Trials, place: Loss, survival: LossSurvival) -> int:
@@ -363,10 +363,10 @@ class Ranking:
 def rankings(data: pl.DataFrame) -> list[Ranking]:
     """Rank the scenarios in a frame of `recoveries`, for each of zone, region and provider."""
     drawn = {scope: data.filter(scope=scope) for scope in SCOPES}
-    return [_ranking(scope, rows) for scope, rows in drawn.items() if rows.height]
+    return [_rank_topologies(scope, rows) for scope, rows in drawn.items() if rows.height]
 
 
-def _ranking(scope: str, drawn: pl.DataFrame) -> Ranking:
+def _rank_topologies(scope: str, drawn: pl.DataFrame) -> Ranking:
     shares: dict[str, dict[str, Interval]] = {criterion: {} for criterion in _CRITERIA}
     for (name,), rows in drawn.group_by("scenario", maintain_order=True):
         for criterion, is_met in _CRITERIA.items():
@@ -395,7 +395,7 @@ def best_topologies(ranked: Sequence[Ranking]) -> tuple[str, ...]:
     return tuple(name for name, _ in first if all(name in each.best for each in ranked))
 
 
-def _row(scope: str, place: str, incident_ns: int, found: Episode) -> dict[str, object]:
+def _episode_row(scope: str, place: str, incident_ns: int, found: Episode) -> dict[str, object]:
     names = ("how", "detection_ns", "decision_ns", "promotion_ns", "routing_ns", "consensus_ns")
     more = ("rto_ns", "chain_lost_ns", "records_lost_ns")
     shown = {name: getattr(found, name) for name in (*names, *more)}

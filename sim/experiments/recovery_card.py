@@ -121,7 +121,7 @@ def _tables(scenario: Scenario, survivals: Survivals, data: pl.DataFrame) -> Ite
         ]
         rpo = "no replica" if found.rpo_p95_ns is None else _minutes(found.rpo_p95_ns)
         rows.append([scope, f"{found.unaided * 100:.0f} %", *rto, rpo, _share(found.meets_rpo)])
-        chain = _quantiles(lost["rto_ns"], 0.5, 0.95)
+        chain = _quantile_cells(lost["rto_ns"], 0.5, 0.95)
         times_ns = [each["agents_rto_ns"].to_list() for each in (at_best, lost)]
         agents = [_span(*(quantile(each, level) for each in times_ns)) for level in (0.5, 0.95)]
         parts.append([scope, *chain, f"{max(lost['agents_cut_off']):,}", *agents])
@@ -202,14 +202,14 @@ def _headline(survivals: Survivals) -> str:
     elif any(each.load == UNSETTLED for each in found.values()):
         text += " It is unclear whether the load is then sustained."
     elif late := _served_late(found):
-        text += f" Without {late[0]}, {_lateness(found[late[0]])}."
+        text += f" Without {late[0]}, {_missed_deadline_text(found[late[0]])}."
     if any(each.is_recovery_open for each in found.values()):
         text += " The agents' recovery time is inconclusive."
     if _with_unknown_load(found):
         text += " Some region outages were not simulated under load."
     if slowest := _slowest_agents(found):
         place, each = slowest
-        text += f" Without {place}, {_failover(each)}."
+        text += f" Without {place}, {_failover_text(each)}."
     return text
 
 
@@ -220,25 +220,25 @@ def notes_on(survivals: Survivals, scope: str) -> Iterator[str]:
     worst = next(iter(found.values())).chain
     spared = [name for name, each in found.items() if each.chain == GOES_ON]
     if spared and worst != GOES_ON:
-        yield f"  the chain continues without {_names(spared)}"
+        yield f"  the chain continues without {_or_list(spared)}"
     apart = [
         n
         for n, each in found.items()
         if each.cut_off in (HALTS, STALLS) and each.down != each.cut_off
     ]
     if apart:
-        yield f"  if {_names(apart)} is only partitioned, the chain stalls until it reconnects"
+        yield f"  if {_or_list(apart)} is only partitioned, the chain stalls until it reconnects"
     if behind := [name for name, each in found.items() if each.load == FALLS_BEHIND]:
-        yield f"  without {_names(behind)}, the load is not sustained{_why(found[behind[0]])}"
+        yield f"  without {_or_list(behind)}, the load is not sustained{_why(found[behind[0]])}"
     if unsettled := [name for name, each in found.items() if each.load == UNSETTLED]:
         why = found[unsettled[0]].load_reason
-        yield f"  without {_names(unsettled)}, it is unclear whether the load is sustained: {why}"
+        yield f"  without {_or_list(unsettled)}, it is unclear whether the load is sustained: {why}"
     if late := _served_late(found):
-        yield f"  without {_names(late)}, {_lateness(found[late[0]])}"
+        yield f"  without {_or_list(late)}, {_missed_deadline_text(found[late[0]])}"
     if open_ones := [name for name, each in found.items() if each.is_recovery_open]:
-        yield f"  without {_names(open_ones)}, {_open_recovery(found[open_ones[0]])}"
+        yield f"  without {_or_list(open_ones)}, {_unclear_recovery_text(found[open_ones[0]])}"
     if unknown := _with_unknown_load(found):
-        yield f"  an outage of {_names(unknown)} was not simulated under load"
+        yield f"  an outage of {_or_list(unknown)} was not simulated under load"
 
 
 def _why(found: LossSurvival) -> str:
@@ -251,14 +251,14 @@ def _served_late(found: Mapping[str, LossSurvival]) -> list[str]:
     return sorted(names, key=lambda name: -found[name].unserved_ppm)
 
 
-def _lateness(found: LossSurvival) -> str:
+def _missed_deadline_text(found: LossSurvival) -> str:
     return (
         f"the load is sustained, but up to {found.unserved_ppm / 10_000:.0f} % of a region's "
         "requests keep missing `request_deadline`, so the agents do not count as recovered"
     )
 
 
-def _open_recovery(found: LossSurvival) -> str:
+def _unclear_recovery_text(found: LossSurvival) -> str:
     when = "intermittently" if found.is_intermittent else "at the end"
     return (
         f"requests still failed or missed their deadline {when}, so it is unclear whether the "
@@ -289,7 +289,7 @@ def _of_the_agents(
             yield f"the agents' recovery time after a {scope} outage is an estimate, {UNCONFIRMED}"
         return
     place, found = slowest
-    text = f"without {place}, {_failover(found)}"
+    text = f"without {place}, {_failover_text(found)}"
     if agents.failover is None:
         text += "; see `agents.failover`"
     elif agents.directory.registration_limits and (found.agents_back_ns or 0) > 2 * _MINUTE_NS:
@@ -298,7 +298,7 @@ def _of_the_agents(
     yield from _after_failover(found, agents.directory.cache_ttl_ns)
     for name, each in _in_scope(survivals, scope).items():
         if each.cut_off_agents:
-            apart = _moving(each.cut_off_agents, each.cut_off_agents_back_ns)
+            apart = _moving_agents_text(each.cut_off_agents, each.cut_off_agents_back_ns)
             yield f"if {name} is partitioned rather than down, {apart}"
 
 
@@ -319,18 +319,18 @@ def _slowest_agents(found: Mapping[str, LossSurvival]) -> tuple[str, LossSurviva
     return max(followed, key=lambda pair: pair[1].agents_back_ns or inf, default=None)
 
 
-def _failover(found: LossSurvival) -> str:
+def _failover_text(found: LossSurvival) -> str:
     how = " (extrapolated from a shorter run)" if found.is_extrapolated else ""
-    return _moving(found.agents_cut_off, found.agents_back_ns) + how
+    return _moving_agents_text(found.agents_cut_off, found.agents_back_ns) + how
 
 
-def _moving(agents: int, back_ns: int | None) -> str:
+def _moving_agents_text(agents: int, back_ns: int | None) -> str:
     if back_ns is None:
         return f"{agents:,} agents lost their gateways and had not failed over when the run ended"
     return f"{agents:,} agents need {_minutes(back_ns)} to fail over"
 
 
-def _names(places: Sequence[str]) -> str:
+def _or_list(places: Sequence[str]) -> str:
     *first, last = [*places[:_NAMED], f"{len(places) - _NAMED} more"][: len(places)]
     return f"{', '.join(first)} or {last}" if first else last
 
@@ -373,14 +373,14 @@ def _beside_model(
     has_site = scenario.clouds is not None and region in scenario.clouds.recovery.sites
     how = BY_STANDBY if has_site and found.chain != GOES_ON else BY_ITSELF
     drawn = data.filter(scenario=name, scope="region", how=how, place=region)["rto_ns"]
-    ends = dict.fromkeys(_quantiles(drawn, 0.005, 0.995)) if len(drawn) else ["no recovery"]
+    ends = dict.fromkeys(_quantile_cells(drawn, 0.005, 0.995)) if len(drawn) else ["no recovery"]
     waited = "not recovered" if waited_ns < 0 else _minutes(waited_ns)
     if waited_ns >= 0 and found.has_risen:
         waited += ", then may halt" if found.chain == MAY_HALT else ", then halts"
     return [name, place_text(region), waited, " to ".join(ends)]
 
 
-def _quantiles(times_ns: pl.Series, *levels: float) -> list[str]:
+def _quantile_cells(times_ns: pl.Series, *levels: float) -> list[str]:
     return [_minutes(quantile(times_ns.to_list(), level)) for level in levels]
 
 

@@ -136,7 +136,7 @@ class Resilience(Answer):
     def with_results(self, results: Sequence[ReplicateResult], path: Path) -> Resilience:
         """Return a copy with the results of a study whose points are the `losses`."""
         measured = {
-            lost: _means([each for each in results if each.point == point], self._is_loaded)
+            lost: _mean_of_runs([each for each in results if each.point == point], self._has_load)
             for point, lost in enumerate(self.losses())
         }
         return replace(self, measured=measured, path=path)._revise_fewest()
@@ -224,7 +224,7 @@ class Resilience(Answer):
         """
         duration_s = self.scenario.duration_ns / SECOND_NS
         rows = []
-        for grouping, group in self._groups():
+        for grouping, group in self._all_losses():
             is_shown = grouping is None or group in self._largest(grouping)
             found = self.measured.get(group.key) if is_shown else None
             values = (None,) * 4 if found is None else found[:4]
@@ -278,15 +278,16 @@ class Resilience(Answer):
             answer="" if self.measured else "Computed from voting weights, without simulation.",
             warnings=[("warning", text) for text in warnings],
             lines=[("halts", limit), *((each.by, self._answer(each)) for each in self.groupings)],
-            table=self._table(),
+            table=self._loss_table(),
         )
 
     @property
     def _spare(self) -> int:
+        """The most weight that may be lost while a quorum is left."""
         return self.total_weight - self.quorum_weight
 
     @property
-    def _is_loaded(self) -> bool:
+    def _has_load(self) -> bool:
         agents = self.scenario.agents
         transactions = agents is not None and agents.workload.transactions is not None
         return transactions or self.scenario.clients is not None
@@ -304,7 +305,7 @@ class Resilience(Answer):
                 shown.append(group)
         return tuple(shown)
 
-    def _groups(self) -> Iterator[tuple[Grouping | None, Group]]:
+    def _all_losses(self) -> Iterator[tuple[Grouping | None, Group]]:
         yield None, _NOBODY
         for grouping in self.groupings:
             yield from ((grouping, group) for group in grouping.groups)
@@ -326,9 +327,9 @@ class Resilience(Answer):
         level = highest_level(self.scenario, self.scenario.validators.count)
         if level == self.scenario.quorum.initial_level:
             return self._spare
-        return self._spare_at(level)
+        return self._spare_weight_at(level)
 
-    def _spare_at(self, level: int) -> int:
+    def _spare_weight_at(self, level: int) -> int:
         total = self.total_weight
         return total - quorum_weight(total, level, self.scenario.quorum.levels_ppm)
 
@@ -349,6 +350,7 @@ class Resilience(Answer):
         return group.name
 
     def _answer(self, grouping: Grouping) -> str:
+        """Say how few groups of a grouping halt the chain, and which."""
         halting = grouping.halting
         count = len(grouping.groups)
         if isinstance(cut := grouping.groups[0], CutOff):
@@ -406,19 +408,19 @@ class Resilience(Answer):
         is_light = self._trials.weight(lost) <= self._spare
         return is_light and self._trials.prediction(lost).chain == HALTS
 
-    def _table(self) -> TextTable:
+    def _loss_table(self) -> TextTable:
         heads = ["lost", "chain", "nodes", "weight"]
-        heads += ["blocks/s", *["tx/s"] * self._is_loaded, "p50", "p99"] if self.measured else []
+        heads += ["blocks/s", *["tx/s"] * self._has_load, "p50", "p99"] if self.measured else []
         rows = [["nothing", self._idle_outcome, *self._cells(_NOBODY)]] if self.measured else []
         shown: dict[str, LossSurvival] = {}
         width = _NAME_WIDTH if self.measured else _WIDE_NAME
         for grouping in self.groupings:
-            rows.append([_cut(grouping.by, width), *[""] * (len(heads) - 1)])
+            rows.append([_shorten(grouping.by, width), *[""] * (len(heads) - 1)])
             for group in self._largest(grouping):
                 name = self._name(grouping, group)
                 found = shown[f"{grouping.by} {name}"] = self._survival(grouping, [group])
                 mark = "*" if self.measured and not found.is_confirmed else ""
-                rows.append([f"  {_cut(name, width)}", found.chain + mark, *self._cells(group)])
+                rows.append([f"  {_shorten(name, width)}", found.chain + mark, *self._cells(group)])
         return TextTable(heads, rows, labels=2, notes=[*self._notes(), *self._of_outcomes(shown)])
 
     def _cells(self, group: Group) -> list[str]:
@@ -440,7 +442,7 @@ class Resilience(Answer):
 
     def _notes(self) -> Iterator[str]:
         if self.measured:
-            what = "transaction submission" if self._is_loaded else "block proposal"
+            what = "transaction submission" if self._has_load else "block proposal"
             yield (
                 f"{self._caption()}, without the scenario's own faults and attacks. p50 and p99 "
                 f"are latencies from {what} to commit."
@@ -525,7 +527,7 @@ class Resilience(Answer):
         """Warn that the score of stability leaves the first quorum without any real loss."""
         baseline, level = (level_by_stability(self.scenario, absent_ppm) for absent_ppm in (0, 1))
         if level > self.scenario.quorum.initial_level:
-            spare = self._spare_at(level)
+            spare = self._spare_weight_at(level)
             when = "the first epoch" if baseline == level else "a single missed vote"
             yield (
                 f"quorum.stability: these results use the genesis quorum. It rises after {when}, "
@@ -547,7 +549,7 @@ class Resilience(Answer):
                 )
 
 
-def _means(results: Sequence[ReplicateResult], is_loaded: bool) -> LossMeasurement:
+def _mean_of_runs(results: Sequence[ReplicateResult], is_loaded: bool) -> LossMeasurement:
     runs = [each.metrics for each in results]
 
     def mean(name: str) -> float:
@@ -573,5 +575,5 @@ def _means(results: Sequence[ReplicateResult], is_loaded: bool) -> LossMeasureme
     )
 
 
-def _cut(name: str, width: int) -> str:
+def _shorten(name: str, width: int) -> str:
     return name if len(name) <= width else f"{name[: width - 3].rstrip()}..."

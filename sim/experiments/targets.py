@@ -55,7 +55,7 @@ def check_targets(
     load. A further one only adds readings. The places of `topology` are lost. The timings come
     first, while the machine is still quiet.
     """
-    subject = _scenario(sources[0]) if sources else topology
+    subject = _scenario_behind(sources[0]) if sources else topology
     work.status("running benchmarks")
     figures = list(timed_figures(subject, limits.by_key))
     needs_losses = any(key in limits.by_key for key in _OF_LOSSES)
@@ -74,7 +74,7 @@ def check_targets(
     return work.finish(answer, _write_machine(work.path, runs), answer.report(work.path / PAGE))
 
 
-def _scenario(source: Run | Scenario) -> Scenario:
+def _scenario_behind(source: Run | Scenario) -> Scenario:
     return scenario_of_run(source) if isinstance(source, Run) else source
 
 
@@ -91,7 +91,7 @@ def _simulate(
 ) -> tuple[list[Run], dict[str, list[dict[str, Any]]]]:
     """Return a run of each source, and the results of `lose_places`. All are made side by side."""
     out = work.out.parent
-    stored = [each if isinstance(each, Run) else _stored_run(each, out) for each in sources]
+    stored = [each if isinstance(each, Run) else _finished_run(each, out) for each in sources]
     scopes = () if topology is None else SCOPES[::-1]
     jobs: list[tuple[Any, ...]] = [(scope, topology) for scope in scopes]
     # The journal keeps a job's result, but the user may delete the run. So no such job repeats.
@@ -105,7 +105,7 @@ def _simulate(
     return runs, losses
 
 
-def _stored_run(scenario: Scenario, out: Path) -> Run | None:
+def _finished_run(scenario: Scenario, out: Path) -> Run | None:
     found = stored_study(out / folder_name(scenario.name), scenario)
     return found if found is not None and found.state == "complete" else None
 
@@ -161,7 +161,7 @@ def measure_targets(*runs: Run, topology: Scenario | str | Path = TOPOLOGY) -> p
     """
     lost = scenario_of(topology)
     limits = limits_of()
-    figures = list(timed_figures(_scenario(runs[0]) if runs else lost, limits.by_key))
+    figures = list(timed_figures(_scenario_behind(runs[0]) if runs else lost, limits.by_key))
     figures += _figures_of(runs[:1], runs[1:], limits)
     figures += loss_figures(lost, simulate_losses(lost, SCOPES))
     return checks_frame(judge_all(figures, limits))

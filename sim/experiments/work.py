@@ -29,11 +29,11 @@ class _JobResult:
     value: Any
 
 
-def _result_of(run: Callable[..., Any], job: tuple[Any, ...]) -> _JobResult:
+def _run_job(run: Callable[..., Any], job: tuple[Any, ...]) -> _JobResult:
     return _JobResult(run(*job))
 
 
-def _fail(_: object, reason: str) -> NoReturn:
+def _raise_run_failed(_: object, reason: str) -> NoReturn:
     raise RunError(f"an experiment run failed: {reason}")
 
 
@@ -74,7 +74,7 @@ class ExperimentWork(Work):
         slots = partial(self.slots, len(jobs), scenarios)
         file = self.path / "jobs.jsonl"
         journal = JobJournal(
-            self, file, partial(_result_of, run), _JobResult, on_error=_fail, slots=slots
+            self, file, partial(_run_job, run), _JobResult, on_error=_raise_run_failed, slots=slots
         )
         for other in sorted(self.out.glob(f"*/{file.name}")):
             journal.read(other)

@@ -166,7 +166,7 @@ def exposition(found: Figures, started: datetime) -> str:
     for each in found.series:
         metric = each.metric
         if metric.name != last:
-            lines += _head(metric, "")
+            lines += _metadata_lines(metric, "")
             last = metric.name
         name = exported_name(metric.name)
         label = f"{{{metric.label}={label_value(each.series)}}}" if metric.label else ""
@@ -174,7 +174,7 @@ def exposition(found: Figures, started: datetime) -> str:
             text = NO_VALUE if value is None else exported_value(metric.dimension, value)
             lines.append(f"{name}{label} {text} {stamp}")
     for metric in found.silent:
-        lines += _head(metric, " (no samples in this run)")
+        lines += _metadata_lines(metric, " (no samples in this run)")
     return "\n".join([*lines, "# EOF", ""])
 
 
@@ -188,7 +188,7 @@ def write_exposition(run: Run, found: Figures, file: Path | None = None) -> Path
     return file
 
 
-def _head(metric: Metric, note: str) -> list[str]:
+def _metadata_lines(metric: Metric, note: str) -> list[str]:
     name = exported_name(metric.name).removesuffix("_total") if metric.counter else ""
     family = name or exported_name(metric.name)
     kind = "counter" if metric.counter else "gauge"

@@ -200,17 +200,17 @@ class TimedFault(Fault):
     def spans(self, stream: np.random.Generator, end_ns: int) -> Iterator[Span]:
         if self.every is None:
             lasts_ns = None if self.lasting is None else self.lasting.draw_ns(stream)
-            yield self._span(self.at_ns, lasts_ns)
+            yield self._span_within_fault(self.at_ns, lasts_ns)
             return
         assert self.lasting is not None, "a recurring fault needs `lasting`"
         last_ns = end_ns if self.until_ns is None else min(self.until_ns, end_ns)
         at_ns = self.at_ns + self.every.draw_ns(stream)
         while at_ns < last_ns:
             lasts_ns = self.lasting.draw_ns(stream)
-            yield self._span(at_ns, lasts_ns)
+            yield self._span_within_fault(at_ns, lasts_ns)
             at_ns += lasts_ns + self.every.draw_ns(stream)
 
-    def _span(self, at_ns: int, lasts_ns: int | None) -> Span:
+    def _span_within_fault(self, at_ns: int, lasts_ns: int | None) -> Span:
         if lasts_ns is None:
             return Span(at_ns, self.until_ns)
         end_ns = at_ns + lasts_ns

@@ -163,42 +163,42 @@ class _NotingSystem:
                 found[node] |= {FaultEffect.NO_DISK if disk.never_writes else FaultEffect.BAD_DISK}
         return found
 
-    def _note(self, node: int, effect: FaultEffect, on: bool) -> None:
+    def _note_effect(self, node: int, effect: FaultEffect, on: bool) -> None:
         if on:
             self._noted[node] |= {effect}
         else:
             self._noted[node] -= {effect}
 
     def crash(self, node: int, *, on: bool, amnesia: bool = False) -> None:
-        self._note(node, FaultEffect.DOWN, on)
+        self._note_effect(node, FaultEffect.DOWN, on)
         self.restarts |= not on
         if amnesia:
             self.wiped.append(node)
 
     def freeze(self, node: int, *, on: bool) -> None:
-        self._note(node, FaultEffect.FROZEN, on)
+        self._note_effect(node, FaultEffect.FROZEN, on)
 
     def slow(self, node: int, factor_ppm: int, *, on: bool) -> None:
-        self._note(node, FaultEffect.SLOW_CPU, on)
+        self._note_effect(node, FaultEffect.SLOW_CPU, on)
 
     def throttle(self, node: int, left_ppm: int, *, on: bool) -> None:
-        self._note(node, FaultEffect.THROTTLED, on)
+        self._note_effect(node, FaultEffect.THROTTLED, on)
         self.bandwidth_left_ppm = min(self.bandwidth_left_ppm, left_ppm)
 
     def skew(self, node: int, step_ns: int, rate_ppm: int, *, on: bool) -> None:
-        self._note(node, FaultEffect.WRONG_CLOCK, on)
+        self._note_effect(node, FaultEffect.WRONG_CLOCK, on)
 
     def disk(self, node: int) -> FaultyDisk:
         return self._disks.setdefault(node, FaultyDisk(0))
 
     def stop_signing(self, node: int, *, on: bool) -> None:
-        self._note(node, FaultEffect.NO_KEYS, on)
+        self._note_effect(node, FaultEffect.NO_KEYS, on)
 
     def limit_signing(
         self, nodes: tuple[int, ...], rate_nhz: int, burst: int, delay_ns: int, *, on: bool
     ) -> None:
         for node in nodes:
-            self._note(node, FaultEffect.SLOW_KEYS, on)
+            self._note_effect(node, FaultEffect.SLOW_KEYS, on)
 
     def by_region(self, nodes: tuple[int, ...]) -> list[tuple[int, ...]]:
         return [nodes]

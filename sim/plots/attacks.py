@@ -66,7 +66,7 @@ def block_tree(
     Returns:
         The figure, or None if the run has no blocks.
     """
-    data = _replicate(data, point, replicate)
+    data = _replicate_data(data, point, replicate)
     if not data.has("blocks"):
         return None
     rows = block_frame(data, most)
@@ -102,7 +102,7 @@ def block_frame(data: RunData, most: int) -> pl.DataFrame:
     return rows.select("block", "parent", "height", time_s=time_s, fate=fate)
 
 
-def _replicate(data: RunData | Run, point: int = 0, replicate: int = 0) -> RunData:
+def _replicate_data(data: RunData | Run, point: int = 0, replicate: int = 0) -> RunData:
     return data if isinstance(data, RunData) else RunData.of(data, point, replicate)
 
 
@@ -120,7 +120,7 @@ def owned_share(data: RunData | Run) -> pl.DataFrame:
     epochs, `limit_ppm` is the epoch's liveness threshold: the chain halts if a larger share of the
     weight stops voting.
     """
-    data = _replicate(data)
+    data = _replicate_data(data)
     weight = pl.col("weight")
     theirs = weight.filter(pl.col("validator").is_in(attackers(data)))
     share_ppm = theirs.sum() * PPM // weight.sum()
@@ -143,7 +143,7 @@ def attackers_weight(
             threshold follows each epoch's quorum.
         ax: The axes to draw on, for a single run.
     """
-    replicates = {name: _replicate(data) for name, data in runs.items()}
+    replicates = {name: _replicate_data(data) for name, data in runs.items()}
     caption = "; ".join(dict.fromkeys(data.caption for data in replicates.values()))
     size = (max(5.5, 2.4 * len(runs)), 3.3)
     figure, panels = new_figure(caption, 1, len(runs), size, sharey=True, ax=ax)
@@ -240,13 +240,13 @@ def _attack_bars(table: pl.DataFrame, seed: str) -> Figure:
             bars = axis.barh(places + shift, values, 0.36, color=colour, label=label)
             axis.bar_label(bars, _bar_labels(rows, prefix + column, unit), padding=2, size=7.5)
             for bar, row in zip(bars, rows.iter_rows(named=True), strict=True):
-                if _is_bound(row, prefix + column):
+                if _is_lower_bound(row, prefix + column):
                     bar.set(edgecolor=colour, **HATCHED)
         axis.set(title=words, xlim=(0, 1.15 * max(1.0, axis.dataLim.x1)))
         axis.grid(visible=False, axis="y")
     names = [literal(name.replace("_", " ")) for name in rows["attack"]]
     sizes = rows.select("attackers", "validators", "weight_percent").rows()
-    names = [f"{name}\n{_size(*size)}" for name, size in zip(names, sizes, strict=True)]
+    names = [f"{name}\n{_attackers_text(*size)}" for name, size in zip(names, sizes, strict=True)]
     axes[0].set_yticks(places, names)
     figure.legend(*axes[0].get_legend_handles_labels(), loc="outside upper center", ncols=2)
     return figure
@@ -257,15 +257,15 @@ def _bar_labels(rows: pl.DataFrame, column: str, unit: float) -> list[str]:
     labels = []
     for row in rows.iter_rows(named=True):
         text = "" if row[column] is None else number_text(row[column] / unit, 3)
-        labels.append(f"> {text}" if _is_bound(row, column) else text)
+        labels.append(f"> {text}" if _is_lower_bound(row, column) else text)
     return labels
 
 
-def _is_bound(row: dict[str, Any], column: str) -> bool:
+def _is_lower_bound(row: dict[str, Any], column: str) -> bool:
     return column in (row.get("lower_bounds") or "").split()
 
 
-def _size(count: int, validators: int, weight_percent: float) -> str:
+def _attackers_text(count: int, validators: int, weight_percent: float) -> str:
     if not count:
         return "agents only, no validators"
     return f"{count} of {validators} validators, {number_text(weight_percent, 3)} % of the weight"

@@ -47,8 +47,8 @@ def bill(found: MonthlyCosts) -> Figure:
                         bars = axes.barh(row, usd, 0.72, left, color=_COLOUR[item], hatch=hatch)
                         bars[0].set(edgecolor="#ffffff99", linewidth=0)
                         left += usd
-            _label(axes, left, row, amount_text(lines))
-        _frame(axes, [name for name, _ in groups])
+            _annotate_bar(axes, left, row, amount_text(lines))
+        _style_bar_axes(axes, [name for name, _ in groups])
     panels[1].set_xlabel("US dollars per month")
     figure.suptitle(literal(f"Monthly cost: {amount_text(found.lines)}"), fontsize=8.5)
     return figure
@@ -71,20 +71,20 @@ def difference(found: CostDifference) -> Figure:
         label = literal(f"{side}: {amount_text(each.lines)}")
         axes.barh(rows, list(map(priced_usd, lines)), 0.38, color=SERIES[place], label=label)
         for row, own in zip(rows, lines, strict=True):
-            _label(axes, priced_usd(own), row, amount_text(own))
-    _frame(axes, names)
+            _annotate_bar(axes, priced_usd(own), row, amount_text(own))
+    _style_bar_axes(axes, names)
     axes.set_xlabel("US dollars per month")
     figure.legend(loc="outside upper center", ncols=2, frameon=False)
     return figure
 
 
-def _label(axes: Axes, usd: float, row: float, text: str) -> None:
+def _annotate_bar(axes: Axes, usd: float, row: float, text: str) -> None:
     axes.annotate(
         literal(text), (usd, row), (3, 0), textcoords="offset points", va="center", fontsize=6.5
     )
 
 
-def _frame(axes: Axes, names: list[str]) -> None:
+def _style_bar_axes(axes: Axes, names: list[str]) -> None:
     axes.set_yticks(range(len(names)), map(literal, names), fontsize=6.5)
     axes.set(ylim=(len(names) - 0.4, -0.6), xlim=(0, 1.14 * axes.get_xlim()[1]))
     axes.xaxis.set_major_formatter(lambda usd, _: compact(round(usd)))

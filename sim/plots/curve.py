@@ -70,7 +70,7 @@ def plot_curves(lines: Sequence[Line], statistic: str, ax: Axes | None = None) -
     top_ms = 1.08 * highest
     unit, scale = ("s", 1000) if top_ms >= 3000 else ("ms", 1)
     for line in lines:
-        _draw(axes, line, scale)
+        _draw_curve(axes, line, scale)
     key: dict[str, Any] = {"color": SERIES[-1], "mfc": "none", "ls": "none"}
     if any(line.is_measured and not line.label for line in lines):
         axes.plot([], [], marker="o", ms=3.8, mew=0.8, label="measured", **key)
@@ -106,7 +106,7 @@ def plot_curves(lines: Sequence[Line], statistic: str, ax: Axes | None = None) -
     return figure
 
 
-def _draw(axes: Axes, line: Line, scale: float) -> None:
+def _draw_curve(axes: Axes, line: Line, scale: float) -> None:
     colour = SERIES[line.look % len(SERIES)]
     marker = MARKERS[line.look % len(MARKERS)]
     x, y = [mark.per_s for mark in line.marks], [mark.ms / scale for mark in line.marks]

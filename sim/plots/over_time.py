@@ -53,7 +53,7 @@ def figure_over_time(data: RunData, panels: int, ax: Axes | None) -> tuple[Figur
         data.caption, len(heights), size=size, ax=ax, heights=heights, sharex=True
     )
     if rows:
-        _draw_strip(axes.pop(0), rows)
+        _draw_event_strip(axes.pop(0), rows)
     for nature in ("fault", "attack"):
         look: dict[str, Any] = {"color": EVENT_COLOURS[nature], "alpha": 0.08, "lw": 0, "zorder": 0}
         for at, until in merge_spans(
@@ -75,7 +75,7 @@ def _mark_halt(data: RunData, axes: Sequence[Axes]) -> None:
         axes[0].text(at_s, 0.5, " halted", color=colour, transform=axes[0].get_xaxis_transform())
 
 
-def _draw_strip(strip: Axes, rows: Sequence[Sequence[tuple[EventLane, float]]]) -> None:
+def _draw_event_strip(strip: Axes, rows: Sequence[Sequence[tuple[EventLane, float]]]) -> None:
     strip.set_ylim(len(rows), 0)
     strip.set_axis_off()
     for place, row in enumerate(rows):

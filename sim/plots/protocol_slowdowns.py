@@ -44,7 +44,7 @@ def slowdowns(frame: pl.DataFrame, *, ax: Axes | None = None) -> Figure:
     ticks = [tick for tick in _TICKS if tick <= _ROOM * largest]
     for axis, cells in zip(axes, panels, strict=True):
         for cell in cells.iter_rows(named=True):
-            _draw_cell(axis, protocols.index(cell["protocol"]), cell)
+            _draw_slowdown_bar(axis, protocols.index(cell["protocol"]), cell)
         stakes = sorted({number_text(each, 2) for each in cells["stake_percent"]}, key=float)
         label = cells["attackers"][0].replace("the most that is", "maximum")
         span = f"{' to '.join(dict.fromkeys((stakes[0], stakes[-1])))} %"
@@ -65,7 +65,7 @@ def slowdowns(frame: pl.DataFrame, *, ax: Axes | None = None) -> Figure:
     return figure
 
 
-def _draw_cell(axis: Axes, place: int, cell: dict[str, Any]) -> None:
+def _draw_slowdown_bar(axis: Axes, place: int, cell: dict[str, Any]) -> None:
     slowdown = cell["slowdown"]
     crash = cell["crash_slowdown"]
     text = f"none in {cell['tried']} attacks"

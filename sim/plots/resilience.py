@@ -38,12 +38,12 @@ def plot_resilience(data: pl.DataFrame, spare_percent: float, caption: str) -> F
         place = panels[1].get_subplotspec()
         assert place is not None
         panels[1].remove()
-        left, right = (figure.add_subplot(cell) for cell in _halves(place))
+        left, right = (figure.add_subplot(cell) for cell in _split_in_two(place))
         _draw_losses(left, right, losses.to_dicts())
     return figure
 
 
-def _halves(place: Any) -> list[Any]:
+def _split_in_two(place: Any) -> list[Any]:
     grid = place.subgridspec(1, 2)
     return [grid[0], grid[1]]
 

@@ -309,16 +309,16 @@ def _stack_bit_rates(data: RunData, axis: Axes, kinds: Sequence[pl.DataFrame]) -
 
 def region_medians(data: RunData, ax: Axes | None = None) -> Figure | None:
     """Plot the median direct-message latency for each pair of regions."""
-    return _region_pairs(data, ax, 50, "Message latency, p50")
+    return _draw_region_matrix(data, ax, 50, "Message latency, p50")
 
 
 def region_tails(data: RunData, ax: Axes | None = None) -> Figure | None:
     """Plot the 99th-percentile direct-message latency for each pair of regions."""
-    return _region_pairs(data, ax, 99, "Message latency, p99")
+    return _draw_region_matrix(data, ax, 99, "Message latency, p99")
 
 
 @style()
-def _region_pairs(data: RunData, ax: Axes | None, percent: int, title: str) -> Figure | None:
+def _draw_region_matrix(data: RunData, ax: Axes | None, percent: int, title: str) -> Figure | None:
     rows = series.pair_quantiles(data, percent).rows()
     regions = sorted({region for *pair, _ in rows for region in pair})
     if not 2 <= len(regions) <= MOST_REGIONS:

@@ -75,8 +75,8 @@ def draw(
     margin = (end - start) / 50
     axis.set_xlim((start - margin) / _MS, (end + margin) / _MS)
     _lines(axis, shown, rank)
-    _messages(axis, rows, rank)
-    _marks(axis, shown.inside(), rank)
+    _draw_messages(axis, rows, rank)
+    _draw_event_marks(axis, shown.inside(), rank)
     _heights(axis, shown.inside(), rank)
     _rules(axis, shown.inside())
     step = max(1, len(nodes) // 30)
@@ -114,13 +114,13 @@ def _lines(axis: Axes, shown: Scene, rank: dict[int, int]) -> None:
         up = True
         for seen in shown.happenings:
             if seen.node == node and seen.kind in ("down", "up"):
-                _segment(axis, place, (max(since, start), seen.time_ns), up, wide)
+                _draw_lifeline(axis, place, (max(since, start), seen.time_ns), up, wide)
                 since = seen.time_ns
                 up = seen.kind == "up"
-        _segment(axis, place, (max(since, start), end), up, wide)
+        _draw_lifeline(axis, place, (max(since, start), end), up, wide)
 
 
-def _segment(axis: Axes, place: int, ends: tuple[int, int], up: bool, wide: float) -> None:
+def _draw_lifeline(axis: Axes, place: int, ends: tuple[int, int], up: bool, wide: float) -> None:
     began, ended = ends
     if ended > began:
         look: dict[str, Any] = {"color": FAINT, "alpha": 0.6, "lw": wide}
@@ -129,7 +129,7 @@ def _segment(axis: Axes, place: int, ends: tuple[int, int], up: bool, wide: floa
         axis.plot([began / _MS, ended / _MS], [place, place], zorder=1, **look)
 
 
-def _messages(axis: Axes, rows: pl.DataFrame, rank: dict[int, int]) -> None:
+def _draw_messages(axis: Axes, rows: pl.DataFrame, rank: dict[int, int]) -> None:
     from matplotlib.collections import LineCollection
     from matplotlib.patches import FancyArrowPatch
 
@@ -163,10 +163,10 @@ def _messages(axis: Axes, rows: pl.DataFrame, rank: dict[int, int]) -> None:
         else:
             axis.add_collection(LineCollection(whole, colors=colour, linewidths=0.45, alpha=alpha))
             points = [end for _, end in whole]
-            axis.plot(*_columns(points), ".", ms=1.2, color=colour, alpha=alpha, zorder=2)
+            axis.plot(*_xs_and_ys(points), ".", ms=1.2, color=colour, alpha=alpha, zorder=2)
         lost = LineCollection(broken, colors=colour, linewidths=0.6, alpha=alpha, linestyles="--")
         axis.add_collection(lost)
-        axis.plot(*_columns(ends), "x", ms=4 if heads else 2, color=colour, alpha=alpha, zorder=3)
+        axis.plot(*_xs_and_ys(ends), "x", ms=4 if heads else 2, color=colour, alpha=alpha, zorder=3)
 
 
 def _colours(rows: pl.DataFrame) -> dict[str, str]:
@@ -178,7 +178,7 @@ def _colours(rows: pl.DataFrame) -> dict[str, str]:
     return fixed | dict(zip((kind for kind in sent if kind not in built_in), left, strict=False))
 
 
-def _columns(points: Sequence[tuple[float, float]]) -> tuple[list[float], list[float]]:
+def _xs_and_ys(points: Sequence[tuple[float, float]]) -> tuple[list[float], list[float]]:
     return [x for x, _ in points], [y for _, y in points]
 
 
@@ -192,7 +192,7 @@ def _look(seen: ReplayEvent) -> tuple[str, str, str] | None:
     return _MARKS.get(seen.kind)
 
 
-def _marks(axis: Axes, events: Sequence[ReplayEvent], rank: dict[int, int]) -> None:
+def _draw_event_marks(axis: Axes, events: Sequence[ReplayEvent], rank: dict[int, int]) -> None:
     size = 4.5 if len(rank) <= 30 else 2.2
     points: dict[tuple[str, str, str], list[tuple[float, float]]] = {}
     for seen in events:
@@ -204,7 +204,7 @@ def _marks(axis: Axes, events: Sequence[ReplayEvent], rank: dict[int, int]) -> N
         scale = {"s": 1.3, "D": 1.9, "8": 3.4, "|": 2.0, "<": 1.8, ">": 1.8}.get(marker, 1.0)
         edge: dict[str, Any] = {} if marker == "|" else {"mec": "white", "mew": 0.4}
         axis.plot(
-            *_columns(places), marker, ms=size * scale, color=colour, label=label,
+            *_xs_and_ys(places), marker, ms=size * scale, color=colour, label=label,
             zorder=7 if marker in "<>" else 7 - scale, **edge,
         )  # fmt: skip
 

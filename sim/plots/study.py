@@ -122,7 +122,7 @@ def curves(
     # No metric is negative, although the interval of a mean may reach below 0.
     low = 0 if low < 0.5 * high else low
     top = high + (0.1 if bounds else 0.05) * (high - low)
-    axes.set(ylim=(low, top), ylabel=_label(metric, unit))
+    axes.set(ylim=(low, top), ylabel=_axis_label(metric, unit))
     for at, least, most, colour in bounds:
         span = [least, min(most, top)]
         axes.plot([at, at], span, marker=_UP, markevery=[1], color=colour, **_OPEN)
@@ -183,12 +183,12 @@ def _dodge(along: Axis) -> float:
     """Return the horizontal distance between neighbouring series, so that none hides another."""
     if along.numbers is None:
         return _DODGE_OF_NAMES
-    if _is_logarithmic(along.numbers):
+    if _needs_log_axis(along.numbers):
         return 0
     return (max(along.numbers) - min(along.numbers)) * _DODGE
 
 
-def _is_logarithmic(places: Sequence[float]) -> bool:
+def _needs_log_axis(places: Sequence[float]) -> bool:
     return min(places) > 0 and max(places) / min(places) >= 100
 
 
@@ -240,7 +240,7 @@ def heat_map(
     axes.set(xlabel=literal(along.name), ylabel=literal(down.name))
     notes = _fixed_settings(study, order, point) + (["hatched: lower bounds"] if bounds else [])
     notes += _caveat_notes(study, cells.values())
-    axes.set_title(_with_notes(_label(metric, unit, _title(metric)), notes))
+    axes.set_title(_with_notes(_axis_label(metric, unit, _title(metric)), notes))
     return _finish_figure(figure, ax)
 
 
@@ -270,7 +270,7 @@ def differences(study: Study, metric: RunMetric, ax: Axes | None = None) -> Figu
     figure, axes = _points(study, rows, _title(metric), scale, ax, with_zero=True)
     first = wrap_label(study.point_names()[1][0])
     first += f"\n({study.caveats[0]})" if study.caveats[0] else ""
-    axes.set_xlabel(f"{_label(metric, unit, 'paired difference')} from\n{first}")
+    axes.set_xlabel(f"{_axis_label(metric, unit, 'paired difference')} from\n{first}")
     axes.locator_params(axis="x", nbins=5)
     return _finish_figure(figure, ax)
 
@@ -293,7 +293,7 @@ def replicates(study: Study, metric: RunMetric, ax: Axes | None = None) -> Figur
                 axes.plot(value / scale, place - 0.25, marker, color=COLOURS[6], ms=6)
 
     figure, axes = _points(study, rows, _title(metric), scale, ax, beside=draw_values)
-    axes.set_xlabel(f"{_label(metric, unit)}\ndot: mean, ticks: replicates")
+    axes.set_xlabel(f"{_axis_label(metric, unit)}\ndot: mean, ticks: replicates")
     return _finish_figure(figure, ax)
 
 
@@ -424,7 +424,7 @@ def _label_x_axis(axes: Axes, axis: Axis, places: Sequence[float]) -> None:
     ordered = sorted(places)
     # Every value gets a tick if that leaves room for the numbers.
     least = (ordered[-1] - ordered[0]) / 11
-    if _is_logarithmic(places):
+    if _needs_log_axis(places):
         axes.set_xscale("log")
         axes.xaxis.set_major_formatter(thousands)
     elif len(ordered) <= 8 and all(b - a >= least for a, b in pairwise(ordered)):
@@ -452,5 +452,5 @@ def _title(metric: RunMetric) -> str:
     return capitalise(metric.title)
 
 
-def _label(metric: RunMetric, unit: str, name: str | None = None) -> str:
+def _axis_label(metric: RunMetric, unit: str, name: str | None = None) -> str:
     return (name or metric.title) + (f" ({unit})" if unit else "")

@@ -309,7 +309,7 @@ def intact_replicates(run: Run, scenario: Scenario) -> dict[tuple[int, int], Sto
         folder = run.folder(point, number)
         if number >= most:
             continue
-        stored = _intact(run, point, number, identity(points[point].scenario, number))
+        stored = _result_if_intact(run, point, number, identity(points[point].scenario, number))
         if stored is None:
             if folder.exists():
                 shutil.rmtree(folder)
@@ -320,7 +320,7 @@ def intact_replicates(run: Run, scenario: Scenario) -> dict[tuple[int, int], Sto
     return found
 
 
-def _intact(run: Run, point: int, number: int, expected: str) -> StoredResult | None:
+def _result_if_intact(run: Run, point: int, number: int, expected: str) -> StoredResult | None:
     from sim.record.folder.compare import damaged_tables
 
     try:

@@ -97,7 +97,7 @@ class StudyQueue:
         for slot in self._supervisor.slots:
             slot.close()
         for study in list(self._open):
-            self._close(study)
+            self._finish_study(study)
 
     def next(self) -> StudyTask | None:
         for study in self._wanted:
@@ -114,17 +114,17 @@ class StudyQueue:
         return None
 
     def on_result(self, task: StudyTask, result: StoredResult) -> None:
-        study, opened = self._taken_back(task)
+        study, opened = self._take_back_task(task)
         opened.sweep.on_result(task, result)
         self._close_if_idle(study)
 
     def on_failure(self, task: StudyTask, reason: str) -> None:
-        study, opened = self._taken_back(task)
+        study, opened = self._take_back_task(task)
         if not study.is_stopping:
             opened.sweep.on_failure(task, reason)
         self._close_if_idle(study)
 
-    def _taken_back(self, task: StudyTask) -> tuple[QueuedStudy, OpenStudy]:
+    def _take_back_task(self, task: StudyTask) -> tuple[QueuedStudy, OpenStudy]:
         study = next(each for each in self._open if task in each.in_hand)
         study.in_hand.remove(task)
         assert study.opened is not None
@@ -162,9 +162,9 @@ class StudyQueue:
     def _close_if_idle(self, study: QueuedStudy) -> None:
         assert study.opened is not None
         if not study.in_hand and (study.is_stopping or not study.opened.sweep.has_waiting):
-            self._close(study)
+            self._finish_study(study)
 
-    def _close(self, study: QueuedStudy) -> None:
+    def _finish_study(self, study: QueuedStudy) -> None:
         opened = study.opened
         assert opened is not None
         self._open.remove(study)

@@ -91,7 +91,7 @@ def _begin() -> None:
     threading.Thread(target=follow, name="parent", daemon=True).start()
 
 
-def _pid_of(warm: Callable[[], None] | None) -> int:
+def _warm_up_and_get_pid(warm: Callable[[], None] | None) -> int:
     if warm is not None:
         warm()
     return os.getpid()
@@ -131,13 +131,13 @@ class ProcessSlot(WorkerSlot):
     def __init__(self, warm: Callable[[], None] | None = None) -> None:
         self._warm = warm
         self._failed_starts = 0
-        self._start()
+        self._start_process()
 
-    def _start(self) -> None:
+    def _start_process(self) -> None:
         context = multiprocessing.get_context("spawn")
         with _safe_import_path(), _hangups_blocked():
             self._pool = ProcessPoolExecutor(max_workers=1, mp_context=context, initializer=_begin)
-            self._pid = self._pool.submit(_pid_of, self._warm)
+            self._pid = self._pool.submit(_warm_up_and_get_pid, self._warm)
 
     def pid(self) -> int:
         """Return the worker's process id; waits until it has started."""
@@ -161,7 +161,7 @@ class ProcessSlot(WorkerSlot):
                 f"{_FAILED_STARTS} workers died during start-up. Workers import the main script, "
                 'so it must start its study under `if __name__ == "__main__":`'
             )
-        self._start()
+        self._start_process()
 
     def close(self) -> None:
         with suppress(BrokenExecutor):
@@ -190,7 +190,7 @@ def local_slots(
         count = 0
     slots: list[WorkerSlot] = [ProcessSlot(warm) for _ in range(count)]
     if not slots:
-        _pid_of(warm)
+        _warm_up_and_get_pid(warm)
         slots.append(InProcessSlot())
     try:
         yield slots

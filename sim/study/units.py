@@ -259,12 +259,13 @@ class _Attempt:
             except StaleModule as error:
                 raise TaskError(f"process {os.getpid()} on {platform.node()!r}: {error}") from None
 
-    def _check_claim(self) -> None:
+    def _stop_if_claim_lost(self) -> None:
         if _text(self.unit.claim_file, unreadable=self.id) != self.id:
             raise _Stopped("interrupted", "the study has ended, or another worker has taken over")
 
     def _publish(self) -> None:
-        self._check_claim()
+        """Move the finished replicate from its staging folder into the run."""
+        self._stop_if_claim_lost()
         target = self.unit.folder
         outdated = self.unit.staging_path(f"{self.id}.old")
         target.parent.mkdir(parents=True, exist_ok=True)
@@ -279,7 +280,7 @@ class _Attempt:
         if phase == "writing" and self.reached.simulated_ns < self.unit.scenario.duration_ns:
             self._skip_tables()
         self.reached = self.reached._replace(phase=phase)
-        self._report()
+        self._write_progress()
 
     def _skip_tables(self) -> None:
         """End an unfinished attempt here, unless the user has stopped it and may read its tables.
@@ -309,16 +310,16 @@ class _Attempt:
         self._has_begun = True
         if now_s - self._listened_s >= _LISTEN_EVERY_S:
             self._listened_s = now_s
-            self._check_claim()
+            self._stop_if_claim_lost()
             is_due = is_due or self.unit.session.is_stopping() or IS_LEAVING.get()()
         if is_due and not self._stop.requested:
             self._stop.requested = True
             self._old_checkpoint = stamp_of(self.unit.checkpoint_folder)
         self.reached = self.reached._replace(simulated_ns=progress.simulated_ns)
         if now_s - self._reported_s >= _REPORT_EVERY_S:
-            self._report()
+            self._write_progress()
 
-    def _report(self) -> None:
+    def _write_progress(self) -> None:
         self._reported_s = time.monotonic()
         temporary = self.unit.staging_path("tmp")
         with suppress(OSError):  # A full disk must not end a run that needs no space right now.

@@ -129,12 +129,12 @@ class Supervisor(Generic[T, R]):
         started = time.monotonic()
         try:
             while self.step():
-                self._count_time(started)
+                self._count_slot_time(started)
         finally:
-            self._count_time(started)
+            self._count_slot_time(started)
             self.busy_s += sum(seconds for _, seconds in self.in_hand)
 
-    def _count_time(self, started: float) -> None:
+    def _count_slot_time(self, started: float) -> None:
         wall_s = time.monotonic() - started
         self.open_s += (wall_s - self.wall_s) * len(self.slots)
         self.wall_s = wall_s
@@ -159,8 +159,8 @@ class Supervisor(Generic[T, R]):
         futures = [each.future for each in self._running]
         wait(futures, timeout=LOOK_EVERY_S, return_when=FIRST_COMPLETED)
         for each in [each for each in self._running if each.future.done()]:
-            self._collect(each)
-        self._end_overdue()
+            self._collect_result(each)
+        self._end_overdue_tasks()
         return True
 
     def give_out(self) -> None:
@@ -181,17 +181,17 @@ class Supervisor(Generic[T, R]):
                 self._again.insert(0, task)
                 if not slot.broken_by(error):
                     raise
-                self._rebuild(slot)
+                self._restart_dead_worker(slot)
                 free.append(slot)
                 continue
             self._running.append(_Running(task, slot, future, since))
 
-    def _take_back(self, each: _Running[T]) -> None:
+    def _mark_not_running(self, each: _Running[T]) -> None:
         self._running.remove(each)
         self.busy_s += time.monotonic() - each.since
 
-    def _collect(self, ended: _Running[T]) -> None:
-        self._take_back(ended)
+    def _collect_result(self, ended: _Running[T]) -> None:
+        self._mark_not_running(ended)
         task = ended.task
         slot = ended.slot
         future = ended.future
@@ -200,7 +200,7 @@ class Supervisor(Generic[T, R]):
         if error is not None and slot.broken_by(error):
             if not self.stop():  # The signal that stops us may have ended this worker too.
                 self._retry(task)
-                self._rebuild(slot)
+                self._restart_dead_worker(slot)
             return
         if isinstance(error, OSError) and not isinstance(error, TimeoutError):
             raise error
@@ -223,14 +223,14 @@ class Supervisor(Generic[T, R]):
         else:
             self.source.on_failure(task, f"its worker died {self._deaths[place]} times")
 
-    def _rebuild(self, slot: WorkerSlot) -> None:
+    def _restart_dead_worker(self, slot: WorkerSlot) -> None:
         self.broken += 1
         self._in_a_row += 1
         if self._in_a_row > _HOPELESS * self.attempts * self.most_slots:
             raise ExecutorLost(f"{self._in_a_row} workers died in a row without returning a result")
         slot.rebuild()
 
-    def _end_overdue(self) -> None:
+    def _end_overdue_tasks(self) -> None:
         if self.time_limit_s is None:
             return
         now = time.monotonic()
@@ -238,7 +238,7 @@ class Supervisor(Generic[T, R]):
             if not each.slot.ready():
                 each.since = now
             elif now - each.since > self.time_limit_s + self.grace_s:
-                self._take_back(each)
+                self._mark_not_running(each)
                 self.overdue += 1
                 each.slot.rebuild()
                 reason = f"it exceeded its time limit of {self.time_limit_s:g} s"

@@ -136,13 +136,13 @@ class MonthlyCosts(Displayed):
 
     def by_item(self) -> dict[str, float]:
         """Return the cost per item, omitting items with no priced lines."""
-        return self._sums("item")
+        return self._usd_by("item")
 
     def by_region(self) -> dict[str, float]:
         """Return the cost per region, omitting regions with no priced lines."""
-        return self._sums("region")
+        return self._usd_by("region")
 
-    def _sums(self, by: str) -> dict[str, float]:
+    def _usd_by(self, by: str) -> dict[str, float]:
         groups = self.grouped(by).items()
         return {k: priced_usd(v) for k, v in groups if any(line.usd is not None for line in v)}
 
@@ -314,7 +314,7 @@ def price_usage(
     lines.sort(key=lambda line: ITEMS.index(line.item))
     disk = disk_use(scenario, groups, usage.growth, table)
     warnings = [
-        *_missing(lines, [*groups, *sizing.edge_fleet(scenario)]),
+        *_unpriced_notes(lines, [*groups, *sizing.edge_fleet(scenario)]),
         *_unused_prices(table, scenario, lines),
         *(f"{text}." for text in sizing.shortfalls(scenario)),
         *(f"{capitalise(text)}." for text in items.archive_shortages(scenario, groups)),
@@ -332,7 +332,7 @@ def price_usage(
     return MonthlyCosts(*found, table.account)
 
 
-def _missing(lines: Sequence[BillLine], groups: Sequence[MachineGroup]) -> Iterator[str]:
+def _unpriced_notes(lines: Sequence[BillLine], groups: Sequence[MachineGroup]) -> Iterator[str]:
     lacking = [line for line in lines if line.usd is None]
     if lacking:
         what = ", ".join(dict.fromkeys(line.item for line in lacking))

@@ -17,6 +17,7 @@ from sim.scenario.names import place_texts
 
 
 def _whole_usd(lines: Sequence[BillLine]) -> float | None:
+    """Return the sum of some lines, or None if any of them has no price."""
     return None if any(line.usd is None for line in lines) else priced_usd(lines)
 
 
@@ -54,21 +55,21 @@ class CostDifference(Displayed):
             filter(None, [changed_settings(self.a.scenario, self.b.scenario), *edited])
         )
 
-    def _pairs(self, by: str) -> dict[str, tuple[list[BillLine], list[BillLine]]]:
+    def _paired_lines(self, by: str) -> dict[str, tuple[list[BillLine], list[BillLine]]]:
         a, b = self.a.grouped(by), self.b.grouped(by)
         names = sorted(a | b, key=ITEMS.index) if by == "item" else list(a | b)
         return {name: (a.get(name, []), b.get(name, [])) for name in names}
 
     def frame(self, by: str = "item") -> pl.DataFrame:
         """Return both amounts and their difference by `item`, `region` or `traffic`."""
-        rows = [(name, *map(_whole_usd, pair)) for name, pair in self._pairs(by).items()]
+        rows = [(name, *map(_whole_usd, pair)) for name, pair in self._paired_lines(by).items()]
         schema = {by: pl.String, "a_usd": pl.Float64, "b_usd": pl.Float64}
         both = pl.DataFrame(rows, schema, orient="row")
         return both.with_columns(difference_usd=pl.col("b_usd") - pl.col("a_usd"))
 
     def table(self, by: str = "item") -> TextTable:
         """Return both amounts and their difference as text, with the totals."""
-        pairs = self._pairs(by) | {"total": (list(self.a.lines), list(self.b.lines))}
+        pairs = self._paired_lines(by) | {"total": (list(self.a.lines), list(self.b.lines))}
         places = place_texts(pairs)
         rows = [
             (places[name], amount_text(a), amount_text(b), *_change(_whole_usd(a), _whole_usd(b)))

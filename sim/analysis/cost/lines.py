@@ -112,7 +112,7 @@ class BillLine:
         return tier.source or ": ".join(filter(None, ("assumption", tier.note)))
 
 
-def _line(
+def _priced_line(
     item: str, region: str, detail: str, amount: float, kind: str, prices: Prices
 ) -> BillLine:
     tiers = prices.find(kind, region)
@@ -122,7 +122,7 @@ def _line(
 def _volume_line(region: str, role: str, count: int, bought: Volumes, prices: Prices) -> BillLine:
     detail = f"{role}: {bought.number} x {bought.kind}"
     gib = count * bought.number * bought.gib
-    line = _line(DISKS, region, detail, gib, "disk", prices)
+    line = _priced_line(DISKS, region, detail, gib, "disk", prices)
     return replace(line, usd_per_unit=line.usd_per_unit and line.usd_per_unit * bought.price_factor)
 
 
@@ -188,8 +188,8 @@ def balancer_lines(scenario: Scenario, usage: Usage, prices: Prices) -> Iterator
             gib = (sent * shares[region] + delivered[region]) * MONTH_S / GIB
             if _provider(region) == "aws":
                 gib = max(gib, online * shares[region] / _CONNECTIONS_PER_UNIT * HOURS_PER_MONTH)
-            yield _line(BALANCERS, region, "hours", HOURS_PER_MONTH, "balancer", prices)
-            yield _line(BALANCERS, region, "traffic", gib, "balanced", prices)
+            yield _priced_line(BALANCERS, region, "hours", HOURS_PER_MONTH, "balancer", prices)
+            yield _priced_line(BALANCERS, region, "traffic", gib, "balanced", prices)
 
 
 def storage_lines(
@@ -216,14 +216,14 @@ def storage_lines(
         yield from (replace(line, item=ARCHIVES) for line in disks)
         # A validator of the region feeds each node, and is taken to be in another zone.
         fed = group.count * growth.bytes_per_s * MONTH_S / GIB
-        yield _line(ARCHIVES, region, "transfer", fed, "zone", prices)
+        yield _priced_line(ARCHIVES, region, "transfer", fed, "zone", prices)
     if scenario.clouds and (history := scenario.clouds.history):
         stored = growth.bytes_per_s * min(age_s, history.retention_ns / SECOND_NS) / GIB
         # Each block is one object. An upload within the region has no charge for transfer.
         writes = growth.blocks_per_s * MONTH_S / 10_000
-        for region in _in_turn(scenario, history, history.object_storage):
-            yield _line(OBJECTS, region, "chain", stored, "object", prices)
-            yield _line(OBJECTS, region, "writes", writes, "write", prices)
+        for region in _spread_over_regions(scenario, history, history.object_storage):
+            yield _priced_line(OBJECTS, region, "chain", stored, "object", prices)
+            yield _priced_line(OBJECTS, region, "writes", writes, "write", prices)
 
 
 def _disk_lines(
@@ -234,7 +234,7 @@ def _disk_lines(
     if chain is not None:
         yield _volume_line(region, f"{whose}chain", count, chain, prices)
         if extra := count * chain.number * chain.extra_mib_per_s:
-            yield _line(DISKS, region, f"{whose}throughput", extra, "throughput", prices)
+            yield _priced_line(DISKS, region, f"{whose}throughput", extra, "throughput", prices)
 
 
 def _backup_lines(
@@ -254,10 +254,10 @@ def _backup_lines(
         stored += rate * (min(age_s, kept_s) + earlier * min(every_s, kept_s))
     for region, count in backups.counts(scenario.validators.regions()).items():
         if scenario.clouds is not None or _provider(region) == "aws":
-            yield _line(BACKUPS, region, "chain", count * stored / GIB, "backup", prices)
+            yield _priced_line(BACKUPS, region, "chain", count * stored / GIB, "backup", prices)
 
 
-def _in_turn(scenario: Scenario, history: ChainHistory, count: int) -> Counter[str]:
+def _spread_over_regions(scenario: Scenario, history: ChainHistory, count: int) -> Counter[str]:
     regions = dict.fromkeys(history.regions or scenario.validators.regions())
     return Counter(islice(cycle(regions), count))
 
@@ -269,7 +269,7 @@ def archive_nodes(
     if scenario.clouds and (history := scenario.clouds.history) and history.archive_nodes:
         kept_s = min(age_s, history.retention_ns / SECOND_NS)
         bought = sizing.volumes(sizing.retaining(scenario, kept_s, size_bytes=None, payload=True))
-        for region, count in _in_turn(scenario, history, history.archive_nodes).items():
+        for region, count in _spread_over_regions(scenario, history, history.archive_nodes).items():
             group = next(each for each in groups if each.region == region)
             yield replace(group, count=count), bought[_provider(region)]
 
@@ -289,8 +289,8 @@ def key_lines(scenario: Scenario, usage: Usage, prices: Prices) -> Iterator[Bill
     for region, count in Counter(scenario.validators.regions()).items():
         if custody_of(scenario.clouds, region) is not None:
             signatures = usage.signatures_per_s.get(region, 0) * MONTH_S / 10_000
-            yield _line(KEYS, region, "keys", count, "key", prices)
-            yield _line(KEYS, region, "signatures", signatures, "signature", prices)
+            yield _priced_line(KEYS, region, "keys", count, "key", prices)
+            yield _priced_line(KEYS, region, "signatures", signatures, "signature", prices)
 
 
 def cluster_lines(
@@ -299,12 +299,12 @@ def cluster_lines(
     """Yield what the exported template of each region has besides machines and disks."""
     for region, machine in {group.region: group.machine for group in groups}.items():
         if machine is not None and _provider(region) in PROVIDERS:
-            yield _line(CLUSTERS, region, "Kubernetes", HOURS_PER_MONTH, "cluster", prices)
-            yield _line(CLUSTERS, region, "key of the disks", 1, "key", prices)
+            yield _priced_line(CLUSTERS, region, "Kubernetes", HOURS_PER_MONTH, "cluster", prices)
+            yield _priced_line(CLUSTERS, region, "key of the disks", 1, "key", prices)
         if machine is not None and _provider(region) == "aws":
             services = endpoints(custody_of(scenario.clouds, region))
             hours = len(services) * zone_count(region, machine.type) * HOURS_PER_MONTH
-            yield _line(CLUSTERS, region, "endpoints", hours, "endpoint", prices)
+            yield _priced_line(CLUSTERS, region, "endpoints", hours, "endpoint", prices)
 
 
 def tunnel_lines(scenario: Scenario, usage: Usage, prices: Prices) -> Iterator[BillLine]:
@@ -318,14 +318,14 @@ def tunnel_lines(scenario: Scenario, usage: Usage, prices: Prices) -> Iterator[B
     carried = gateway_bits_per_s(rates)
     for region, units in tunnel_units(rates, is_vpn=sizing.has_largest_vpn(scenario)).items():
         detail = f"{units} x 1.25 Gbit/s"
-        yield _line(TUNNELS, region, detail, units * HOURS_PER_MONTH, "tunnel", prices)
+        yield _priced_line(TUNNELS, region, detail, units * HOURS_PER_MONTH, "tunnel", prices)
         if needs_transit(region, units, carried[region]):
             pairs = [{region, there} for there in counts[region]]
             rate = sum(r for (_, *pair), r in usage.bytes_per_s.items() if set(pair) in pairs)
             hours = (units + 1) * HOURS_PER_MONTH
             gib = rate * MONTH_S / GIB
-            yield _line(TUNNELS, region, "transit gateway", hours, "attachment", prices)
-            yield _line(TUNNELS, region, "transit gateway's traffic", gib, "transit", prices)
+            yield _priced_line(TUNNELS, region, "transit gateway", hours, "attachment", prices)
+            yield _priced_line(TUNNELS, region, "transit gateway's traffic", gib, "transit", prices)
 
 
 def transfer_lines(scenario: Scenario, usage: Usage, prices: Prices) -> Iterator[BillLine]:
@@ -361,7 +361,7 @@ def transfer_lines(scenario: Scenario, usage: Usage, prices: Prices) -> Iterator
             tiers = tuple(t for t in prices.find(kind, region, to) if t.above_gib < whole)
             yield BillLine(item, region, detail, amount, mean_usd(tiers, whole), kind, tiers, to)
             if _provider(to) == "az" and partition_of(to) == partition_of(region):
-                yield _line(item, to, detail, amount, "peering", prices)
+                yield _priced_line(item, to, detail, amount, "peering", prices)
 
 
 def _provider(region: str) -> str:

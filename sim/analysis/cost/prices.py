@@ -201,21 +201,21 @@ def mean_usd(tiers: Tiers, amount: float) -> float | None:
 def price_table(file: PriceSource = None) -> Prices:
     """Return the built-in prices, behind those of a table if one is given. Raises TableErrors."""
     if isinstance(file, Prices) or file is None:
-        return file or Prices((_built_in(),))
-    own, account, _ = _own_prices(_source(file))
-    return Prices((_index_prices(own), _built_in()), account)
+        return file or Prices((_built_in_prices(),))
+    own, account, _ = _own_prices(_price_table_file(file))
+    return Prices((_index_prices(own), _built_in_prices()), account)
 
 
 def kept_prices(file: PriceSource) -> PriceSource:
     """Return a table of prices as a search keeps it, without the data that is unused."""
     if isinstance(file, Prices) or file is None:
         return file
-    own, _, is_whole = _own_prices(source := _source(file))
+    own, _, is_whole = _own_prices(source := _price_table_file(file))
     kept = kept_file([_EXTRACT.reading(source, lambda _: own, is_whole=is_whole)])
     return (file if isinstance(file, dict) else {}) | {"file": kept}
 
 
-def _source(file: PriceSource) -> TableFile:
+def _price_table_file(file: PriceSource) -> TableFile:
     keys: dict[str, Any] = file if isinstance(file, dict) else {"file": file}
     valid, findings = read_fields(TableFile, keys | {"file": "table"} if "file" in keys else keys)
     if findings:
@@ -246,7 +246,7 @@ def _index_prices(prices: Iterable[Price]) -> _Rows:
 
 
 @cache
-def _built_in() -> _Rows:
+def _built_in_prices() -> _Rows:
     with _BUILT_IN.open(encoding="utf-8", newline="") as file:
         rows = list(csv.reader(file))[1:]
     return _index_prices(
@@ -267,7 +267,7 @@ def _own_prices(source: TableFile) -> tuple[list[Price], tuple[str, ...], bool]:
     kinds = type_column(table, "type")
     if not (kinds or table.find("to")):
         table.need("item")
-    texts = {role: _texts(table, role) for role in _ROLES if role != "type"}
+    texts = {role: _texts_or_blanks(table, role) for role in _ROLES if role != "type"}
     texts["type"] = [text or "" for text in table.texts(kinds)] if kinds else [""] * len(table)
     above = _volumes_gib(table, above_column) if above_column else [0.0] * len(table)
     found: dict[Price, tuple[int, Price]] = {}
@@ -387,7 +387,7 @@ def _place(text: str) -> str:
     return re.sub(r"^azure\b", "az", text.lower())
 
 
-def _texts(table: CellTable, role: str) -> Sequence[str]:
+def _texts_or_blanks(table: CellTable, role: str) -> Sequence[str]:
     column = table.find(role)
     return [text or "" for text in table.texts(column)] if column else [""] * len(table)
 

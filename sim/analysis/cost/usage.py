@@ -69,7 +69,7 @@ class Usage:
 
     def tunnel_rates(self, scenario: Scenario) -> RegionRates:
         """Return the rates for which tunnels are bought."""
-        return tunnel_rates(scenario, _highest([self.peak_rates(), self.busiest_rates]))
+        return tunnel_rates(scenario, _max_by_key([self.peak_rates(), self.busiest_rates]))
 
 
 def with_replication(scenario: Scenario, usage: Usage) -> Usage:
@@ -99,18 +99,18 @@ def usage_of(run: Run, point: int = 0, replicate: int | None = None) -> Usage:
             "which a bill needs; simulate its scenario.yaml and price that run"
         )
     numbers = complete_replicates(run, point) if replicate is None else [replicate]
-    each = [_of_replicate(RunData.of(run, point, number)) for number in numbers]
+    each = [_replicate_usage(RunData.of(run, point, number)) for number in numbers]
     growth = zip(*(astuple(usage.growth) for usage in each), strict=True)
     return Usage(
-        _mean([usage.bytes_per_s for usage in each]),
+        _mean_by_key([usage.bytes_per_s for usage in each]),
         sum(usage.transactions_per_s for usage in each) / len(each),
         Growth(*(sum(values) / len(each) for values in growth)),
-        _mean([usage.signatures_per_s for usage in each]),
-        _mean([usage.busy_cores for usage in each]),
+        _mean_by_key([usage.signatures_per_s for usage in each]),
+        _mean_by_key([usage.busy_cores for usage in each]),
         any(usage.is_too_quiet for usage in each),
         each[0].peak_factor,
         {at: max(usage.connections[at] for usage in each) for at in each[0].connections},
-        _highest([usage.busiest_rates for usage in each]),
+        _max_by_key([usage.busiest_rates for usage in each]),
         max(usage.peak_bits_per_s for usage in each),
         max(usage.peak_cores for usage in each),
     )
@@ -124,7 +124,7 @@ def complete_replicates(run: Run, point: int) -> list[int]:
     return numbers
 
 
-def _mean(maps: Sequence[Mapping[K, float]]) -> dict[K, float]:
+def _mean_by_key(maps: Sequence[Mapping[K, float]]) -> dict[K, float]:
     total = defaultdict[K, float](float)
     for each in maps:
         for key, value in each.items():
@@ -132,7 +132,7 @@ def _mean(maps: Sequence[Mapping[K, float]]) -> dict[K, float]:
     return dict(total)
 
 
-def _highest(maps: Sequence[Mapping[K, float]]) -> dict[K, float]:
+def _max_by_key(maps: Sequence[Mapping[K, float]]) -> dict[K, float]:
     return {key: max(each.get(key, 0) for each in maps) for one in maps for key in one}
 
 
@@ -151,7 +151,7 @@ def _sums(rows: pl.LazyFrame, column: str, seconds: float, *keys: str) -> dict[A
     return {row[:-1] if len(keys) > 1 else row[0]: row[-1] / seconds for row in sums.iter_rows()}
 
 
-def _of_replicate(data: RunData) -> Usage:
+def _replicate_usage(data: RunData) -> Usage:
     account = MachineAccount(data.scenario, data.table)
     first, end_ns = billed_window(data, account)
     seconds = end_ns / SECOND_NS - first

@@ -53,21 +53,21 @@ def account_sentences(account: Account, names: Names) -> tuple[str, ...]:
     views = views_text(account, names)
     if account.without_quorum:
         besides = f"in addition, {views}" if views else _remainder(account)
-        clauses = [_quorum_text(account, names), besides]
+        clauses = [_lost_quorum_text(account, names), besides]
     elif views:
         clauses = [views, _remainder(account) or _meanwhile(account, names) or _slow(account)]
     elif not account.has_views:
         clauses = ["this run did not record its views", _meanwhile(account, names)]
     elif account.entered_views > _VIEWS_TO_COMMIT:
         # A protocol may act on a timer without leaving its view by a timeout.
-        passed = f"validators went through {plural(account.entered_views, _noun(account))}"
+        passed = f"validators went through {plural(account.entered_views, _view_or_round(account))}"
         clauses = [
             f"{passed}, but the tables do not show why none led to a commit",
             _meanwhile(account, names),
         ]
     else:
         clauses = [
-            f"the tables show no {_noun(account)} that timed out",
+            f"the tables show no {_view_or_round(account)} that timed out",
             _meanwhile(account, names),
         ]
     return tuple(sentence(each) for each in clauses if each)
@@ -82,19 +82,19 @@ def views_text(account: Account, names: Names, *, with_entries: bool = True) -> 
     for each in views:
         why = Hindrance(each.failure, each.causes if with_entries else ())
         groups.setdefault(why, []).append(each)
-    noun = _noun(account)
+    noun = _view_or_round(account)
     if views[1:]:
         noun += "s in a row" if account.in_a_row else "s"
-    opening = f"{_number(len(views))} {noun} failed"
+    opening = f"{_number_word(len(views))} {noun} failed"
     largest = sorted(groups, key=lambda why: -len(groups[why]))[:_MOST_REASONS]
     reasons = {
         why: _reason(group, why.causes, names) for why, group in groups.items() if why in largest
     }
     if len(groups) == 1:
         return f"{opening} {reasons[largest[0]]}"
-    parts = [f"{_number(len(groups[why]))} {reason}" for why, reason in reasons.items()]
+    parts = [f"{_number_word(len(groups[why]))} {reason}" for why, reason in reasons.items()]
     if rest := len(views) - sum(len(groups[why]) for why in largest):
-        parts.append(f"{_number(rest)} for other reasons")
+        parts.append(f"{_number_word(rest)} for other reasons")
     return f"{opening}: {'; '.join(parts[:-1])}; and {parts[-1]}"
 
 
@@ -129,7 +129,7 @@ def predicate(failure: FailureKind, causes: Sequence[Cause], validators: int) ->
     return f"{deed} {link} {list_text(each.name for each in causes)}" if causes else deed
 
 
-def _quorum_text(account: Account, names: Names) -> str:
+def _lost_quorum_text(account: Account, names: Names) -> str:
     (from_ns, _), *others = account.without_quorum
     to_ns = account.without_quorum[-1][1]
     when = f"from {instant_text(from_ns)} to {instant_text(to_ns)}"
@@ -155,7 +155,7 @@ def _remainder(account: Account) -> str:
     if account.covers_most:
         return ""
     rest = time_text(account.unexplained_ns)
-    return f"the tables show no failed {_noun(account)} in the remaining {rest}"
+    return f"the tables show no failed {_view_or_round(account)} in the remaining {rest}"
 
 
 def _slow(account: Account) -> str:
@@ -174,9 +174,9 @@ def _meanwhile(account: Account, names: Names) -> str:
     return f"meanwhile, {_absences_text(account.absences, names)}"
 
 
-def _noun(account: Account) -> str:
+def _view_or_round(account: Account) -> str:
     return "round" if account.has_rounds else "view"
 
 
-def _number(count: int) -> str:
+def _number_word(count: int) -> str:
     return _NUMBERS[count] if count < len(_NUMBERS) else f"{count:,}"

@@ -355,7 +355,7 @@ class _ViewFailures:
 
     def _return(self, node: int, at_ns: int) -> Hindrance | None:
         """Return the absence from which a validator has come back shortly before a time."""
-        changes = self._changes_between(at_ns - recovery_ns(self._course), at_ns + 1)
+        changes = self._change_times_ns(at_ns - recovery_ns(self._course), at_ns + 1)
         for time_ns in reversed(changes[-_MOST_TIMES:]):
             if found := absence(self._situation_at(max(0, time_ns - 1)), node):
                 return Hindrance(FailureKind.RETURNING, found.causes)
@@ -363,10 +363,10 @@ class _ViewFailures:
 
     def _absence(self, node: int, from_ns: int, to_ns: int) -> Hindrance | None:
         """Return the first absence of a validator in a period."""
-        times = [from_ns, *self._changes_between(from_ns, to_ns)[:_MOST_TIMES]]
+        times = [from_ns, *self._change_times_ns(from_ns, to_ns)[:_MOST_TIMES]]
         return next(filter(None, (absence(self._at(each), node) for each in times)), None)
 
-    def _changes_between(self, from_ns: int, to_ns: int) -> list[int]:
+    def _change_times_ns(self, from_ns: int, to_ns: int) -> list[int]:
         changes = self._changes_ns
         return list(changes[(from_ns < changes) & (changes < to_ns)].tolist())
 

@@ -199,9 +199,9 @@ class Conclusion:
                 f"{instant_text(finding.fixed_until_ns)} was changed, so earlier events may have "
                 "contributed."
             )
-        yield from self._results(finding)
+        yield from self._finding_sentences(finding)
         if finding.settings:
-            changes = list_text(map(_change_text, finding.settings), len(finding.settings))
+            changes = list_text(map(_upgrade_text, finding.settings), len(finding.settings))
             yield f"It does not happen with {changes}."
         if finding.bystanders:
             names = list_text(each.name for each in finding.bystanders)
@@ -209,7 +209,7 @@ class Conclusion:
         if finding.doubt:
             yield _DOUBTS[finding.doubt]
 
-    def _results(self, finding: Finding) -> Iterator[str]:
+    def _finding_sentences(self, finding: Finding) -> Iterator[str]:
         if not finding.sets:
             if self.entries and not finding.bystanders:
                 yield "It also happens without any faults or attacks."
@@ -239,7 +239,7 @@ def suspects_text(suspects: Sequence[Cause]) -> str:
     return f"the suspected {'causes are' if suspects[1:] else 'cause is'} {named}"
 
 
-def _change_text(setting: Cause) -> str:
+def _upgrade_text(setting: Cause) -> str:
     part = "links" if setting.is_link else "CPUs"
     return _CHANGES.get(setting, f"{part} {UPGRADE_FACTOR} times as fast")
 

@@ -97,7 +97,7 @@ class RunCourse:
         self._faults = few(recorded.table("faults"))
         self._injections = list(self._on_links())
         self.periods = sorted(self._periods(), key=lambda period: (period.from_ns, period))
-        self.rules = [each for each in self._rules() if each[1].verdict != DUPLICATE]
+        self.rules = [each for each in self._caused_link_rules() if each[1].verdict != DUPLICATE]
         self._spans = [
             np.array([[each.from_ns, each.to_ns] for each in self.periods]).reshape(-1, 2),
             np.array([[rule.start_ns, rule.end_ns] for _, rule in self.rules]).reshape(-1, 2),
@@ -153,17 +153,17 @@ class RunCourse:
     @cached_property
     def views_by_branch(self) -> pl.DataFrame:
         """The views of the whole replicate, as `views_of` returns them."""
-        return views_of(self.recorded, self._entries)
+        return views_of(self.recorded, self._entries_by_branch)
 
     @cached_property
-    def _entries(self) -> pl.DataFrame | None:
+    def _entries_by_branch(self) -> pl.DataFrame | None:
         return entries_by_branch(self.recorded)
 
     def branch_of(self, node: int, time_ns: int) -> int:
         """Return the branch that a validator was on at a time. It is 0 if that is unknown."""
-        if self._entries is None:
+        if self._entries_by_branch is None:
             return 0
-        own = self._entries.filter(pl.col("time_ns") <= time_ns, node=node)
+        own = self._entries_by_branch.filter(pl.col("time_ns") <= time_ns, node=node)
         return int(own["branch"][-1]) if own.height else 0
 
     @cached_property
@@ -296,7 +296,7 @@ class RunCourse:
                 if (index, each.at_ns) in recorded:
                     yield replace(each, index=index)
 
-    def _rules(self) -> Iterator[tuple[Cause, LinkRule]]:
+    def _caused_link_rules(self) -> Iterator[tuple[Cause, LinkRule]]:
         stated = enumerate(self.scenario.network.rules)
         for rule in link_rules(self.scenario, self._census, ()):
             if rule.cause == "firewall":

@@ -131,9 +131,9 @@ class Experiments:
             name = repr(question.effect)
             self._costs_s = self._stored_answers().costs_s | self._costs_s | {name: 0.0}
             self._spent_s = others_s = sum(self._costs_s.values())
-            if obstacle := self._obstacle(question.effect):
+            if obstacle := self._why_not_repeat(question.effect):
                 return finding or obstacle
-            finding = self._search(question)
+            finding = self._test_causes(question)
             self._costs_s[name] = round(self._spent_s - others_s, 3)
             self._keep(question.effect, finding)
         assert finding is not None
@@ -172,7 +172,7 @@ class Experiments:
 
     # -- whether to repeat the run ------------------------------------------------------------
 
-    def _obstacle(self, effect: Effect) -> Obstacle | None:
+    def _why_not_repeat(self, effect: Effect) -> Obstacle | None:
         if self._run.is_collected:
             return "collected"
         if self._test is False or (self._run.declines_causes and not self._test):
@@ -241,7 +241,7 @@ class Experiments:
         stored = (scenario_to_simulate if self._test else recorded_scenario)(self._run)
         return Repetitions(stored.points()[self._result.point].scenario, self._result.replicate)
 
-    def _search(self, question: Question) -> Finding:
+    def _test_causes(self, question: Question) -> Finding:
         try:
             question = self._refine_question(question)
             finding = self._of_lost_quorum(question) or self._of_the_whole_effect(question)
@@ -322,30 +322,30 @@ class Experiments:
         It is therefore the second choice if other seeds can tell luck from a cause.
         """
         if not question.late_ns or len(question.suspects) < 2:
-            return self._removal(question, 0)
+            return self._remove_suspects(question, 0)
         if self._affordable_runs(question.effect) < _RUNS_WITH_SEEDS:
             return self._late_first(question)
         return self._whole_first(question)
 
     def _whole_first(self, question: Question) -> Finding:
         """Remove entries from the start, and then late if other seeds leave a doubt."""
-        whole = self._removal(question, 0)
+        whole = self._remove_suspects(question, 0)
         if whole.state == "unrepeatable" or (whole.state != "unfinished" and not whole.doubt):
             return whole
-        late = self._removal(question, question.late_ns)
+        late = self._remove_suspects(question, question.late_ns)
         is_conclusive = late.state == "found" and not question.may_be_luck(late)
         return replace(late if is_conclusive else whole, runs=whole.runs + late.runs)
 
     def _late_first(self, question: Question) -> Finding:
         """Remove entries late, and then from the start, where other seeds cost too much."""
-        late = self._removal(question, question.late_ns)
+        late = self._remove_suspects(question, question.late_ns)
         may_be_luck = question.may_be_luck(late)
         if late.state in ("found", "unrepeatable") and not may_be_luck:
             return late
         if may_be_luck and not self._test:
             # Only other seeds can tell, and a test on request has the budget for them.
             return Finding("unfinished", runs=late.runs)
-        whole = self._removal(question, 0)
+        whole = self._remove_suspects(question, 0)
         if may_be_luck and whole.state == "found":
             whole = replace(whole, doubt=whole.doubt or "one seed")
         return replace(whole, runs=late.runs + whole.runs)
@@ -354,7 +354,7 @@ class Experiments:
         budget_s = _SEEDS_S if self._test else max(0, _AUTOMATIC_S - self._spent_s)
         return min(_MOST_RUNS, int(budget_s / self._cost_s(effect)))
 
-    def _removal(self, question: Question, from_ns: int) -> Finding:
+    def _remove_suspects(self, question: Question, from_ns: int) -> Finding:
         affordable = self._affordable_runs(question.effect)
         search = RemovalSearch(
             question.suspects,
@@ -405,6 +405,7 @@ class Experiments:
         from_ns: int = 0,
         changed: tuple[Cause, ...] = (),
     ) -> bool:
+        """Repeat the run with the entries `kept`; return whether the effect occurs under `luck`."""
         before = self._repetitions.count
         shows = self._repetitions.shows(effect, kept, luck, from_ns, changed)
         if not self._test and self._repetitions.count > before:
@@ -431,7 +432,7 @@ class Experiments:
         return _Stored({}, {})
 
     def _stored_finding(self, question: Question) -> Finding | None:
-        if remembered := _REMEMBERED.get(self._key(question.effect)):
+        if remembered := _REMEMBERED.get(self._cache_key(question.effect)):
             return remembered
         stored = self._stored_answers().findings.get(repr(question.effect))
         if stored is None:
@@ -455,19 +456,19 @@ class Experiments:
             bystanders=tuple(map(with_name, finding.bystanders)),
         )
 
-    def _key(self, effect: Effect) -> tuple[str, str, str]:
+    def _cache_key(self, effect: Effect) -> tuple[str, str, str]:
         return str(self._file.resolve()), self._result.digest, repr(effect)
 
     def _keep(self, effect: Effect, finding: Finding) -> None:
         """Store a finding. Merely reading a run of another version writes nothing into it."""
-        _REMEMBERED[self._key(effect)] = finding
+        _REMEMBERED[self._cache_key(effect)] = finding
         if self._test or self._is_of_this_version:
             findings = self._stored_answers().findings | {repr(effect): asdict(finding)}
             content = {"format": _FORMAT, "digest": self._result.digest, "findings": findings}
             content["costs_s"] = self._costs_s
             with suppress(OSError):
                 write_json(self._file, content)
-                del _REMEMBERED[self._key(effect)]
+                del _REMEMBERED[self._cache_key(effect)]
 
 
 def _is_settled(finding: Finding) -> bool:

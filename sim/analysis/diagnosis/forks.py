@@ -47,6 +47,7 @@ class ForkEvidence:
         self._links = course.links(from_ns) | course.links((from_ns + at_ns) // 2)
 
     def _nodes(self, *causes: Cause) -> list[int]:
+        """Return the validators on which some causes acted."""
         return sorted(
             {n for period in self._periods if period.cause in causes for n in period.nodes}
         )

@@ -193,7 +193,7 @@ class Diagnosis:
             opening += f"; the minority branch has {plural(lost.height, 'block')}"
         rivals = recorded.committed.filter(height=height or -1)["proposed_ns"]
         parted_ns = min(at_ns, max(rivals, default=at_ns))
-        fork = self._two_quorums("fork", parted_ns, at_ns, what, f"{opening}.")
+        fork = self._safety_incident("fork", parted_ns, at_ns, what, f"{opening}.")
         return replace(fork, offenders=recorded.accused_since(min(rivals, default=0)))
 
     @property
@@ -207,9 +207,9 @@ class Diagnosis:
             "conflicting blocks by the end."
         )
         what = "two blocks were certified in one view"
-        return self._two_quorums("conflict", at_ns, at_ns, what, opening)
+        return self._safety_incident("conflict", at_ns, at_ns, what, opening)
 
-    def _two_quorums(
+    def _safety_incident(
         self, kind: Literal["fork", "conflict"], parted_ns: int, at_ns: int, what: str, opening: str
     ) -> Incident:
         from sim.analysis.diagnosis.effects import SafetyBreach
@@ -224,7 +224,7 @@ class Diagnosis:
         effect = SafetyBreach.of(
             tuple(monitors), at_ns, self.recorded.end_ns, self.recorded.timer_ns
         )
-        found = self._conclusion(effect, evidence.suspects())
+        found = self._conclude_causes(effect, evidence.suspects())
         when = f"at {instant_text(at_ns)}"
         return found.incident(
             *(kind, at_ns, at_ns, at_ns),
@@ -284,6 +284,7 @@ class Diagnosis:
         )
 
     def _stall(self, kind: Literal["halt", "stall", "pause"], from_ns: int, to_ns: int) -> Incident:
+        """Return the incident of a time without commits, with its evidence and causes."""
         from sim.analysis.diagnosis.account_text import account_sentences
         from sim.analysis.diagnosis.stalls import StallEvidence
 
@@ -335,6 +336,7 @@ class Diagnosis:
         return max([last_ns, *ends.clip(upper_bound=self.recorded.end_ns - 1)])
 
     def _question(self, kind: str, from_ns: int, to_ns: int, evidence: StallEvidence) -> Question:
+        """Return what the repetitions of the run should test about a stall."""
         from sim.analysis.diagnosis.effects import Gap, Halt
         from sim.analysis.diagnosis.experiments import Question
 
@@ -363,7 +365,7 @@ class Diagnosis:
 
         return Experiments(self.recorded, self.result, self._test, self._progress, self._announce)
 
-    def _conclusion(self, effect: Effect, suspects: Sequence[Cause]) -> Conclusion:
+    def _conclude_causes(self, effect: Effect, suspects: Sequence[Cause]) -> Conclusion:
         from sim.analysis.diagnosis.experiments import Question
 
         acting = self.course.acting_between(0, effect.to_ns)
@@ -398,7 +400,7 @@ class Diagnosis:
         from sim.analysis.diagnosis.shortfalls import missed_expectations
 
         found = [self.unserved] if self.unserved else []
-        return [*found, *missed_expectations(self.recorded, self.incidents, self._conclusion)]
+        return [*found, *missed_expectations(self.recorded, self.incidents, self._conclude_causes)]
 
     @cached_property
     def user_troubles(self) -> list[tuple[str, str]]:
@@ -425,7 +427,7 @@ class Diagnosis:
 
         if all(text == self.limits.overload for _, text in self.user_troubles):
             return None
-        return unserved_users(self.course, self.result.metrics, self._conclusion)
+        return unserved_users(self.course, self.result.metrics, self._conclude_causes)
 
     def _outlook(self, kind: str, since_ns: int, *, may_resume: bool) -> str:
         """Return how the weight that can sign compares with the quorum, and what follows."""

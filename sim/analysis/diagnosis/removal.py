@@ -103,9 +103,9 @@ class RemovalSearch:
         that luck cannot make a single entry bring about this effect.
         """
         try:
-            if checks_original and not self._shows(self._all):
+            if checks_original and not self._shows_effect(self._all):
                 return Finding("unrepeatable", runs=len(self._known))
-            if self._suffices(_NOTHING):
+            if self._always_shows(_NOTHING):
                 return Finding("inherent", runs=len(self._known))
             first = self._smallest(self._suspects)
         except OutOfRuns:
@@ -148,8 +148,8 @@ class RemovalSearch:
         spoilers = []
         with suppress(OutOfRuns):
             for entry in self._suspects:
-                is_gone = not any(self._shows(self._all - {entry}, luck) for luck in lucks)
-                if is_gone and self._times_shown(self._all) == OTHER_SEEDS:
+                is_gone = not any(self._shows_effect(self._all - {entry}, luck) for luck in lucks)
+                if is_gone and self._count_seeds_showing(self._all) == OTHER_SEEDS:
                     spoilers.append(entry)
         if not spoilers:
             return Finding("inherent", runs=len(self._known))
@@ -161,10 +161,10 @@ class RemovalSearch:
             needs_the_rest=True,
         )
 
-    def _suffices(self, kept: Entries) -> bool:
-        return all(self._shows(kept, luck) for luck in self._lucks)
+    def _always_shows(self, kept: Entries) -> bool:
+        return all(self._shows_effect(kept, luck) for luck in self._lucks)
 
-    def _shows(self, kept: Iterable[Cause], luck: int = 0) -> bool:
+    def _shows_effect(self, kept: Iterable[Cause], luck: int = 0) -> bool:
         question = frozenset(kept), luck
         if question not in self._known:
             if len(self._known) >= self._most_runs:
@@ -179,7 +179,7 @@ class RemovalSearch:
         entry, and goes on among those before it.
         """
         needed = _NOTHING
-        while not self._suffices(needed):
+        while not self._always_shows(needed):
             length = self._shortest_start(needed, pool)
             if length is None:
                 return None
@@ -191,14 +191,14 @@ class RemovalSearch:
         """Return how many of the first entries suffice beside `needed`, by doubling and halving."""
         too_few = 0
         enough = 1
-        while not self._suffices(needed.union(pool[:enough])):
+        while not self._always_shows(needed.union(pool[:enough])):
             if enough >= len(pool):
                 return None
             too_few = enough
             enough = min(2 * enough, len(pool))
         while enough - too_few > 1:
             middle = (too_few + enough) // 2
-            if self._suffices(needed.union(pool[:middle])):
+            if self._always_shows(needed.union(pool[:middle])):
                 enough = middle
             else:
                 too_few = middle
@@ -212,7 +212,7 @@ class RemovalSearch:
         while len(sets) <= _MOST_SETS:
             removals = dict.fromkeys(map(frozenset, product(*map(in_order, sets))))
             least = (each for each in removals if not any(other < each for other in removals))
-            futile = next((each for each in least if self._suffices(self._all - each)), None)
+            futile = next((each for each in least if self._always_shows(self._all - each)), None)
             if futile is None:
                 return True
             if len(sets) > 1 and len(self._known) > self._most_with_seeds:
@@ -222,8 +222,8 @@ class RemovalSearch:
             sets.append(further)
         return False
 
-    def _times_shown(self, kept: Entries) -> int:
-        return sum(self._shows(kept, luck) for luck in range(1, OTHER_SEEDS + 1))
+    def _count_seeds_showing(self, kept: Entries) -> int:
+        return sum(self._shows_effect(kept, luck) for luck in range(1, OTHER_SEEDS + 1))
 
     def _confirm_sets(self, sets: list[Entries]) -> Finding:
         """Check the sets with other seeds, and drop the members that only changed the luck."""
@@ -243,16 +243,16 @@ class RemovalSearch:
     def _without_bystanders(self, entries: Entries) -> Entries:
         """Drop each member without which the effect shows about as often with other seeds."""
         for member in reversed(self._suspects):
-            without = self._times_shown(entries - {member}) if member in entries else 0
-            if without and without + 1 >= self._times_shown(entries):
+            without = self._count_seeds_showing(entries - {member}) if member in entries else 0
+            if without and without + 1 >= self._count_seeds_showing(entries):
                 entries -= {member}
         return entries
 
     def _is_confirmed(self, entries: Entries) -> bool:
         """Return whether each member was needed with every seed, and several also sufficed."""
-        if not entries or any(self._times_shown(entries - {member}) for member in entries):
+        if not entries or any(self._count_seeds_showing(entries - {member}) for member in entries):
             return False
-        return len(entries) == 1 or self._times_shown(entries) == OTHER_SEEDS
+        return len(entries) == 1 or self._count_seeds_showing(entries) == OTHER_SEEDS
 
 
 def _sort_sets(sets: Iterable[Entries]) -> tuple[tuple[Cause, ...], ...]:

@@ -101,6 +101,7 @@ class Repetitions:
         return [(section, index) for index in (place, *parts)]
 
     def _run(self, effect: Effect, variation: Variation, changed: Changes) -> Observed:
+        """Simulate a variation with some settings relaxed; return what was seen of the effect."""
         scenario = reduce(_relax_setting, changed, self._scenario)
         scenario = replace(scenario, duration_ns=max(scenario.duration_ns, effect.horizon_ns))
         is_judged = isinstance(effect, Shortfall)
@@ -159,7 +160,7 @@ class _RepetitionWatch:
         return wait_ns >= 2 * max(halt.timer_ns, self._checked_ns - last_ns)
 
 
-def _slower(timers: Any) -> Any:
+def _with_longer_timeouts(timers: Any) -> Any:
     return replace(timers, **{name: UPGRADE_FACTOR * ns for name, ns in timers.timeouts().items()})
 
 
@@ -175,8 +176,8 @@ def _relax_setting(scenario: Scenario, setting: Cause) -> Scenario:
         )
         protocol = scenario.protocol
         if isinstance(protocol, TendermintSettings):
-            overrides = tuple(map(_slower, overrides_of(protocol))) or None
-            protocol = replace(_slower(protocol), overrides=overrides)
+            overrides = tuple(map(_with_longer_timeouts, overrides_of(protocol))) or None
+            protocol = replace(_with_longer_timeouts(protocol), overrides=overrides)
         return replace(scenario, consensus=consensus, protocol=protocol)
     if setting == FIREWALL and scenario.clouds is not None:
         allow = (*scenario.clouds.allow, ValidatorTraffic(kind="validators"))

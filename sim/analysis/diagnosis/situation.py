@@ -153,20 +153,20 @@ class Situation:
     @cached_property
     def groups(self) -> list[Mask]:
         """The groups of running validators that have paths to one another, the heaviest first."""
-        return self._groups_of(self._is_present)
+        return self._connected_groups(self._is_present)
 
     @cached_property
     def _is_present(self) -> Mask:
         """The running validators that still send, even if their votes are missing for some."""
-        return ~self.down & ~(self.silent & self._is_mute)
+        return ~self.down & ~(self.silent & self._sent_nothing)
 
     @cached_property
     def _is_apart(self) -> Mask:
         """The validators that have no path to and from the heaviest group."""
-        groups = self._groups_of(~self.down)
+        groups = self._connected_groups(~self.down)
         return ~groups[0] if groups else self.down
 
-    def _groups_of(self, members: Mask) -> list[Mask]:
+    def _connected_groups(self, members: Mask) -> list[Mask]:
         parts = strong_components(self._course.open_links(self.at_ns), members)
         found = [self._mask(nodes.tolist()) for nodes in parts]
         return sorted(found, key=lambda group: -self.weights[group].sum())
@@ -181,15 +181,15 @@ class Situation:
         choices = [~self.down]
         for split in self._twin_splits:
             choices = [members & ~left_out for members in choices for left_out in split]
-        peers = np.array([self._peers_among(members) for members in choices])
+        peers = np.array([self._two_way_links(members) for members in choices])
         heaviest = (peers @ (self.weights * ~self.silent)).argmax(axis=0)
         mask: Mask = peers[heaviest, np.arange(len(self.weights))]
         return mask
 
-    def _peers_among(self, members: Mask) -> Mask:
+    def _two_way_links(self, members: Mask) -> Mask:
         if self._course.has_graph:
             peers = np.zeros((len(self.weights),) * 2, np.bool_)
-            for group in self._groups_of(members & self._is_present):
+            for group in self._connected_groups(members & self._is_present):
                 peers |= np.outer(group, group)
             return peers
         is_open = self._course.open_links(self.at_ns)
@@ -212,7 +212,7 @@ class Situation:
         if self.lacks_quorum:
             is_apart = ~self._peers[np.argmax(self._reaches)]
         # A validator that relays nothing is in no group of a graph, although its links work.
-        is_unlinked = self._course.has_graph & self.silent & self._is_mute
+        is_unlinked = self._course.has_graph & self.silent & self._sent_nothing
         mask: Mask = is_apart & ~self.down & ~is_unlinked & (self.reach > 0)
         return mask
 
@@ -226,7 +226,7 @@ class Situation:
         return self._course.has_graph and len(self.groups) > 1 and self.lacks_quorum
 
     @cached_property
-    def _is_mute(self) -> Mask:
+    def _sent_nothing(self) -> Mask:
         mask: Mask = self.activity.copies("proposed", "signed", "sent") == 0
         return mask
 
@@ -238,7 +238,7 @@ class Situation:
     def sent_too_few(self, period: ActivePeriod) -> list[int]:
         """Return the running members of a period that sent clearly less than the others."""
         shares = self._taking_part(period.nodes)
-        return [n for n in self._members(period) if not self.down[n] and shares[n] < MISSING]
+        return [n for n in self._voters_in(period) if not self.down[n] and shares[n] < MISSING]
 
     def _taking_part(self, nodes: Sequence[int]) -> F64:
         """Return the share of its signed messages that each validator sent; 1 if that is unknown.
@@ -310,17 +310,17 @@ class Situation:
     def observations(self, cause: Cause) -> list[Observation]:
         """Return what the records show on the validators and the links of an entry."""
         periods = [period for period in self._periods if period.cause == cause]
-        found = [each for period in periods for each in self._absent(period)]
+        found = [each for period in periods for each in self._observe_absence(period)]
         late = np.flatnonzero(self.catching_up & (self.weights > 0)).tolist()
         if late := [node for node in late if cause in self.behind_backlog(node)]:
             found.append(self._observation(late, "{} still executing missed blocks"))
         if cause in self.links:
-            found += self._on_links(cause, self.links[cause])
-        periods = periods or _merge_periods(self._earlier(cause))
+            found += self._observe_link_effect(cause, self.links[cause])
+        periods = periods or _merge_periods(self._periods_so_far(cause))
         for period in periods:
             # A jailing holds nobody up unless the remaining validators lack a quorum.
             jailed = list(self._jailings(period))[:1] if self.lacks_quorum else []
-            found = found or jailed or self._most_telling(period)
+            found = found or jailed or self._first_anomaly(period)
         return found
 
     def harm(self, cause: Cause) -> float:
@@ -332,8 +332,8 @@ class Situation:
         if found := self.observations(cause):
             return sum(each.harm for each in found)
         in_force = [period for period in self._periods if period.cause == cause]
-        for period in in_force or _merge_periods(self._earlier(cause)):
-            nodes = [node for node in self._members(period) if not self.down[node]]
+        for period in in_force or _merge_periods(self._periods_so_far(cause)):
+            nodes = [node for node in self._voters_in(period) if not self.down[node]]
             if self.sent_too_few(period):
                 return float(self.weights[nodes].sum()) * (1 if in_force else _SLIGHT)
             if leaders := [node for node in nodes if self.activity.copies("led")[node]]:
@@ -345,22 +345,22 @@ class Situation:
         begun = self._course.periods_between(0, self.at_ns)
         return {each.cause for each in begun if each.is_attack and any(self._jailings(each))}
 
-    def _most_telling(self, period: ActivePeriod) -> list[Observation]:
+    def _first_anomaly(self, period: ActivePeriod) -> list[Observation]:
         found = list(self._anomalies(period))[:1]
         if period.to_ns > self.activity.from_ns:
             return found
         # It was measured after the period, so the times of the period are not its times.
         return [each._replace(span_ns=None) for each in found]
 
-    def _earlier(self, cause: Cause) -> list[ActivePeriod]:
+    def _periods_so_far(self, cause: Cause) -> list[ActivePeriod]:
         return [each for each in self._course.periods_between(0, self.at_ns) if each.cause == cause]
 
-    def _members(self, period: ActivePeriod) -> list[int]:
+    def _voters_in(self, period: ActivePeriod) -> list[int]:
         return [node for node in period.nodes if self.weights[node]]
 
-    def _absent(self, period: ActivePeriod) -> Iterator[Observation]:
+    def _observe_absence(self, period: ActivePeriod) -> Iterator[Observation]:
         absences = [text for effect, text in _ABSENCES.items() if effect in period.effects]
-        if absences and (nodes := self._members(period)):
+        if absences and (nodes := self._voters_in(period)):
             yield self._observation(nodes, absences[0], period)
 
     def _jailings(self, period: ActivePeriod) -> Iterator[Observation]:
@@ -384,7 +384,7 @@ class Situation:
 
     def _anomalies(self, period: ActivePeriod) -> Iterator[Observation]:
         """Yield what was unusual about the validators of a period, the most telling first."""
-        nodes = [node for node in self._members(period) if not self.down[node]]
+        nodes = [node for node in self._voters_in(period) if not self.down[node]]
         if not nodes:
             return
         factor = 1 if period.to_ns > self.at_ns else _SLIGHT
@@ -417,7 +417,7 @@ class Situation:
         is_theirs = pl.col("leader").is_in(mute) & pl.col("proposed_ns").is_between(*period.span_ns)
         return not period.is_attack or self._course.views.filter(is_theirs).is_empty()
 
-    def _on_links(self, cause: Cause, effect: EffectOnLinks) -> Iterator[Observation]:
+    def _observe_link_effect(self, cause: Cause, effect: EffectOnLinks) -> Iterator[Observation]:
         passes, delays, span_ns = effect
         lossy = passes < 1
         changed = lossy if lossy.any() else delays > 0

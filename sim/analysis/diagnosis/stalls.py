@@ -134,6 +134,7 @@ class StallEvidence:
 
     @cached_property
     def _full(self) -> list[ClassLoad]:
+        """Return the loads of the resources that were saturated during the stall."""
         return self._full_between(self._from_ns, self._to_ns)
 
     @cached_property
@@ -338,7 +339,7 @@ class StallEvidence:
         account = self.account
         names = self._recorded.names
         yield from self.descriptions(causes) if causes else account_sentences(account, names)
-        yield from self._consequence(part, causes)
+        yield from self._consequence_sentences(part, causes)
         if causes and (
             views := views_text(account, names, with_entries=not self._are_named(causes))
         ):
@@ -407,7 +408,7 @@ class StallEvidence:
         parts = [f"{n:,} {'is' if n == 1 else 'are'} {place}" for place, n in places if n]
         return f"Of these validators, {list_text(parts, len(parts))}."
 
-    def _consequence(self, part: Situation, causes: Sequence[Cause]) -> Iterator[str]:
+    def _consequence_sentences(self, part: Situation, causes: Sequence[Cause]) -> Iterator[str]:
         if part.has_fallen_apart and GRAPH not in causes:
             largest = np.flatnonzero(part.groups[0]).tolist()
             yield (

@@ -48,13 +48,13 @@ class Logs:
     def __getitem__(self, name: str) -> pl.DataFrame:
         """Return a table. Raises NotRecorded if the run lacks it, or a table that it comes from."""
         if name not in self._frames:
-            self._frames[name] = _DERIVED[name](self) if name in _DERIVED else self._read(name)
+            self._frames[name] = _DERIVED[name](self) if name in _DERIVED else self._read_log(name)
         return self._frames[name]
 
     def __repr__(self) -> str:
         return f"Logs({', '.join((*_COLLECTED, *_DERIVED))})"
 
-    def _read(self, name: str) -> pl.DataFrame:
+    def _read_log(self, name: str) -> pl.DataFrame:
         if name == "link_failures":
             # Operators see that running gateways failed to reach each other, but not why.
             traffic = table_frame(self._run, "traffic", **self._place)

@@ -20,7 +20,7 @@ def latex_table(table: TextTable) -> str:
     """Return a floating table, whose caption has the title and the notes."""
 
     def row(cells: Sequence[str]) -> str:
-        texts = [_latex(cell) for cell in cells]
+        texts = [_escape_latex(cell) for cell in cells]
         texts[table.labels :] = [_MINUS.sub("$-$", text) for text in texts[table.labels :]]
         return "    " + " & ".join(texts) + r" \\"
 
@@ -31,7 +31,7 @@ def latex_table(table: TextTable) -> str:
         *_missing_letters(table),
         r"\begin{table}",
         r"  \centering",
-        rf"  \caption{{{_latex(_caption(table))}}}",
+        rf"  \caption{{{_escape_latex(_caption(table))}}}",
         rf"  \begin{{tabular}}{{{columns}}}",
         *(rule, f"    {heads}" + r" \\", rule, *map(row, table.rows), rule),
         r"  \end{tabular}",
@@ -43,9 +43,9 @@ def latex_table(table: TextTable) -> str:
 def markdown_table(table: TextTable) -> str:
     """Return a table of pipes, followed by a caption with the title and the notes."""
     sides = [":--"] * table.labels + ["--:"] * (len(table.heads) - table.labels)
-    heads, *rows = ([_markdown(cell) for cell in cells] for cells in (table.heads, *table.rows))
+    heads, *rows = ([_as_markdown(cell) for cell in cells] for cells in (table.heads, *table.rows))
     lines = [f"| {' | '.join(cells)} |" for cells in (heads, sides, *rows)]
-    return "\n".join([*lines, "", f"Table: {_markdown(_caption(table))}"]) + "\n"
+    return "\n".join([*lines, "", f"Table: {_as_markdown(_caption(table))}"]) + "\n"
 
 
 def _caption(table: TextTable) -> str:
@@ -70,15 +70,15 @@ def _missing_letters(table: TextTable) -> list[str]:
 def _latex_head(text: str, side: str) -> str:
     """Return the head of a column. A long one takes several lines, to keep the table narrow."""
     lines = wrap(_one_line(text), _HEAD_COLUMNS, break_long_words=False)
-    stacked = r"\\".join(map(_latex, lines))
+    stacked = r"\\".join(map(_escape_latex, lines))
     return rf"\shortstack[{side}]{{{stacked}}}" if len(lines) > 1 else stacked
 
 
-def _latex(text: str) -> str:
+def _escape_latex(text: str) -> str:
     return latex_text(_one_line(text))
 
 
-def _markdown(text: str) -> str:
+def _as_markdown(text: str) -> str:
     return _MARKDOWN.sub(r"\\\g<0>", _one_line(text))
 
 

@@ -69,15 +69,15 @@ class Survival:
         # S = 1 has -inf here and S = 0 NaN: before everything, and after it.
         apart = np.where(self.share >= 1, -inf, np.where(self.share <= 0, inf, apart))
         return Interval(
-            _first(self.times, self.share <= 1 - q + 1e-12),
-            _first(self.times, apart >= -reach),
-            _first(self.times, apart > reach),
+            _first_time_where(self.times, self.share <= 1 - q + 1e-12),
+            _first_time_where(self.times, apart >= -reach),
+            _first_time_where(self.times, apart > reach),
             confidence,
             self.total,
         )
 
 
-def _first(times: F64, true: NDArray[np.bool_]) -> float:
+def _first_time_where(times: F64, true: NDArray[np.bool_]) -> float:
     return float(times[int(np.argmax(true))]) if true.any() else inf
 
 

@@ -101,7 +101,7 @@ def t_quantile(probability: float, degrees: float) -> float:
     return float(stdtrit(degrees, probability))
 
 
-def _flat(values: ArrayLike) -> F64:
+def _finite_vector(values: ArrayLike) -> F64:
     flat = np.asarray(values, dtype=np.float64)
     if flat.ndim != 1 or flat.size == 0 or not np.isfinite(flat).all():
         raise ValueError("values must be a non-empty 1-D array of finite numbers")
@@ -122,7 +122,7 @@ def mean_interval(values: ArrayLike, confidence: float = 0.95) -> Interval:
 
 
 def _as_bounds(values: ArrayLike) -> list[Bounded]:
-    flat = _flat(values)
+    flat = _finite_vector(values)
     given: Any = values if isinstance(values, list | tuple) else flat.tolist()
     return [Bounded.of(value) for value in given]
 
@@ -203,7 +203,7 @@ def quantile_interval(values: ArrayLike, q: float, confidence: float = 0.95) -> 
     The quantile is the smallest value at or below which a share `q` of the values lie. The bounds
     are order statistics, or infinite if the sample is too small.
     """
-    flat = np.sort(_flat(values))
+    flat = np.sort(_finite_vector(values))
     lower, upper = quantile_ranks(flat.size, q, confidence)
     rank = min(flat.size, max(1, int(np.ceil(q * flat.size - 1e-9))))
     return Interval(

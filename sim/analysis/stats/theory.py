@@ -168,7 +168,7 @@ def shortfall_in_time(n: int, falls: float, recovers: float, over: int, steps: i
     """
     rows = np.zeros((over + 1, n + 1))
     for late in range(over + 1):
-        rows[late] = np.convolve(_binomial(n - late, falls), _binomial(late, 1 - recovers))
+        rows[late] = np.convolve(_binomial_pmf(n - late, falls), _binomial_pmf(late, 1 - recovers))
     state = np.zeros(over + 1)
     hit = 0.0
     state[0] = 1.0
@@ -179,7 +179,7 @@ def shortfall_in_time(n: int, falls: float, recovers: float, over: int, steps: i
     return hit
 
 
-def _binomial(n: int, p: float) -> list[float]:
+def _binomial_pmf(n: int, p: float) -> list[float]:
     return [comb(n, k) * p**k * (1 - p) ** (n - k) for k in range(n + 1)]
 
 

@@ -44,7 +44,7 @@ def stranded_text(run: Run, scenario: Scenario, result: ReplicateResult) -> str:
     since = "at the end"
     where = ""
     with suppress(NotRecorded):
-        tables = _tables(run, result)
+        tables = _replicate_tables(run, result)
         since = f"since {time_text(overall(tables, 'availability').open_since_ns)}"
         regions = by_region(tables, "availability")
         places = place_texts(regions)
@@ -70,7 +70,7 @@ def availability_text(run: Run, scenario: Scenario, result: ReplicateResult) -> 
         return ""
     regions: dict[str, Availability] = {}
     with suppress(NotRecorded):
-        tables = _tables(run, result)
+        tables = _replicate_tables(run, result)
         shared = SharedMetricData(tables, metrics.get("halted_since_ns"), scenario.deadline_ns)
         regions = by_region(tables, prospects=shared.prospects)
     recovery_ns = metrics["agent_recovery_time_ns"]
@@ -124,5 +124,5 @@ def _percent(share_ppm: int) -> str:
     return f"{share_ppm / 10_000:.{min(decimals, 4)}f} %"
 
 
-def _tables(run: Run, result: ReplicateResult) -> Tables:
+def _replicate_tables(run: Run, result: ReplicateResult) -> Tables:
     return partial(run.table, point=result.point, replicate=result.replicate)

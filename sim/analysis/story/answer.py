@@ -85,7 +85,7 @@ def marked_answer(run: Run, lines: Headlines | None = None) -> list[str]:
             is_idle = not has_limit and limit == lines.diagnosis.limits.summary
             limit = "" if is_idle and worst.causes else limit
     elif worst is not None:
-        limit = _sentences(*_how(worst, names), _cause(worst))
+        limit = _sentences(*_how(worst, names), _cause_text(worst))
     if not found and (peak := missed_peak(run, lines.scenario, stored.result)):
         limit = _sentences(limit, peak)
     passages = [verdict, happened, limit]
@@ -225,10 +225,10 @@ def _reason_for_pause(pause: Incident, names: Names) -> str:
     is_explained = pause.form == "explanation" and any(_how(pause, names))
     if sum(map(len, pause.sufficient)) > 1 or (pause.sufficient and is_explained):
         return f"the chain stalled {pause.because_of}"
-    return _cause(pause)
+    return _cause_text(pause)
 
 
-def _cause(incident: Incident) -> str:
+def _cause_text(incident: Incident) -> str:
     is_probable = incident.certainty == "probable"
     noun = "stall" if incident.kind == "pause" else incident.kind
     if incident.form == "unknown":

@@ -94,7 +94,7 @@ class Headlines:
         lines = [
             *self.troubles,
             self.load,
-            self._in_time,
+            self._service_line,
             self._blocks,
             (
                 "state sync" if metrics.get("snapshots_bytes") else "catch-up",
@@ -102,11 +102,11 @@ class Headlines:
             ),
             ("agents", availability_text(self.run, self.scenario, self.result)),
             *self._groups(outcomes),
-            self._attackers,
+            self._attackers_line,
             ("victims", "; ".join(targeted_validators(self.scenario, metrics))),
             ("alerts", _alerts(self.run, self.result)),
             ("network", _network(metrics, lasted_ns)),
-            ("busiest", self._busiest),
+            ("busiest", self._busiest_resource_text),
             ("machine needs", self.diagnosis.limits.needs),
             *(("unlimited", text) for text in self.diagnosis.limits.unlimited),
             *self._evidence(),
@@ -147,7 +147,7 @@ class Headlines:
         return "transactions" in in_time_shares(self.result.metrics) and self.has_rival_branch
 
     @property
-    def _in_time(self) -> Line:
+    def _service_line(self) -> Line:
         text = in_time_text(self.result.metrics, self.scenario.deadline_ns)
         if self.confirms_on_rival_branch:
             text += f", {ON_ANY_BRANCH}"
@@ -170,14 +170,14 @@ class Headlines:
         return "load", f"not sustained, because of {load}"
 
     @property
-    def _busiest(self) -> str:
+    def _busiest_resource_text(self) -> str:
         limits = self.diagnosis.limits
         if limits.limit is not None:
             return limits.described(limits.limit)
         return UNRECORDED if limits.busiest is None else limits.busiest.description
 
     @property
-    def _attackers(self) -> Line:
+    def _attackers_line(self) -> Line:
         metrics = self.result.metrics
         is_mixed = "served_in_time_ppm" not in metrics and honest_outcomes(self.run, self.result)[1]
         return "attackers", _NOT_APART if is_mixed else attackers_text(metrics)

@@ -24,7 +24,7 @@ def narrate_incidents(
     previous: Incident | None = None
     for each in (*in_time(incidents), *shortfalls):
         sentences = [text for text in each.sentences if text not in caveats]
-        if previous is not None and _is_alike(each, previous):
+        if previous is not None and _same_kind_and_causes(each, previous):
             new = [text for text in sentences if text not in previous.sentences]
             if new != sentences:
                 sentences = [*new, "The rest is as above."] if new else ["As above."]
@@ -34,6 +34,6 @@ def narrate_incidents(
     return narrative
 
 
-def _is_alike(one: Incident, other: Incident) -> bool:
+def _same_kind_and_causes(one: Incident, other: Incident) -> bool:
     has_same_entries = {*one.causes, *one.suspects} == {*other.causes, *other.suspects}
     return one.kind == other.kind and has_same_entries

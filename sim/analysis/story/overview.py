@@ -116,7 +116,7 @@ def point_table(
             settings_text(settings[row.point]),
             tally([word for word, count in row.verdicts.items() for _ in range(count)]) or "none",
             row.runs_text,
-            *(_mean(row, name, results.mark(row.point, name)) for name in names),
+            *(_mean_cell(row, name, results.mark(row.point, name)) for name in names),
         ]
         for row in rows[:most]
     ]
@@ -174,7 +174,7 @@ def _wider_than_asked(run: Run) -> int:
     return sum(mean.relative_width > until.relative_width_ppm / PPM for mean in means)
 
 
-def _mean(row: PointRow, name: str, mark: str) -> str:
+def _mean_cell(row: PointRow, name: str, mark: str) -> str:
     mean = row.means[name]
     if mean is None:
         return mark or "-"
@@ -232,7 +232,7 @@ def result_card(run: Run, verdict: str) -> Card:
         lines = first_headlines(run)
         warnings += [line for line in lines if line[0] in TROUBLES]
         lines = [line for line in lines if line[0] not in TROUBLES] + _evidence(run)
-        size = [time_text(each["simulated_ns"]) + " simulated" for each in _first_row(run)]
+        size = [time_text(each["simulated_ns"]) + " simulated" for each in _first_row_of_runs(run)]
     else:
         with suppress(NotRecorded):
             warnings += study_troubles(run, scenario) if scenario is not None else []
@@ -253,7 +253,7 @@ def result_card(run: Run, verdict: str) -> Card:
     )
 
 
-def _first_row(run: Run) -> list[dict[str, int]]:
+def _first_row_of_runs(run: Run) -> list[dict[str, int]]:
     with suppress(NotRecorded):
         return run.table("runs").head(1).collect().to_dicts()
     return []

@@ -173,12 +173,12 @@ def _counts(metrics: Metrics, group: str, requests: RequestCounts | None) -> lis
     lines = [f"of {offered:,} offered: {served} {SERVED[group][0]}"]
     for outcome in OUTCOMES[1:]:
         if count := metrics.get(f"{group}_{outcome}"):
-            note = _will_expire(metrics) if outcome == "held" else _reason(requests, outcome)
+            note = _expiry_clause(metrics) if outcome == "held" else _reason(requests, outcome)
             lines.append(f"{count_text(count, offered)} {OUTCOME_WORDS[outcome]}{note}")
     return lines
 
 
-def _will_expire(metrics: Metrics) -> str:
+def _expiry_clause(metrics: Metrics) -> str:
     expiring = metrics.get("messages_expiring")
     if expiring is None:
         return ""

@@ -31,8 +31,8 @@ def status_lines(lines: Headlines) -> list[Line]:
     waited = diagnosis.stop or answer.worst_incident(lines, ("pause",))
     found = [
         ("Safety", join(safety, answer.penalties(metrics), by="; ")),
-        *_cause(_conflict(diagnosis)),
-        ("Liveness", join(_liveness(lines, waited), answer.left_behind(metrics), by="; ")),
+        *_cause(_first_safety_incident(diagnosis)),
+        ("Liveness", join(_liveness_text(lines, waited), answer.left_behind(metrics), by="; ")),
         *_cause(waited),
         ("Service", answer.service(lines)),
         ("Victims", "; ".join(answer.victims(lines))),
@@ -60,18 +60,18 @@ def failures(diagnosis: Diagnosis) -> dict[str, str]:
     return {**found, "Safety": "violated"} if _violation(diagnosis) else found
 
 
-def _conflict(diagnosis: Diagnosis) -> Incident | None:
+def _first_safety_incident(diagnosis: Diagnosis) -> Incident | None:
     return next((e for e in diagnosis.incidents if e.kind in ("fork", "conflict")), None)
 
 
 def _violation(diagnosis: Diagnosis) -> str:
     """Return how safety was violated, or "" if it held."""
-    if conflict := _conflict(diagnosis):
+    if conflict := _first_safety_incident(diagnosis):
         return conflict.event
     return list_text(in_words(e) for e in diagnosis.recorded.violations if e in SAFETY)
 
 
-def _liveness(lines: Headlines, waited: Incident | None) -> str:
+def _liveness_text(lines: Headlines, waited: Incident | None) -> str:
     diagnosis = lines.diagnosis
     if waited is not None and waited.kind != "pause":
         return f"{waited.kind}ed {waited.when}: {waited.what}"

@@ -25,7 +25,7 @@ def targeted_agents(scenario: Scenario, metrics: Metrics) -> list[str]:
     """Return clauses on the requests of the agents that attacks aim at; none without such."""
     on_agents = [each for each in scenario.adversaries if not isinstance(each, ValidatorAttack)]
     whose = "the worst-served victims of one attack" if len(on_agents) > 1 else "the victims"
-    return [*_of_requests(metrics, whose), *_of_transactions(metrics)]
+    return [*_request_clauses(metrics, whose), *_transaction_clauses(metrics)]
 
 
 def targeted_validators(scenario: Scenario, metrics: Metrics) -> list[str]:
@@ -35,7 +35,7 @@ def targeted_validators(scenario: Scenario, metrics: Metrics) -> list[str]:
     if not aiming:
         return []
     attacks = "attacks" if aiming[1:] else f"the attack “{aiming[0].kind.replace('_', ' ')}”"
-    return list(_of_validators(metrics, f"the validators targeted by {attacks}"))
+    return list(_validator_clauses(metrics, f"the validators targeted by {attacks}"))
 
 
 def may_have_unserved_victims(attack: object, metrics: Metrics, deadline_ns: int) -> bool:
@@ -52,7 +52,7 @@ def may_have_unserved_victims(attack: object, metrics: Metrics, deadline_ns: int
     return share_at_best(share_ppm) < PPM
 
 
-def _of_requests(metrics: Metrics, whose: str) -> Iterator[str]:
+def _request_clauses(metrics: Metrics, whose: str) -> Iterator[str]:
     count = metrics.get("victim_requests")
     if (share_ppm := metrics.get("victim_served_in_time_ppm")) is not None:
         requests = plural(count or 0, "request")
@@ -63,7 +63,7 @@ def _of_requests(metrics: Metrics, whose: str) -> Iterator[str]:
         yield "no honest request was addressed to the victims"
 
 
-def _of_transactions(metrics: Metrics) -> Iterator[str]:
+def _transaction_clauses(metrics: Metrics) -> Iterator[str]:
     if (committed := metrics.get("victim_transactions_committed")) is None:
         return
     wait_ns = metrics["victim_transaction_wait_ns"]
@@ -71,7 +71,7 @@ def _of_transactions(metrics: Metrics) -> Iterator[str]:
     yield text if wait_ns is None else f"{text}, and their longest wait was {time_text(wait_ns)}"
 
 
-def _of_validators(metrics: Metrics, who: str) -> Iterator[str]:
+def _validator_clauses(metrics: Metrics, who: str) -> Iterator[str]:
     if (weight_ppm := metrics.get("victim_weight_ppm")) is None:
         return
     text = f"{who} ended with {share_text(weight_ppm)} of the voting weight"

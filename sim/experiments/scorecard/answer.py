@@ -207,7 +207,7 @@ def _checks_table(rows: Sequence[JudgedFigure]) -> TextTable:
     return TextTable(heads, cells, labels=6)
 
 
-def _bar(row: JudgedFigure) -> MarginBar:
+def _margin_bar(row: JudgedFigure) -> MarginBar:
     if (margin := row.margin) is None:
         return MarginBar(row.target.title, 1, verdict_text(row.verdict), row.verdict == "met")
     label = margin_text(row.target, margin)
@@ -221,7 +221,7 @@ def targets_answer(found: Scorecard) -> TargetsAnswer:
     is_priced = found.bill is not None and found.bill.is_complete
     values["monthly_usd"] = found.bill.total_usd if found.bill and is_priced else None
     frames = {"targets": checks_frame(found.rows), "scorecard": found.frame()}
-    draw = partial(margins, [*map(_bar, found.main)])
+    draw = partial(margins, [*map(_margin_bar, found.main)])
     return TargetsAnswer(
         "targets", found.card(), frames, draw, values, found.exit_code, scorecard=found
     )

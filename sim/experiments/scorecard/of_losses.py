@@ -51,10 +51,10 @@ def loss_figures(scenario: Scenario, survivals: Survivals) -> Iterator[Figure]:
     times = [_recovery_time(scenario, scope, scopes[scope], drawn[scope]) for scope in drawn]
     yield _slowest(times)
     yield from times if times[1:] else ()
-    yield replace(_recovery_point(scenario, drawn["region"]), note=_note(scenario, "region"))
+    yield replace(_rpo_figure(scenario, drawn["region"]), note=_sample_note(scenario, "region"))
 
 
-def _note(scenario: Scenario, scope: str) -> str:
+def _sample_note(scenario: Scenario, scope: str) -> str:
     return f"worst-case {scope}, {LOSSES:,} sampled outages each, {scenario.name}"
 
 
@@ -101,10 +101,10 @@ def _recovery_time(
         finding=f"In simulation, the chain {worst.verb} if one {scope} fails." if worst else "",
         part=f"RTO, {scope} lost",
         is_main=False,
-        note=_note(scenario, scope),
+        note=_sample_note(scenario, scope),
         value=recovery.quantile(times_ns, _P95),
         statistic="p95",
-        bounds=(_interval(lucky_ns).lower, _interval(times_ns).upper),
+        bounds=(_p95_interval(lucky_ns).lower, _p95_interval(times_ns).upper),
         doubt=_doubt(scenario, survivals, notes),
         cause=notes,
         reservation=notes if has_halts else "",
@@ -135,7 +135,7 @@ def _at_best(found: LossSurvival) -> LossSurvival:
     return found.if_served_again()
 
 
-def _recovery_point(scenario: Scenario, drawn: list[pl.DataFrame]) -> Figure:
+def _rpo_figure(scenario: Scenario, drawn: list[pl.DataFrame]) -> Figure:
     ages_ns = _worst(map(recovery.lost_ages_ns, drawn))
     age_ns = recovery.quantile(ages_ns, _P95)
     figure = Figure(key="recovery_point", part="RPO", value=None, statistic="p95", is_assumed=True)
@@ -149,7 +149,7 @@ def _recovery_point(scenario: Scenario, drawn: list[pl.DataFrame]) -> Figure:
     if age_ns == FOREVER_NS:
         remedy = "see `clouds.recovery.standby` and `clouds.recovery.sites`"
         return replace(figure, failure=f"a failed region's records have no replica; {remedy}")
-    known = _interval(ages_ns)
+    known = _p95_interval(ages_ns)
     is_backup = scenario.clouds is not None and scenario.clouds.recovery.standby == "backup"
     setting = "clouds.backups.every" if is_backup else "clouds.recovery.lag"
     cause = f"based on the assumed `{setting}`; {busiest}"
@@ -167,5 +167,5 @@ def _worst(times_by_place: Iterable[list[int]]) -> list[int]:
     return max(times_by_place, key=lambda times_ns: recovery.quantile(times_ns, _P95))
 
 
-def _interval(times_ns: list[int]) -> Interval:
+def _p95_interval(times_ns: list[int]) -> Interval:
     return quantile_interval(np.array(times_ns), _P95)

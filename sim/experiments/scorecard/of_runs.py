@@ -125,7 +125,7 @@ def _queries(run: Run, scenario: Scenario, routing: str) -> Iterator[Figure]:
     everywhere = lookup_times(run, own_region=False, kinds=QUERIES)
     near = lookup_times(run, own_region=True, kinds=QUERIES)
     blank = Figure(key="agent_query", part="", value=None, note=scenario.name, statistic="p99")
-    main = _with_times(replace(blank, part=f"{routing}, all regions"), everywhere)
+    main = _with_lookup_times(replace(blank, part=f"{routing}, all regions"), everywhere)
     if everywhere is not None:
         yield _with_reason(main, everywhere, near)
     elif rates(scenario).keys().isdisjoint(QUERIES):
@@ -133,12 +133,12 @@ def _queries(run: Run, scenario: Scenario, routing: str) -> Iterator[Figure]:
     else:
         yield main
     other = replace(blank, is_main=False)
-    yield _with_times(replace(other, part=f"{routing}, own region"), near)
+    yield _with_lookup_times(replace(other, part=f"{routing}, own region"), near)
     for_messages = lookup_times(run, own_region=False, kinds=ROUTING)
-    yield _with_times(replace(other, part=f"{routing}, routing of messages"), for_messages)
+    yield _with_lookup_times(replace(other, part=f"{routing}, routing of messages"), for_messages)
 
 
-def _with_times(figure: Figure, found: LookupTimes | None) -> Figure:
+def _with_lookup_times(figure: Figure, found: LookupTimes | None) -> Figure:
     if found is None:
         return replace(figure, doubt="no lookup of this kind completed")
     figure = replace(figure, value=found.p99_ns, bounds=range_of(found.p99_ns))

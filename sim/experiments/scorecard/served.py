@@ -37,7 +37,7 @@ class JudgedReplicate:
     metrics: Mapping[str, int | None]
 
     @cached_property
-    def _outcomes(self) -> Outcomes:
+    def _honest_outcomes(self) -> Outcomes:
         tables = self.limits.account.tables
         with suppress(NotRecorded):
             return Outcomes(tables, honest=True)
@@ -45,7 +45,7 @@ class JudgedReplicate:
 
     def requests(self, group: str) -> RequestCounts:
         """Return the honest requests of one of the `GROUPS`."""
-        return self._outcomes.of(*GROUPS[group])
+        return self._honest_outcomes.of(*GROUPS[group])
 
     def why_unsettled(self, check: MetricCheck) -> str:
         """Return why a longer run may miss a check that this one meets, or an empty string."""

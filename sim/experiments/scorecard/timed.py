@@ -49,10 +49,10 @@ def signature_figures(scenario: Scenario) -> Iterator[Figure]:
         if name == own and doubt is None:
             yield _on_all_workers(name, at_once, _consensus_workers(scenario))
         note = "all signatures on one core"
-        yield _other_reading(f"{name}, at once", at_once, SIGNERS, note)
+        yield _timing_figure(f"{name}, at once", at_once, SIGNERS, note)
         on_arrival = timings.aggregate(name, "as they come", rounds=_CERTIFICATES)
         note = "only the last signature, since the others were verified on arrival"
-        yield _other_reading(f"{name}, as they come", on_arrival, 1, note)
+        yield _timing_figure(f"{name}, as they come", on_arrival, 1, note)
 
 
 def _why_not_timed(scenario: Scenario) -> str | None:
@@ -85,7 +85,7 @@ def _on_all_workers(library: str, found: timings.AggregationTimings, workers: in
     )
 
 
-def _other_reading(part: str, found: timings.AggregationTimings, timed: int, note: str) -> Figure:
+def _timing_figure(part: str, found: timings.AggregationTimings, timed: int, note: str) -> Figure:
     return Figure(
         key="aggregation",
         part=part,

@@ -29,7 +29,7 @@ def inspect(deployment: CloudDeployment, plans: Plans) -> list[tuple[str, str]]:
     return [(name, found) for name, check in CHECKS.items() for found in check(deployment, plans)]
 
 
-def _check(function: Check) -> Check:
+def _register_check(function: Check) -> Check:
     CHECKS[function.__name__] = function
     return function
 
@@ -103,7 +103,7 @@ def _network(plan: Plan) -> IPv4Network | None:
 # -- the checks ---------------------------------------------------------------------------------
 
 
-@_check
+@_register_check
 def every_region_planned(deployment: CloudDeployment, plans: Plans) -> Iterator[str]:
     """Each region of the scenario has one template, and there are no other templates."""
     regions = [site.region for site in deployment.sites]
@@ -113,7 +113,7 @@ def every_region_planned(deployment: CloudDeployment, plans: Plans) -> Iterator[
     )
 
 
-@_check
+@_register_check
 def networks_apart(deployment: CloudDeployment, plans: Plans) -> Iterator[str]:
     """No two networks share addresses: neither peering nor tunnels could tell them apart."""
     regions = [site.region for site in deployment.sites if site.region in plans]
@@ -174,11 +174,11 @@ def keys_rotate(deployment: CloudDeployment, site: Site, plan: Plan) -> Iterator
     days = deployment.key_rotation_days
     keys = _at(plan, "AWS::KMS::Key", "Microsoft.KeyVault/vaults/keys")
     at_rest = [key for key in keys if "KeySpec" not in key]
-    if not at_rest or not all(_rotates(key, days) for key in at_rest):
+    if not at_rest or not all(_rotates_every(key, days) for key in at_rest):
         yield f"keys do not rotate every {days} days"
 
 
-def _rotates(key: Mapping[str, Any], days: int) -> bool:
+def _rotates_every(key: Mapping[str, Any], days: int) -> bool:
     actions = key.get("rotationPolicy", {}).get("lifetimeActions", ())
     return (
         key.get("EnableKeyRotation") is True and key.get("RotationPeriodInDays") == days

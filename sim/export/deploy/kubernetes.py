@@ -51,7 +51,7 @@ _PLACEHOLDER = re.compile(r'\{\{ (?:toJson \.Values\.([\w.]+)|include "creto\.(\
 _CONDITION = re.compile(r"^\{\{- .*\n", re.MULTILINE)
 
 
-def _label(region: str) -> str:
+def _region_label(region: str) -> str:
     return region.partition("/")[0].replace(":", "-")
 
 
@@ -59,7 +59,7 @@ def _remote_hosts(scenario: Scenario) -> list[str]:
     """Return, for each validator, the DNS name that validators in other clusters use for it."""
     hosts = []
     pods = Counter[str]()
-    for label in map(_label, scenario.validators.placement.each(scenario.validators.count)):
+    for label in map(_region_label, scenario.validators.placement.each(scenario.validators.count)):
         hosts.append(f"validator-{pods[label]}.{label}.creto.internal")
         pods[label] += 1
     return hosts
@@ -89,7 +89,7 @@ def _values(scenario: Scenario, whole: CloudDeployment, site: Site | None) -> st
         image=IMAGE,
         validators=scenario.validators.count,
         ports=whole.clouds.ports,
-        remote={n: host for n, host in hosts if host.split(".")[1] != _label(here.region)},
+        remote={n: host for n, host in hosts if host.split(".")[1] != _region_label(here.region)},
         machine=machine.type,
         millicores=min(1000 * here.workers, 500 * machine.vcpus),
         memory_mib=min(memory_mib, (machine.memory_bytes or 0) >> 21 or memory_mib),
@@ -204,7 +204,7 @@ def kubernetes_plans(scenario: Scenario, whole: CloudDeployment) -> Iterator[Pla
     small = _HERE / "templates" / "small.values.yaml"
     yield PlanFile.of(f"helm/{small.name}", "Helm", small.read_bytes())
     for site in whole.sites:
-        where = _label(site.region)
+        where = _region_label(site.region)
         values = _values(scenario, whole, site)
         yield PlanFile(f"helm/{where}.values.yaml", "Helm", values)
         manifests = _manifests(namespace_of(scenario), values, files)

@@ -85,7 +85,7 @@ def deployment(
     units = tunnel_units(rates, is_vpn=sizing.has_largest_vpn(scenario))
     sites = []
     for region, count in regions.items():
-        custody = _signing(clouds, region)
+        custody = _signing_custody(clouds, region)
         machine, workers = _machine(scenario, groups, region)
         site = Site(
             region=region,
@@ -175,7 +175,7 @@ def sizes(scenario: Scenario, groups: Fleet = ()) -> dict[str, list[str]]:
     }
 
 
-def _signing(clouds: Clouds, region: str) -> Custody | None:
+def _signing_custody(clouds: Clouds, region: str) -> Custody | None:
     custody = custody_of(clouds, region)
     if custody is not None and not custody.offer.signs:
         raise ValueError(

@@ -69,12 +69,12 @@ class ControlEvidence:
         return "shown" if self.rows else "not in this run"
 
 
-def _read(folder: str, file: str) -> list[dict[str, str]]:
+def _read_packaged_csv(folder: str, file: str) -> list[dict[str, str]]:
     text = resources.files(folder).joinpath(file).read_text(encoding="utf-8")
     return list(csv.DictReader(text.splitlines()))
 
 
-PROBES = {row.pop("probe"): row for row in _read("sim.export.report", "evidence.csv")}
+PROBES = {row.pop("probe"): row for row in _read_packaged_csv("sim.export.report", "evidence.csv")}
 """The probes by name. Each has an SQL condition for the rows that support a control, and may have
 another for the rows that contradict it."""
 
@@ -84,7 +84,7 @@ def controls() -> list[dict[str, Any]]:
     return [
         {"framework": framework, **row}
         for framework in FRAMEWORKS
-        for row in _read("sim.world.compliance", f"controls/{framework}.csv")
+        for row in _read_packaged_csv("sim.world.compliance", f"controls/{framework}.csv")
     ]
 
 
@@ -93,7 +93,7 @@ def collect(run: Run) -> list[ControlEvidence]:
 
     Raises RunError if the run's scenario has no `compliance` section.
     """
-    if not _count(run, "audit", "true"):
+    if not _count_rows_where(run, "audit", "true"):
         raise RunError(
             f"{run.path.name}: its scenario has no `compliance` section; "
             "`creto-sim list compliance` lists scenarios that do"
@@ -103,13 +103,13 @@ def collect(run: Run) -> list[ControlEvidence]:
         against = probe["against_table"]
         proofs[name] = {
             "proof": f"{probe['words']} (table {probe['table']})",
-            "rows": _count(run, probe["table"], probe["rows"]),
-            "contrary": _count(run, against, probe["against"]) if against else 0,
+            "rows": _count_rows_where(run, probe["table"], probe["rows"]),
+            "contrary": _count_rows_where(run, against, probe["against"]) if against else 0,
         }
     return [ControlEvidence(**proofs[row.pop("probe")], **row) for row in controls()]
 
 
-def _count(run: Run, table: str, condition: str) -> int:
+def _count_rows_where(run: Run, table: str, condition: str) -> int:
     return int(run.table(table).filter(pl.sql_expr(condition)).select(pl.len()).collect().item())
 
 

@@ -94,7 +94,7 @@ def picture_of(diagnosis: Diagnosis, curves: list[Curve]) -> Picture:
     return Picture(
         curves=curves,
         incidents=_incident_bars(diagnosis),
-        rows=[_row(lane, end_ns) for lane in lanes],
+        rows=[_timeline_row(lane, end_ns) for lane in lanes],
         ticks=_ticks(end_ns),
         clock="Real time" if data.run.is_collected else "Simulated time",
     )
@@ -167,7 +167,7 @@ def _incident_bars(diagnosis: Diagnosis) -> TimelineRow:
     periods = [("stall", *pause) for pause in diagnosis.pauses(0, end_ns)]
     grave = [each for each in diagnosis.incidents if each.kind != "pause"]
     periods += [(each.kind, each.from_ns, each.to_ns) for each in reversed(grave)]
-    bars = [_bar(kind, kind, at, to, end_ns) for kind, at, to in periods]
+    bars = [_timeline_bar(kind, kind, at, to, end_ns) for kind, at, to in periods]
     names = dict.fromkeys(kind for kind, _, _ in reversed(periods))
     return TimelineRow(f"Incidents: {', '.join(names)}", bars)
 
@@ -190,11 +190,11 @@ def _fit_lanes(lanes: Sequence[EventLane]) -> list[EventLane]:
     faults = [lane for lane in lanes if lane.nature == "fault"]
     attacks = [lane for lane in lanes if lane.nature == "attack"]
     fault_rows = max(MOST_ROWS // 2, MOST_ROWS - len(attacks))
-    faults = _at_most(faults, fault_rows)
-    return [*faults, *_at_most(attacks, MOST_ROWS - len(faults))]
+    faults = _merge_excess_lanes(faults, fault_rows)
+    return [*faults, *_merge_excess_lanes(attacks, MOST_ROWS - len(faults))]
 
 
-def _at_most(lanes: list[EventLane], rows: int) -> list[EventLane]:
+def _merge_excess_lanes(lanes: list[EventLane], rows: int) -> list[EventLane]:
     if len(lanes) <= rows:
         return lanes
     rest = lanes[rows - 1 :]
@@ -206,15 +206,15 @@ def _merge_lanes(lanes: Sequence[EventLane], name: str) -> EventLane:
     return replace(lanes[0], title=name, spans=tuple(spans))
 
 
-def _row(lane: EventLane, end_ns: int) -> TimelineRow:
+def _timeline_row(lane: EventLane, end_ns: int) -> TimelineRow:
     # Periods that are closer than a pixel or two become one, which bounds the size of the page.
     gap_ns = end_ns // _SAMPLES
     padded = merge_spans((at, to + gap_ns) for at, to in lane.spans)
-    bars = [_bar(lane.label, lane.nature, at, to - gap_ns, end_ns) for at, to in padded]
+    bars = [_timeline_bar(lane.label, lane.nature, at, to - gap_ns, end_ns) for at, to in padded]
     return TimelineRow(f"{capitalise(lane.nature)}: {lane.label}", bars)
 
 
-def _bar(name: str, kind: str, from_ns: int, to_ns: int, end_ns: int) -> Bar:
+def _timeline_bar(name: str, kind: str, from_ns: int, to_ns: int, end_ns: int) -> Bar:
     from_ns = min(from_ns, end_ns)
     to_ns = min(to_ns, end_ns)
     when = f"at {instant_text(from_ns)}"

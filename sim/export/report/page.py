@@ -233,7 +233,7 @@ def _how_to_repeat(run: Run, scenario: Scenario) -> dict[str, Any]:
     manifest = run.manifest
     folder = path_in_pages(run.path)
     return {
-        "facts": _facts(scenario, run),
+        "facts": _run_facts(scenario, run),
         "command": shlex.join(manifest["command"]),
         "verify": None if run.is_collected else command_line("verify", folder),
         "rerun": command_line("run", folder / "scenario.yaml"),
@@ -369,7 +369,7 @@ def _tiles(run: Run, entries: Sequence[dict[str, Any]], point: int) -> list[dict
             # The same digits as in the answer and the headlines.
             text = share_text(values[0]) if name.endswith("_ppm") else time_text(values[0])
         tile = {"name": label, "value": text}
-        tiles.append({**tile, "meaning": _meaning(name), "spread": spread})
+        tiles.append({**tile, "meaning": _metric_meaning(name), "spread": spread})
     return tiles
 
 
@@ -431,12 +431,12 @@ def _rollouts(data: RunData) -> list[tuple[str, str, str, str, str]]:
 def _metrics(values: dict[str, int | None]) -> list[tuple[str, str, str, str]]:
     """Return the title, value, meaning and name of each metric."""
     return [
-        (metric_label(name), quantity(name, value), _meaning(name), name)
+        (metric_label(name), quantity(name, value), _metric_meaning(name), name)
         for name, value in values.items()
     ]
 
 
-def _meaning(name: str) -> str:
+def _metric_meaning(name: str) -> str:
     metric = metric_named(name)
     return "" if metric is None else metric.meaning.replace("`", "")
 
@@ -447,7 +447,7 @@ def biases() -> tuple[list[str], list[list[str]]]:
     return list(HEADINGS), [[cell.replace("`", "") for cell in cells] for cells in shown]
 
 
-def _facts(scenario: Scenario, run: Run) -> list[tuple[str, str]]:
+def _run_facts(scenario: Scenario, run: Run) -> list[tuple[str, str]]:
     agents = scenario.agents
     validators = f"{scenario.validators.count:,}"
     if joined := sum(

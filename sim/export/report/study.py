@@ -36,11 +36,11 @@ def study_section(run: Run, *, with_figures: bool = True) -> dict[str, Any] | No
     if with_figures and is_sobol(study):
         drawn, silent = _indices(study)
     elif with_figures:
-        drawn = _figures(study)
+        drawn = _draw_figures(study)
     labels = point_labels(run)
     return {
         "metrics": [metric.title for metric in study.metrics],
-        "points": [_point(study, row, labels[row.settings]) for row in study.rows[:POINTS]],
+        "points": [_point_row(study, row, labels[row.settings]) for row in study.rows[:POINTS]],
         "more": max(0, len(study.rows) - POINTS),
         "pairs": [] if is_sobol(study) else _pairs(study, labels),
         "first": labels[study.rows[0].settings],
@@ -50,7 +50,7 @@ def study_section(run: Run, *, with_figures: bool = True) -> dict[str, Any] | No
     }
 
 
-def _figures(study: Study) -> list[Figure]:
+def _draw_figures(study: Study) -> list[Figure]:
     ways = (study_figures.curves, study_figures.heat_map, study_figures.differences)
     drawn = [draw(study, metric) for metric in study.metrics for draw in ways]
     return [figure for figure in (*drawn, study_figures.met(study)) if figure is not None]
@@ -70,7 +70,7 @@ def _indices(study: Study) -> tuple[list[Figure], str]:
     return drawn, "; ".join(silent)
 
 
-def _point(study: Study, row: PointRow, label: str) -> dict[str, Any]:
+def _point_row(study: Study, row: PointRow, label: str) -> dict[str, Any]:
     verdicts = ", ".join(f"{count} {word}" for word, count in sorted(row.verdicts.items()))
     return {
         "number": row.point,
@@ -78,11 +78,11 @@ def _point(study: Study, row: PointRow, label: str) -> dict[str, Any]:
         "verdicts": verdicts or "none complete",
         "bad": any(word in row.verdicts for word in ("violated", "missed")),
         "runs": row.runs_text,
-        "values": [_mean(study, row, metric.name) for metric in study.metrics],
+        "values": [_mean_cell(study, row, metric.name) for metric in study.metrics],
     }
 
 
-def _mean(study: Study, row: PointRow, name: str) -> str:
+def _mean_cell(study: Study, row: PointRow, name: str) -> str:
     mark = study.results.mark(row.point, name)
     mean = row.means[name]
     return (mark or "-") if mean is None else mean_text(name, mean, mark)
@@ -98,11 +98,11 @@ def _pairs(study: Study, labels: dict[Settings, str]) -> list[dict[str, Any]]:
                 "values": [("-", False)] * len(study.metrics),
             }
             row = rows.setdefault(found.point, empty)
-            row["values"][place] = (_change(found), found.clear)
+            row["values"][place] = (_change_cell(found), found.clear)
     return [rows[point] for point in sorted(rows)][: POINTS - 1]
 
 
-def _change(found: Difference) -> str:
+def _change_cell(found: Difference) -> str:
     if found.possible or found.difference.is_lopsided:
         return found.change_text()
     name = found.metric.name

@@ -54,7 +54,7 @@ def block_tree(
         pl.when(on_genesis).then(0).otherwise(name).alias(name)
         for name in ("parent_ns", "parent_branch")
     )
-    rows = _inside(source, rows, "proposed_ns")
+    rows = _rows_in_window(source, rows, "proposed_ns")
     near = is_near("proposed_ns", moments_ns, MOST_VIEWS)
     stands_for_period = pl.struct("branch", _period(source, "proposed_ns")).is_first_distinct()
     rows = rows.with_columns(near=near).filter(pl.col("near") | stands_for_period)
@@ -72,7 +72,7 @@ def block_tree(
 def certificates(source: ReplicateWindow, moments_ns: list[int]) -> dict[str, list[Any]]:
     """Return the time, the kind and the signers' share of the weight of certificates, in %."""
     rows = source.table("certificates").select("time_ns", "kind", "epoch", "weight").collect()
-    rows = _inside(source, rows.sort("time_ns", "kind", "weight"), "time_ns")
+    rows = _rows_in_window(source, rows.sort("time_ns", "kind", "weight"), "time_ns")
     stands_for_period = pl.struct("kind", _period(source, "time_ns")).is_first_distinct()
     rows = rows.filter(is_near("time_ns", moments_ns, MOST_VIEWS) | stands_for_period)
     # Other protocols than the main one have a single epoch, and count heights in this column.
@@ -229,7 +229,7 @@ def progress(source: ReplicateWindow, validators: int) -> dict[str, list[dict[st
     return found
 
 
-def _inside(source: ReplicateWindow, rows: pl.DataFrame, column: str) -> pl.DataFrame:
+def _rows_in_window(source: ReplicateWindow, rows: pl.DataFrame, column: str) -> pl.DataFrame:
     return rows.filter(pl.col(column).is_between(source.from_ns, source.to_ns))
 
 

@@ -209,6 +209,7 @@ def _notes(source: ReplicateWindow, diagnosis: Diagnosis) -> list[str]:
 
 
 def _heading(source: ReplicateWindow, stored: StoredResult, standing: Standing) -> dict[str, Any]:
+    """Return the values that the top of the viewer shows about a replicate."""
     data = source.data
     result = stored.result
     start, end = (time_text(time_ns, 6) for time_ns in (source.from_ns, source.to_ns))

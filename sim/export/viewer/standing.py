@@ -70,9 +70,9 @@ def standing_of(
     starts = _starts(source, course, moments_ns)
     weights, quorum = course.weights(starts)
     states = np.zeros(weights.shape, np.int64)
-    for period in sorted(course.periods, key=_state_in):
+    for period in sorted(course.periods, key=_validator_state_in):
         first, last = np.searchsorted(starts, (period.from_ns, period.to_ns))
-        states[first:last, list(period.nodes)] = _state_in(period)
+        states[first:last, list(period.nodes)] = _validator_state_in(period)
     for node, *span_ns in course.stops:
         own = states[slice(*np.searchsorted(starts, span_ns)), node]
         # An attacker holds its validator's keys, and may run further copies under them.
@@ -103,7 +103,7 @@ def standing_of(
     )
 
 
-def _state_in(period: ActivePeriod) -> int:
+def _validator_state_in(period: ActivePeriod) -> int:
     if period.is_attack:
         return ATTACKING
     if FaultEffect.DOWN in period.effects:

@@ -69,32 +69,32 @@ class RunLock:
         pid = os.getpid()
         process = _process(pid, self._path) or ""
         self._owner = _Owner(secrets.token_hex(8), 0, platform.node(), pid, _machine(), process)
-        self._take(self._path)
+        self._acquire(self._path)
         self.lost = False
         """True once a heartbeat, or `verify`, has found that the lock file is no longer ours."""
         self._released = threading.Event()
-        self._heart = threading.Thread(target=self._beat, name="heartbeat", daemon=True)
+        self._heart = threading.Thread(target=self._renew_heartbeat, name="heartbeat", daemon=True)
         self._heart.start()
 
-    def _record(self) -> bytes:
+    def _fresh_record(self) -> bytes:
         return self._owner._replace(heartbeat_s=time.time()).record()
 
-    def _take(self, path: Path) -> None:
-        while not _create(path, self._record().ljust(_BALLAST_BYTES)):
+    def _acquire(self, path: Path) -> None:
+        while not _create(path, self._fresh_record().ljust(_BALLAST_BYTES)):
             dead = _dead_owner(path)
             if dead is None:
                 continue
             # Of all processes that found this owner dead, only one can create its successor file.
             # That file is a lock too, in case its creator dies before the rename.
             successor = path.with_name(f".{self._path.name}.{dead.token}")
-            self._take(successor)
+            self._acquire(successor)
             owner = _read(path)
             if owner is not None and owner.token == dead.token:
                 os.replace(successor, path)
                 return
             successor.unlink()
 
-    def _beat(self) -> None:
+    def _renew_heartbeat(self) -> None:
         while not self._released.wait(HEARTBEAT_S):
             # After an error, such as a full disk or an absent server, the next beat tries again.
             with suppress(OSError):
@@ -104,7 +104,7 @@ class RunLock:
                 with self._path.open("r+b") as file:
                     if self._owner.token.encode() in file.read(_RECORD_BYTES):
                         file.seek(0)
-                        file.write(self._record())
+                        file.write(self._fresh_record())
 
     def verify(self) -> None:
         """Read the lock file now, and set `lost` unless it still names this holder."""
@@ -235,6 +235,7 @@ def _exists_unseen(pid: int) -> bool:
 
 @cache
 def _machine() -> str:
+    """Return `_Owner.machine` for this process."""
     facts = [platform.node()]
     with suppress(OSError):
         facts.append(Path("/proc/sys/kernel/random/boot_id").read_text(encoding="ascii"))

@@ -53,6 +53,7 @@ def seal(folder: Path, manifest: Mapping[str, Any]) -> dict[str, str]:
 
 
 def _place(folder: Path) -> str:
+    """Return a short hash of a folder's absolute path."""
     return hashlib.sha256(os.fsencode(folder.resolve())).hexdigest()[:16]
 
 

@@ -317,9 +317,9 @@ class Run:
         value = _read_json(self._final_file("summary.json"))
         if not isinstance(value, dict) or not isinstance(value.get("replicates"), list):
             raise DamagedRun(f"{self.path.name}/summary.json: not a run summary")
-        return value | {"replicates": [self._migrated(each) for each in value["replicates"]]}
+        return value | {"replicates": [self._migrate_result(each) for each in value["replicates"]]}
 
-    def _migrated(self, result: dict[str, Any]) -> dict[str, Any]:
+    def _migrate_result(self, result: dict[str, Any]) -> dict[str, Any]:
         from sim.record.migrations.shares import with_share_ranges  # It reads this run's tables.
 
         return with_share_ranges(self, result)
@@ -360,7 +360,7 @@ class Run:
 
         Raises RunError if its `result.json` is missing, damaged or from another replicate.
         """
-        return self._result(point, replicate, self._migrated)
+        return self._result(point, replicate, self._migrate_result)
 
     def _result(self, point: int, replicate: int, migrate: _Migration) -> StoredResult | None:
         file = self.folder(point, replicate) / RESULT
@@ -415,7 +415,7 @@ class Run:
         if name not in self.manifest["tables"]:
             raise self._not_recorded(name, point, replicate)
         if name == "runs":
-            return self._runs(point, replicate)
+            return self._scan_runs_table(point, replicate)
         schema = {"point": pl.Int64, "replicate": pl.Int64, **table.schema}
         frames = [pl.LazyFrame(schema=schema)]
         for p, r in self._places(point, replicate):
@@ -426,6 +426,7 @@ class Run:
         return pl.concat(frames)
 
     def _not_recorded(self, name: str, point: int | None, replicate: int | None) -> NotRecorded:
+        """Return the error for a table that the run does not have."""
         table = table_of(name)
         error = NotRecorded(
             f"table {name!r} was not recorded in this run; run its scenario again to get it"
@@ -446,7 +447,7 @@ class Run:
             return None
         return stored_service_table(self, name, point, replicate).lazy()
 
-    def _runs(self, point: int | None, replicate: int | None) -> pl.LazyFrame:
+    def _scan_runs_table(self, point: int | None, replicate: int | None) -> pl.LazyFrame:
         count = len(self._listed) if self.state == "complete" else None
         rows = scan_table(self._final_file("runs.parquet"), TABLES["runs"].names, count)
         if point is not None:

@@ -35,6 +35,7 @@ def implied_values(scenario: Scenario) -> list[dict[str, Any]]:
 
 
 def _leaves(plain: Any, *path: str) -> Iterator[tuple[str, Any]]:
+    """Yield each innermost value of nested maps and lists, with its dotted path."""
     if plain and isinstance(plain, dict | list):
         for step, inner in plain.items() if isinstance(plain, dict) else enumerate(plain):
             yield from _leaves(inner, *path, str(step))

@@ -39,13 +39,13 @@ def sync_folder(folder: Path) -> None:
         os.close(handle)
 
 
-def _temporary(path: Path) -> Path:
+def _temporary_path(path: Path) -> Path:
     return path.with_name(f".{path.name}.tmp")
 
 
 def _synced(path: Path) -> Path:
     """Sync the temporary file of `path`, and return that file."""
-    with (temporary := _temporary(path)).open("rb+") as handle:
+    with (temporary := _temporary_path(path)).open("rb+") as handle:
         os.fsync(handle.fileno())
     return temporary
 
@@ -53,7 +53,7 @@ def _synced(path: Path) -> Path:
 @contextmanager
 def whole_file(path: Path) -> Iterator[Path]:
     """Yield a temporary file to write; it takes the place of `path` if that succeeds."""
-    temporary = _temporary(path)
+    temporary = _temporary_path(path)
     try:
         yield temporary
         os.replace(_synced(path), path)
@@ -86,14 +86,14 @@ def write_together(contents: Mapping[Path, bytes]) -> None:
             for folder in reversed([each for each in path.parents if not each.exists()]):
                 folder.mkdir(exist_ok=True)
                 undo.callback(_remove_if_empty, folder)
-            undo.callback(_temporary(path).unlink, missing_ok=True)
+            undo.callback(_temporary_path(path).unlink, missing_ok=True)
             try:
-                _temporary(path).write_bytes(content)
+                _temporary_path(path).write_bytes(content)
                 _synced(path)
             except OSError as error:
                 raise OSError(error.errno, error.strerror, str(path)) from None
         for path in contents:
-            os.replace(_temporary(path), path)
+            os.replace(_temporary_path(path), path)
         undo.pop_all()
 
 
@@ -131,7 +131,7 @@ def write_small_frames(folder: Path, frames: Mapping[str, pl.DataFrame]) -> None
     try:
         for path, content in contents.items():
             begun.append(path)
-            _temporary(path).write_bytes(content.getbuffer())
+            _temporary_path(path).write_bytes(content.getbuffer())
             written.append(path)
     finally:
         try:
@@ -142,4 +142,4 @@ def write_small_frames(folder: Path, frames: Mapping[str, pl.DataFrame]) -> None
             sync_folder(folder)
         finally:
             for path in begun:
-                _temporary(path).unlink(missing_ok=True)
+                _temporary_path(path).unlink(missing_ok=True)

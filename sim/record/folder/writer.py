@@ -38,7 +38,7 @@ _ENDINGS = ("verdict", "digest", "digests", "finished_utc", "error")
 """Keys that the manifest gets when the run ends."""
 
 
-def _stamp(time: datetime) -> str:
+def _utc_text(time: datetime) -> str:
     return f"{time:%Y-%m-%dT%H:%M:%SZ}"
 
 
@@ -109,7 +109,7 @@ class RunWriter:
             "replicates": replicates,
             "settings": [[[path, portable(text)] for path, text in point] for point in settings],
             "command": [portable(argument) for argument in command],
-            "started_utc": _stamp(started),
+            "started_utc": _utc_text(started),
             "versions": machine.versions(),
             "platform": machine.platform_facts(),
         }
@@ -147,7 +147,7 @@ class RunWriter:
             run = open_run(run.path)  # Another process may have finished it before we had the lock.
             check_resumable(run)
             manifest = {k: v for k, v in run.manifest.items() if k not in _ENDINGS}
-            resumed = [*run.manifest.get("resumed_utc", ()), _stamp(datetime.now(UTC))]
+            resumed = [*run.manifest.get("resumed_utc", ()), _utc_text(datetime.now(UTC))]
             manifest |= {"state": "running", "resumed_utc": resumed}
             (run.path / "DONE").unlink(missing_ok=True)
             write_json(run.path / "manifest.json", manifest)
@@ -209,7 +209,7 @@ class RunWriter:
                 }
                 for r in results
             ],
-            "finished_utc": _stamp(datetime.now(UTC)),
+            "finished_utc": _utc_text(datetime.now(UTC)),
             "wall_ns": time.monotonic_ns() - self._wall_start_ns,
             "cpu_ns": machine.cpu_time_ns() - self._cpu_start_ns,
             "peak_memory_bytes": max(

@@ -28,7 +28,7 @@ class ClosedTables:
         if name in self.frames:
             return self.frames[name].lazy()
         if name not in self.files:
-            return _without_rows(name).lazy()
+            return _empty_table(name).lazy()
         path = self.files[name]
         parts = sorted(path.glob("*.parquet")) if path.is_dir() else [path]
         return pl.concat([pl.scan_parquet(part, glob=False) for part in parts])
@@ -40,5 +40,5 @@ class ClosedTables:
 
 
 @cache
-def _without_rows(name: str) -> pl.DataFrame:
+def _empty_table(name: str) -> pl.DataFrame:
     return pl.DataFrame(schema=table_of(name).schema)

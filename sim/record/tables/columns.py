@@ -54,16 +54,16 @@ def chunk_of(
     for column in table.columns:
         values = columns[column.name]
         if isinstance(values, int | str):
-            one, words = _column(table, column, [values], vocabularies)
+            one, words = _check_column(table, column, [values], vocabularies)
             chunk.append(CheckedColumn(one.repeat(length), words))
         else:
-            chunk.append(_column(table, column, values, vocabularies))
+            chunk.append(_check_column(table, column, values, vocabularies))
     return chunk
 
 
 def stack(table: TableDefinition, chunks: Sequence[Chunk]) -> pl.DataFrame:
     """Return the rows of one chunk or more as a frame."""
-    return pl.DataFrame(list(map(_series, table.columns, zip(*chunks, strict=True))))
+    return pl.DataFrame(list(map(_join_pieces, table.columns, zip(*chunks, strict=True))))
 
 
 def frame_of(
@@ -73,7 +73,7 @@ def frame_of(
     return stack(table, [chunk_of(table, columns, vocabularies)])
 
 
-def _series(column: Column, pieces: Sequence[CheckedColumn]) -> pl.Series:
+def _join_pieces(column: Column, pieces: Sequence[CheckedColumn]) -> pl.Series:
     values = np.concatenate([piece.values for piece in pieces])
     if column.dtype in ("int", "uint"):
         return pl.Series(column.name, values)
@@ -86,17 +86,17 @@ def _series(column: Column, pieces: Sequence[CheckedColumn]) -> pl.Series:
     return pl.Series(column.name, words, dtype=column.storage)[values]
 
 
-def _column(
+def _check_column(
     table: TableDefinition, column: Column, values: Any, vocabularies: Vocabularies
 ) -> CheckedColumn:
     if column.dtype in ("int", "uint"):
-        return CheckedColumn(_integers(table, column, values))
+        return CheckedColumn(_check_integers(table, column, values))
     if column.dtype == "id":
         if not set(map(type, values)) <= {bytes}:
-            values = [_id(table, column, value) for value in values]
+            values = [_check_id(table, column, value) for value in values]
         codes, ids = _dictionary_encode(values)
-        return CheckedColumn(codes, [_id(table, column, value) for value in ids])
-    return _text_column(table, column, values, vocabularies)
+        return CheckedColumn(codes, [_check_id(table, column, value) for value in ids])
+    return _check_texts(table, column, values, vocabularies)
 
 
 def _dictionary_encode(values: Sequence[Any]) -> CheckedColumn:
@@ -107,50 +107,50 @@ def _dictionary_encode(values: Sequence[Any]) -> CheckedColumn:
     return CheckedColumn(codes, distinct)
 
 
-def _fail(table: TableDefinition, column: Column, problem: str) -> RecordError:
+def _error_in(table: TableDefinition, column: Column, problem: str) -> RecordError:
     return RecordError(f"table {table.name!r}, column {column.name!r}: {problem}")
 
 
-def _integers(table: TableDefinition, column: Column, values: Any) -> NDArray[Any]:
+def _check_integers(table: TableDefinition, column: Column, values: Any) -> NDArray[Any]:
     wanted = np.int64 if column.dtype == "int" else np.uint64
     if isinstance(values, np.ndarray):
         array = values
         if array.dtype.kind not in "iu" or array.ndim != 1:
-            raise _fail(table, column, f"expected a flat integer array, not {array.dtype}")
+            raise _error_in(table, column, f"expected a flat integer array, not {array.dtype}")
         if array.size and not np.can_cast(array.dtype, wanted):
             least = int(array.min())
             most = int(array.max())
             limits = np.iinfo(wanted)
             if least < limits.min or most > limits.max:
-                raise _fail(table, column, f"{least} to {most} do not fit {limits.dtype}")
+                raise _error_in(table, column, f"{least} to {most} do not fit {limits.dtype}")
         return array.astype(wanted)
     for value in () if set(map(type, values)) == {int} else values:
         if type(value) is not int and not isinstance(value, np.integer):
-            raise _fail(table, column, f"expected an integer, not {value!r}")
+            raise _error_in(table, column, f"expected an integer, not {value!r}")
     try:
         return np.array(values, dtype=wanted)
     except OverflowError:
         worst = max(values, key=abs)
-        raise _fail(table, column, f"{worst} does not fit {np.dtype(wanted)}") from None
+        raise _error_in(table, column, f"{worst} does not fit {np.dtype(wanted)}") from None
 
 
-def _id(table: TableDefinition, column: Column, value: Any) -> str:
+def _check_id(table: TableDefinition, column: Column, value: Any) -> str:
     text = value.hex() if isinstance(value, bytes) else value
     if not isinstance(text, str) or len(text) != 64:
-        raise _fail(table, column, f"expected 32 bytes or 64 hex digits, not {value!r}")
+        raise _error_in(table, column, f"expected 32 bytes or 64 hex digits, not {value!r}")
     return text
 
 
-def _text_column(
+def _check_texts(
     table: TableDefinition, column: Column, values: Any, vocabularies: Vocabularies
 ) -> CheckedColumn:
     words: Sequence[str] = column.values or vocabularies.get(column.vocabulary, ())
     if isinstance(values, np.ndarray) and values.dtype.kind in "iu":
         if not words:
-            raise _fail(table, column, "integer codes need a vocabulary, and there is none")
+            raise _error_in(table, column, "integer codes need a vocabulary, and there is none")
         if values.size and not 0 <= int(values.min()) <= int(values.max()) < len(words):
             problem = f"codes {values.min()} to {values.max()} outside 0 to {len(words) - 1}"
-            raise _fail(table, column, problem)
+            raise _error_in(table, column, problem)
         return CheckedColumn(values.astype(np.uint32), words)
     if set(map(type, values)) == {str} and (not column.values or set(values) <= set(words)):
         return _dictionary_encode(values)
@@ -160,8 +160,8 @@ def _text_column(
         if type(value) is int and words and 0 <= value < len(words):
             word = words[value]
         if not isinstance(word, str):
-            raise _fail(table, column, f"expected a string, not {value!r}")
+            raise _error_in(table, column, f"expected a string, not {value!r}")
         if column.values and word not in column.values:
-            raise _fail(table, column, f"expected one of {list(column.values)}, not {value!r}")
+            raise _error_in(table, column, f"expected one of {list(column.values)}, not {value!r}")
         out.append(word)
     return _dictionary_encode(out)

@@ -108,7 +108,7 @@ def _column(name: str, stated: list[str]) -> Column:
     raise ValueError(f"tables.toml: column {name!r} has no type {kind!r}")
 
 
-def _read() -> dict[str, TableDefinition]:
+def _read_definitions() -> dict[str, TableDefinition]:
     text = Path(__file__).with_name("tables.toml").read_text(encoding="utf-8")
     stated = tomllib.loads(text)
     common = stated.pop("common")
@@ -120,7 +120,7 @@ def _read() -> dict[str, TableDefinition]:
     return tables
 
 
-TABLES = _read()
+TABLES = _read_definitions()
 """All tables by name, in the order of the dictionary."""
 
 

@@ -136,7 +136,7 @@ class TableHash:
             if column.dtype == "label":
                 self._update_runs(column.name, values)
             else:
-                self._hashes[column.name].update(_bytes(column, values))
+                self._hashes[column.name].update(_encode_column(column, values))
 
     def _update_runs(self, name: str, words: pl.Series) -> None:
         """Hash strings by run length, since sorted tables have long runs.
@@ -151,12 +151,12 @@ class TableHash:
             values = [text, *values]
             lengths = [length, *lengths]
         self._runs[name] = (values.pop(), lengths.pop())
-        self._hashes[name].update(b"".join(map(_run_bytes, values, lengths)))
+        self._hashes[name].update(b"".join(map(_encode_repeated_word, values, lengths)))
 
     def result(self) -> TableDigest:
         """Return the number of rows and the digest. Call this once, after the last piece."""
         for name, (text, length) in self._runs.items():
-            self._hashes[name].update(_run_bytes(text, length))
+            self._hashes[name].update(_encode_repeated_word(text, length))
         content = tuple(
             (c.name, c.dtype, c.first_values, self._hashes[c.name].digest()) for c in self._columns
         )
@@ -173,12 +173,12 @@ def _runs(words: pl.Series) -> tuple[list[str], list[int]]:
 
 
 @lru_cache(maxsize=1 << 14)
-def _run_bytes(word: str, length: int) -> bytes:
+def _encode_repeated_word(word: str, length: int) -> bytes:
     text = word.encode()
     return b"" if length == 0 else struct.pack("<qq", length, len(text)) + text
 
 
-def _bytes(column: Column, values: pl.Series) -> bytes | memoryview:
+def _encode_column(column: Column, values: pl.Series) -> bytes | memoryview:
     if column.dtype == "id":
         return "".join(values.to_list()).encode()  # 64 digits each
     words = "<u8" if column.dtype == "uint" else "<i8"

@@ -167,9 +167,9 @@ class TableWriter:
         if self._in_order:
             due = next(_ranges(self.parts, self._written, self._piece_rows))
             if all(due.end <= part.low for part in self.parts[-2:]):
-                self._write(due)
+                self._write_due_rows(due)
 
-    def _write(self, due: SortRange) -> None:
+    def _write_due_rows(self, due: SortRange) -> None:
         self._staging.mkdir(exist_ok=True)
         try:
             for piece in canonical_pieces(self._table, due.rows(self._table), self._piece_rows):
@@ -194,7 +194,7 @@ class TableWriter:
         self.parts = []
         if parts:
             for due in _ranges(parts, self._written, self._piece_rows):
-                self._write(due)
+                self._write_due_rows(due)
             os.replace(self._staging if self._pieces > 1 else next(self._staging.iterdir()), path)
             sync_folder(path.parent)
         return self._hash.result()

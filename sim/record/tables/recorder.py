@@ -49,6 +49,7 @@ Revision = Callable[[pl.DataFrame], pl.DataFrame]
 
 
 def _one(value: Any) -> Any:
+    """Return a single value as a column of one row."""
     return np.array([value]) if isinstance(value, np.integer) else [value]
 
 
@@ -222,13 +223,13 @@ class _Buffer:
             chunk = [CheckedColumn(values[inside], words) for values, words in chunk]
         if height := len(chunk[0].values):
             self.chunks.append(chunk)
-            self._count(height)
+            self._count_held_rows(height)
 
     def hold(self, frame: pl.DataFrame) -> None:
         self.frames.append(frame)
-        self._count(frame.height)
+        self._count_held_rows(frame.height)
 
-    def _count(self, height: int) -> None:
+    def _count_held_rows(self, height: int) -> None:
         self.held_rows += height
         self.bytes += height * self._held_row_bytes + len(self._names) * _SERIES_BYTES
 
@@ -337,7 +338,7 @@ class Recorder:
         """
         buffer = self._buffers.get(table)
         if buffer is None:
-            self._refuse(table)
+            self._check_writable(table)
             return
         held = buffer.bytes
         buffer.add(chunk_of(buffer.table, columns, self._vocabularies))
@@ -349,7 +350,7 @@ class Recorder:
         """Add one row, with the checks of `append`."""
         buffer = self._buffers.get(table)
         if buffer is None:
-            self._refuse(table)
+            self._check_writable(table)
             return
         row = buffer.row(values, self._vocabularies)
         self._add_rows(buffer, [row])
@@ -405,7 +406,7 @@ class Recorder:
         """
         buffer = self._buffers.get(table)
         if buffer is None:
-            self._refuse(table)
+            self._check_writable(table)
             return
         self._wait_for_parts()
         frames = [part.rows().collect() for part in buffer.writer.take_back()]
@@ -416,7 +417,7 @@ class Recorder:
             buffer.hold(revision(pl.concat(frames)))
             self._held_bytes += buffer.bytes
 
-    def _refuse(self, table: str) -> None:
+    def _check_writable(self, table: str) -> None:
         if self._closed:
             raise RecordError("the recorder is closed")
         if table_of(table).name == "runs":

@@ -75,7 +75,7 @@ class SteppedRecorder:
         self._first = 0
         """The first second of the step that is open."""
 
-    def _floor(self, second: int) -> int:
+    def _step_start_s(self, second: int) -> int:
         return second - second % self._step_s
 
     def append(self, table: str, columns: Mapping[str, Any]) -> None:
@@ -88,12 +88,12 @@ class SteppedRecorder:
         for second in range(first, last + 1):
             of = slice(None) if first == last else seconds == second
             rows = {n: each if isinstance(each, str) else each[of] for n, each in columns.items()}
-            self._add(table, second, rows)
+            self._add_to_step(table, second, rows)
 
-    def _add(self, table: str, second: int, columns: Mapping[str, Any]) -> None:
-        if self._floor(second) != self._first:
+    def _add_to_step(self, table: str, second: int, columns: Mapping[str, Any]) -> None:
+        if self._step_start_s(second) != self._first:
             self.flush()
-            self._first = self._floor(second)
+            self._first = self._step_start_s(second)
         key = (table, *(value for value in columns.values() if isinstance(value, str)))
         if key not in self._open:
             self._open[key] = _CodedSums(table_of(table), columns)
@@ -107,7 +107,7 @@ class SteppedRecorder:
         if table == "traffic" and values["lane"] == "agents":
             self._recorder.append_row("flows", **{n: values[n] for n in table_of("flows").names})
         if table in STEPPED:
-            values["second"] = self._floor(values["second"])
+            values["second"] = self._step_start_s(values["second"])
         self._recorder.append_row(table, **values)
 
     def append_rows(self, table: str, names: Sequence[str], rows: Sequence[Sequence[Any]]) -> None:
@@ -115,7 +115,7 @@ class SteppedRecorder:
         if rows:
             columns = dict(zip(names, zip(*rows, strict=True), strict=True))
             if table in STEPPED:
-                columns["second"] = tuple(map(self._floor, columns["second"]))
+                columns["second"] = tuple(map(self._step_start_s, columns["second"]))
             self._recorder.append(table, columns)
 
     def latency(
@@ -126,7 +126,7 @@ class SteppedRecorder:
         finished_ns: int,
         latency_ns: int,
     ) -> None:
-        inside_ns = self._floor((finished_ns - 1) // SECOND_NS) * SECOND_NS + 1
+        inside_ns = self._step_start_s((finished_ns - 1) // SECOND_NS) * SECOND_NS + 1
         self._recorder.latency(kind, source_region, destination_region, inside_ns, latency_ns)
 
     def flush(self) -> None:

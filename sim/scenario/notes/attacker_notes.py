@@ -104,9 +104,9 @@ def _of_identities(scenario: Scenario, attacks: dict[str, ValidatorAttack]) -> I
     stakes, numbers = _stakes_after_joining(scenario, groups)
     for group in groups:
         key = next(key for key, attack in attacks.items() if attack.nodes == group)
-        texts = list(_of_stake(scenario, group, stakes, numbers[group]))
+        texts = list(_stake_notes(scenario, group, stakes, numbers[group]))
         if scenario.protocol.has_ledger:
-            texts += _of_minimum(scenario, stakes, numbers[group])
+            texts += _min_stake_warnings(scenario, stakes, numbers[group])
             texts += _of_weight(scenario, group, stakes, numbers[group])
         yield from (f"{key}.nodes: {text}" for text in texts)
     yield from _of_seats(scenario, groups)
@@ -155,7 +155,7 @@ def _stakes_after_joining(
     return stakes, numbers
 
 
-def _of_stake(scenario: Scenario, group: Sybils, stakes: list[int], own: range) -> Iterator[str]:
+def _stake_notes(scenario: Scenario, group: Sybils, stakes: list[int], own: range) -> Iterator[str]:
     stated = SHARE.format(group.stake_ppm)
     held_ppm = _share_ppm(stakes, own)
     if differs(group.stake_ppm, held_ppm):
@@ -172,7 +172,7 @@ def _of_stake(scenario: Scenario, group: Sybils, stakes: list[int], own: range) 
         )
 
 
-def _of_minimum(scenario: Scenario, stakes: list[int], own: range) -> Iterator[str]:
+def _min_stake_warnings(scenario: Scenario, stakes: list[int], own: range) -> Iterator[str]:
     least = scenario.ledger.min_stake
     if small := [stakes[who] for who in own if stakes[who] < least]:
         affordable = sum(stakes[who] for who in own) // least

@@ -169,12 +169,12 @@ def cpu_cost(scenario: Scenario, pace: ChainPace) -> CpuCost:
     work = [
         (1, _RUN),
         (scenario.duration_ns / _NS, _IDLE_SECOND),
-        *_consensus(scenario, pace),
-        *_dissemination(scenario, pace),
-        *_clients(scenario, pace),
-        *_agents(scenario),
-        *_compliance(scenario),
-        *_floods(scenario, pace),
+        *_consensus_work(scenario, pace),
+        *_dissemination_work(scenario, pace),
+        *_client_work(scenario, pace),
+        *_agent_work(scenario),
+        *_compliance_work(scenario),
+        *_flood_work(scenario, pace),
         *_repeats(scenario, pace),
     ]
     return CpuCost(
@@ -188,7 +188,7 @@ def _messages_per_view(scenario: Scenario) -> float:
     return _MESSAGES_PER_VIEW + (1 if scenario.uses_backup_leaders else 0)
 
 
-def _consensus(scenario: Scenario, pace: ChainPace) -> _Work:
+def _consensus_work(scenario: Scenario, pace: ChainPace) -> _Work:
     n = scenario.validators.count
     messages = (pace.views + 1) * _messages_per_view(scenario) * n
     votes = voting_rounds(scenario, pace)
@@ -213,7 +213,7 @@ def _consensus(scenario: Scenario, pace: ChainPace) -> _Work:
         yield signatures, _always((costs.sign_ns(1 << 63) + costs.verify_ns) / _NS)
 
 
-def _dissemination(scenario: Scenario, pace: ChainPace) -> _Work:
+def _dissemination_work(scenario: Scenario, pace: ChainPace) -> _Work:
     n = scenario.validators.count
     proposals = pace.views * (n if is_dag(scenario) else 1)
     if isinstance(spread := scenario.consensus.dissemination, Coded):
@@ -222,7 +222,7 @@ def _dissemination(scenario: Scenario, pace: ChainPace) -> _Work:
     yield (proposals + (votes + pace.timeouts) * n) * pace.edges, _EDGE
 
 
-def _clients(scenario: Scenario, pace: ChainPace) -> _Work:
+def _client_work(scenario: Scenario, pace: ChainPace) -> _Work:
     if scenario.clients is None:
         return
     n = scenario.validators.count
@@ -236,7 +236,7 @@ def _clients(scenario: Scenario, pace: ChainPace) -> _Work:
         yield cars * n, _CAR_COPY
 
 
-def _agents(scenario: Scenario) -> _Work:
+def _agent_work(scenario: Scenario) -> _Work:
     if (agents := scenario.agents) is None:
         return
     yield scenario.duration_ns / _NS, _AGENTS_SECOND
@@ -245,7 +245,7 @@ def _agents(scenario: Scenario) -> _Work:
     yield agents_requests(scenario), _DHT_REQUEST if has_dht else _REQUEST
 
 
-def _compliance(scenario: Scenario) -> _Work:
+def _compliance_work(scenario: Scenario) -> _Work:
     if (compliance := scenario.compliance) is None:
         return
     acts_nhz = sum(each.rate_nhz for each in compliance.people or ())
@@ -256,7 +256,7 @@ def _compliance(scenario: Scenario) -> _Work:
     yield requests_nhz * scenario.duration_ns / NS_NHZ + sum(at_once), _SUBJECT_REQUEST
 
 
-def _floods(scenario: Scenario, pace: ChainPace) -> _Work:
+def _flood_work(scenario: Scenario, pace: ChainPace) -> _Work:
     n = scenario.validators.count
     for attack in scenario.adversaries:
         cost = _FLOODED

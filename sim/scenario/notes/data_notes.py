@@ -53,12 +53,12 @@ _FILLED = {
 def data_notes(scenario: Scenario) -> list[str]:
     """Return the sentences for a scenario. There are none if nothing was read or fitted."""
     if isinstance(delays := scenario.network.delays, LatencyTable):
-        notes = [f"latency: {note}" for note in _latency_table(scenario, delays)]
+        notes = [f"latency: {note}" for note in _latency_table_notes(scenario, delays)]
     else:
-        notes = list(_fitted_links(scenario))
+        notes = list(_fitted_link_notes(scenario))
     if isinstance(delays, Underlay):
-        notes += [f"underlying network: {note}" for note in _underlay(scenario, delays)]
-    notes += [f"peers: {note}" for note in _peers(scenario)]
+        notes += [f"underlying network: {note}" for note in _underlay_notes(scenario, delays)]
+    notes += [f"peers: {note}" for note in _peer_graph_notes(scenario)]
     if types := scenario.validators.machine_types:
         notes += [f"machine types: {note}" for note in read_types(types).account]
     flows = inside((), scenario.agents.workload) if scenario.agents else ()
@@ -69,7 +69,7 @@ def data_notes(scenario: Scenario) -> list[str]:
             notes += [f"load of {'.'.join(map(str, path[:-1]))}: {text}" for text in texts]
     for fault in scenario.faults:
         if isinstance(fault, Incidents):
-            notes += [f"incidents: {note}" for note in _incidents(scenario, fault)]
+            notes += [f"incidents: {note}" for note in _incident_notes(scenario, fault)]
     return notes
 
 
@@ -124,14 +124,14 @@ def parts_text(peers: LinkGraph, parts: list[list[int]]) -> str:
     return f"the peer graph has {len(parts):,} components with {between}"
 
 
-def _underlay(scenario: Scenario, source: Underlay) -> Iterator[str]:
+def _underlay_notes(scenario: Scenario, source: Underlay) -> Iterator[str]:
     graph = read_graph(source)
     used = len(set(scenario.validators.regions()))
     yield f"validators are placed at {used:,} of {plural(len(graph), 'node')}"
     yield from graph.graph["account"]
 
 
-def _peers(scenario: Scenario) -> Iterator[str]:
+def _peer_graph_notes(scenario: Scenario) -> Iterator[str]:
     validators = scenario.validators
     how = scenario.consensus.dissemination
     if (peers := peers_of(how, validators)) is None:
@@ -163,7 +163,7 @@ def _paths_in_use(scenario: Scenario) -> PlaceMatrix:
     return paths_between(scenario.network, list(dict.fromkeys(names)))
 
 
-def _incidents(scenario: Scenario, source: Incidents) -> tuple[str, ...]:
+def _incident_notes(scenario: Scenario, source: Incidents) -> tuple[str, ...]:
     found = read_incidents(IncidentSetting(source, scenario.network, scenario.validators))
     within = [each for each in found.injections if each.at_ns < scenario.duration_ns]
     struck = plural(len({node for each in within for node in each.nodes}), "validator")
@@ -181,7 +181,7 @@ def _incidents(scenario: Scenario, source: Incidents) -> tuple[str, ...]:
     return *found.account, text
 
 
-def _fitted_links(scenario: Scenario) -> Iterator[str]:
+def _fitted_link_notes(scenario: Scenario) -> Iterator[str]:
     shares = links_by_kind(scenario.network, homes(scenario.validators))
     if shares.get("fitted", 0) < _NOTABLY_FITTED:
         return
@@ -191,7 +191,7 @@ def _fitted_links(scenario: Scenario) -> Iterator[str]:
     yield text
 
 
-def _latency_table(scenario: Scenario, source: LatencyTable) -> Iterator[str]:
+def _latency_table_notes(scenario: Scenario, source: LatencyTable) -> Iterator[str]:
     table = read_latencies(source)
     pairs = len(table.names) * (len(table.names) - 1)
     has = int((~np.isnan(table.p50_ns)).sum() - (~np.isnan(table.p50_ns.diagonal())).sum())

@@ -72,7 +72,7 @@ def outline(scenario: Scenario) -> dict[str, list[str]]:
         "sweep": [
             f"{path}: {between.join(map(value_text, values))}" for path, values in axes or ()
         ],
-        "expects": [_expectation(check) for check in scenario.expect],
+        "expects": [_expectation_text(check) for check in scenario.expect],
         "run": [_runs(scenario), estimate_text(scenario)],
     }
     return {heading: _shorten_lines(lines) for heading, lines in sections.items()}
@@ -116,7 +116,7 @@ def _event(item: Any) -> str:
     return f"{item.kind}: {details}" if details else str(item.kind)
 
 
-def _expectation(check: Any) -> str:
+def _expectation_text(check: Any) -> str:
     if isinstance(check, Safety):
         return "safety holds" if check.safety == "held" else "safety is violated"
     plain = to_plain(check)

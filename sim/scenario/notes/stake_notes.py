@@ -75,7 +75,7 @@ def stake_warnings(scenario: Scenario) -> list[str]:
     if not isinstance(placement, RosterPlacement):
         return list(_listed_by_region(validators))
     stakes = genesis_stakes(validators)
-    found = [*_assumed_places(validators, placement, stakes), *_doubtful_rows(placement.roster)]
+    found = [*_unplaced_warnings(validators, placement, stakes), *_roster_doubts(placement.roster)]
     if scenario.protocol.has_weight_formula:
         found += _weight_warnings(scenario, stakes)
     return found
@@ -99,7 +99,7 @@ def _listed_by_region(validators: Validators) -> Iterator[str]:
         )
 
 
-def _assumed_places(
+def _unplaced_warnings(
     validators: Validators, placement: RosterPlacement, stakes: Sequence[int]
 ) -> Iterator[str]:
     if not placement.unplaced or validators.unplaced:
@@ -119,7 +119,7 @@ def _assumed_places(
     yield f"validators.file: {what}; set `validators.unplaced` to choose the regions"
 
 
-def _doubtful_rows(roster: Roster) -> Iterator[str]:
+def _roster_doubts(roster: Roster) -> Iterator[str]:
     yield from (f"validators.file: {doubt}" for doubt in roster.doubts)
     if roster.unknown_stake:
         yield f"validators.file: an empty stake counts as 0 in {some(roster.unknown_stake)}"

@@ -47,7 +47,7 @@ def warnings_of(scenario: Scenario) -> list[str]:
     if scenario.protocol.has_weight_formula:
         found += _effective_cap(scenario)
     if scenario.protocol.has_quorum_levels:
-        found += [*_unstable(scenario), *_unsafe_quorum(scenario)]
+        found += [*_unstable(scenario), *_unsafe_quorum_warnings(scenario)]
     if not received_from(scenario.protocol.kind):  # Only its class knows its fault model.
         found += [*_beyond_tolerance(scenario), *fault_model_warnings(scenario)]
     found += stake_warnings(scenario) + latency_warnings(scenario)
@@ -102,7 +102,7 @@ def _cap_on_rule(scenario: Scenario) -> list[str]:
     return [f"weights.cap: the {cap} default alters the rule's weights; `cap: 100 %` disables it"]
 
 
-def _unsafe_quorum(scenario: Scenario) -> list[str]:
+def _unsafe_quorum_warnings(scenario: Scenario) -> list[str]:
     model = scenario.quorum.fault_model()
     if 3 * (limit_ppm := model.safety_limit() + 1) > PPM or model.levels_ppm is None:
         return []

@@ -235,9 +235,9 @@ class Capacity(SearchResult, Answer):
         """Return the findings as (label, text), starting with the capacity, labelled "knee"."""
         of = self.plan.of
         edge = self.bracket
-        facts = [("knee", self._limit())]
+        facts = [("knee", self._limit_text())]
         if self.recovery is not None:
-            facts.append(("recovery", self._recovery_limit(self.recovery.bracket)))
+            facts.append(("recovery", self._recovery_limit_text(self.recovery.bracket)))
         if beyond := self._beyond_limits():
             facts.append(("cannot be bought", beyond))
         if self.headroom is not None:
@@ -350,7 +350,7 @@ class Capacity(SearchResult, Answer):
     def _page(self, more: Sequence[TextTable] = ()) -> str:
         return super()._page([trial_table(self)])
 
-    def _limit(self) -> str:
+    def _limit_text(self) -> str:
         of = self.plan.of
         edge = self.bracket
         if edge.held is None:
@@ -364,7 +364,7 @@ class Capacity(SearchResult, Answer):
         beyond = self.beyond_mark
         return f"{held} passes, {amount_text(of, edge.failed)} {beyond}"
 
-    def _recovery_limit(self, edge: Bracket) -> str:
+    def _recovery_limit_text(self, edge: Bracket) -> str:
         if edge.held is None:
             return f"no trial recovered: {edge.why}"
         text = f"{amount_text(self.plan.of, edge.held)} recovers"

@@ -104,11 +104,11 @@ class Disturbance:
             operations=(),
             expect=(Safety(safety="held"),),
         )
-        fault = self._fault(scenario) | {"at": f"{_BEGIN_S} s", "until": f"{end_ns} ns"}
+        fault = self._fault_values(scenario) | {"at": f"{_BEGIN_S} s", "until": f"{end_ns} ns"}
         plain = to_plain(baseline) | {"faults": [] if is_baseline else [fault]}
         return valid_scenario(plain, f"the scenario is invalid at {self.description}")
 
-    def _fault(self, scenario: Scenario) -> dict[str, Any]:
+    def _fault_values(self, scenario: Scenario) -> dict[str, Any]:
         if self.factor is not None:
             return {"kind": "overload_burst", "factor": Decimal(str(self.factor))}
         if self.region is not None:

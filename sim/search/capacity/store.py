@@ -59,7 +59,7 @@ def open_capacity(path: str | Path) -> Capacity:
     if not (where / "DONE").exists():
         raise RunError(f"{where}: this search has not finished; repeat its command to resume it")
     try:
-        return _read(where)
+        return _read_capacity(where)
     except (OSError, KeyError, json.JSONDecodeError, pl.exceptions.PolarsError) as error:
         raise RunError(f"{where}: a search file is missing or corrupt: {error}") from error
 
@@ -72,23 +72,23 @@ def is_capacity(path: str | Path) -> bool:
         return False
 
 
-def _read(where: Path) -> Capacity:
+def _read_capacity(where: Path) -> Capacity:
     summary = json.loads((where / "summary.json").read_text(encoding="utf-8"))
     asked = json.loads((where / "plan.json").read_text(encoding="utf-8"))
     stored = current_capacity(asked, summary)
     plan = CapacityRequest(**{name: stored[name] for name in CapacityRequest.__dataclass_fields__})
     scenario = load_stored(where / "scenario.yaml")
     edge = Bracket(summary["held"], summary["failed"], summary["why"])
-    found = Capacity(where, scenario, plan, edge, tuple(_trials_of(where)))
+    found = Capacity(where, scenario, plan, edge, tuple(_read_trials(where)))
     return replace(
         found,
-        reliefs=tuple(_relieved_of(row, found) for row in stored["reliefs"]),
+        reliefs=tuple(_read_upgrade(row, found) for row in stored["reliefs"]),
         peaks=tuple(stored["peaks"]),
-        recovery=_recovery_of(where) if plan.recover_from and edge.held else None,
+        recovery=_read_recovery(where) if plan.recover_from and edge.held else None,
     )
 
 
-def _recovery_of(where: Path) -> RecoveryBracket:
+def _read_recovery(where: Path) -> RecoveryBracket:
     stored = json.loads((where / "recovery.json").read_text(encoding="utf-8"))
     trials = (
         RecoveryTrial(
@@ -100,7 +100,7 @@ def _recovery_of(where: Path) -> RecoveryBracket:
     return RecoveryBracket(Bracket(**stored["bracket"]), tuple(trials), overload)
 
 
-def _relieved_of(row: dict[str, Any], found: Capacity) -> Relieved:
+def _read_upgrade(row: dict[str, Any], found: Capacity) -> Relieved:
     assert found.bracket.failed is not None
     suspects = {(load.station, load.lane): load for load in reversed(found.suspects)}
     places = [(row["station"], row["lane"]), *map(tuple, row["others"])]
@@ -112,7 +112,7 @@ def _relieved_of(row: dict[str, Any], found: Capacity) -> Relieved:
     return Relieved(upgrade, bracket, load, bracket.held != found.bracket.held, tuple(others))
 
 
-def _trials_of(path: Path) -> Iterator[Trial]:
+def _read_trials(path: Path) -> Iterator[Trial]:
     runs = current_trials(pl.read_parquet(path / "trials.parquet", glob=False))
     stations = pl.read_parquet(path / "stations.parquet", glob=False)
     for (setting, amount), rows in runs.group_by(["setting", "amount"], maintain_order=True):

@@ -57,7 +57,7 @@ def forecast_table(found: SearchResult) -> TextTable | None:
     names = SIMULATOR | {load.name: load.resource for trial in found.trials for load in trial.loads}
     rising = [each for each in forecasts if each.line.rises()]
     rows = [
-        (names[name], *(_forecast(each) for each in rising if each.figure == name))
+        (names[name], *(_forecast_cell(each) for each in rising if each.figure == name))
         for name in dict.fromkeys(each.figure for each in rising)
     ]
     largest = amount_text(found.plan.of, max(trial.amount for trial in found.unsaturated))
@@ -76,7 +76,7 @@ def forecast_table(found: SearchResult) -> TextTable | None:
     return TextTable(("extrapolated", *heads), rows, 1, [note])
 
 
-def _forecast(each: Forecast) -> str:
+def _forecast_cell(each: Forecast) -> str:
     value = each.value.estimate
     half = round(each.value.half_width, 9)  # An exact line leaves only rounding errors.
     if each.figure == "memory_bytes":

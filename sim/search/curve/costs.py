@@ -92,12 +92,12 @@ class CostSolver:
 
     def solve(self) -> tuple[dict[str, int], list[Trace]]:
         """Return the costs in nanoseconds by name, and the simulation of each curve with them."""
-        costs, traces = self._solve()
+        costs, traces = self._fit_costs()
         if not self._per_message:
             return costs, traces
         delay_ns = costs.pop("delay")
         costs[MESSAGE] = delay_ns and self._message_ns(costs, traces[0], delay_ns)
-        return costs, self._simulate(costs)
+        return costs, self._trace_testbeds(costs)
 
     def _message_ns(self, costs: dict[str, int], delayed: Trace, delay_ns: int) -> int:
         """Return the cost of a message that adds as much latency to the lowest load as a delay."""
@@ -122,7 +122,7 @@ class CostSolver:
             cost_ns = (low_ns + high_ns) // 2 if high_ns else 2 * cost_ns
         return min(errors, key=lambda each: abs(errors[each]))
 
-    def _solve(self) -> tuple[dict[str, int], list[Trace]]:
+    def _fit_costs(self) -> tuple[dict[str, int], list[Trace]]:
         capacities = np.array([_knee_per_s(each) / NEAR_KNEE for each in self._kneed])
         values = self._guess(capacities)
         slopes = None
@@ -135,7 +135,7 @@ class CostSolver:
         best: tuple[float, dict[str, int], list[Trace]] | None = None
         for _ in range(_ATTEMPTS):
             costs = self._by_name(self._least_squares(values, capacities, slopes))
-            costs, traces = self._with_delay(costs, self._simulate(costs))
+            costs, traces = self._with_delay(costs, self._trace_testbeds(costs))
             ratios = self._knee_ratios(traces)
             # Costs that are shared by several sizes can correct only the error common to all.
             common = float(np.exp(np.log(ratios).mean())) if self._kneed else 1.0
@@ -155,7 +155,7 @@ class CostSolver:
         """
 
         def try_costs(values: F64) -> tuple[float, tuple[dict[str, int], list[Trace]]]:
-            found = self._with_delay(costs := self._by_name(values), self._simulate(costs))
+            found = self._with_delay(costs := self._by_name(values), self._trace_testbeds(costs))
             return float((self._errors(found[1]) ** 2).sum()), found
 
         least, fallback = try_costs(start)
@@ -169,7 +169,7 @@ class CostSolver:
         rounded = [min(_LONGEST_NS, round(float(f"{each:.3g}"))) for each in values]
         return dict.fromkeys(self.names, 0) | dict(zip(self._cpu, rounded, strict=True))
 
-    def _simulate(self, costs: dict[str, int], *, to_knee: bool = True) -> list[Trace]:
+    def _trace_testbeds(self, costs: dict[str, int], *, to_knee: bool = True) -> list[Trace]:
         traces = [each.trace(costs, self.replicates, to_knee=to_knee) for each in self.testbeds]
         self.runs.complete(traces)
         return traces
@@ -206,14 +206,14 @@ class CostSolver:
         receiving = costs.receive_ns * self._use(testbed, "receive")
         return receiving + costs.check_ns * self._use(testbed, "verify")
 
-    def _makes_knee(self, name: str) -> bool:
+    def _decides_knee(self, name: str) -> bool:
         return bool(self._kneed) and (name == "execute") == self._is_executed
 
     def _knee_rows(self, capacities: F64) -> tuple[F64, F64]:
         """Return the equations which say that the utilisation at each capacity is 1."""
         left, right = np.zeros((len(capacities), len(self._cpu))), np.ones(len(capacities))
         for row, (testbed, per_s) in enumerate(zip(self._kneed, capacities, strict=True)):
-            left[row] = [per_s * self._use(testbed, n) * self._makes_knee(n) for n in self._cpu]
+            left[row] = [per_s * self._use(testbed, n) * self._decides_knee(n) for n in self._cpu]
             right[row] -= 0 if self._is_executed else per_s * self._other_use(testbed)
         return left, right
 
@@ -227,7 +227,7 @@ class CostSolver:
         """Return costs that share the workers' time at the knee equally."""
         values = _GUESSED_USE * self._limits()
         (left, right) = self._knee_rows(capacities)
-        sharing = [at for at, name in enumerate(self._cpu) if self._makes_knee(name)]
+        sharing = [at for at, name in enumerate(self._cpu) if self._decides_knee(name)]
         for at in sharing:
             values[at] = max(right[0], 0.01) / len(sharing) / left[0, at]
         return values
@@ -247,12 +247,12 @@ class CostSolver:
         needed = len(self.names) - bool(self._kneed)
         if len(self._measured_ms()) < needed:
             raise Unworkable(f"these costs need at least {needed} measured points below the knee")
-        errors = self._errors(self._simulate(self._by_name(values), to_knee=False))
+        errors = self._errors(self._trace_testbeds(self._by_name(values), to_knee=False))
         left = np.zeros((len(errors), len(values)))
         for at, name in enumerate(self._cpu):
             if name != "receive":  # Receiving uses idle time, and delays nothing below the knee.
                 halved = np.where(np.arange(len(values)) == at, values / 2, values)
-                lower = self._errors(self._simulate(self._by_name(halved), to_knee=False))
+                lower = self._errors(self._trace_testbeds(self._by_name(halved), to_knee=False))
                 left[:, at] = (errors - lower) / (values[at] / 2)
         return left, left @ values - errors
 
@@ -265,7 +265,7 @@ class CostSolver:
         left, right = (_KNEE_WEIGHT * each for each in self._knee_rows(capacities))
         if slopes is not None:
             left, right = np.vstack([left, slopes[0]]), np.append(right, slopes[1])
-        is_free = [self._makes_knee(name) for name in self._cpu]
+        is_free = [self._decides_knee(name) for name in self._cpu]
         left = left * scale
         most = np.where(is_free, np.inf, 0.9 * self._limits() / scale)
         if slopes is not None and "delay" in self.names:

@@ -60,7 +60,7 @@ def milliseconds(value: float) -> str:
     return amount(value * 1e6, "ns", 3)
 
 
-def _mark(point: CurvePoint) -> Mark | None:
+def _plot_mark(point: CurvePoint) -> Mark | None:
     if (latency := point.latency_ms()) is None:
         return None
     rate = point.throughput
@@ -74,8 +74,8 @@ def simulated_line(label: str, points: Sequence[CurvePoint], look: int) -> Line:
     knee = knee_of(points)
     return Line(
         label,
-        [mark for each in points if (mark := _mark(each))],
-        _mark(knee) if knee else None,
+        [mark for each in points if (mark := _plot_mark(each))],
+        _plot_mark(knee) if knee else None,
         look,
     )
 
@@ -180,7 +180,7 @@ class Curves(Answer):
         rows: list[tuple[object, ...]] = []
         for label, points in self.points.items():
             for point, behind in zip(points, saturation_flags(points), strict=True):
-                mark = _mark(point) or Mark(0, nan, (nan, nan), (nan, nan))
+                mark = _plot_mark(point) or Mark(0, nan, (nan, nan), (nan, nan))
                 all_ms = [(found := point.latency_ms(s)) and found.estimate for s in STATISTICS]
                 rates = (point.offered, mark.per_s, *mark.per_s_range)
                 times = (self.statistic, mark.ms, *mark.ms_range, *all_ms)

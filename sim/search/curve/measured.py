@@ -109,18 +109,18 @@ def read_points(source: Any, where: Mapping[str, object] | None = None) -> list[
     `source` is a path, a data frame, or a dict with the keys of a table file. `where` keeps the
     rows whose cell in each named column has a value, or one of a list of values.
     """
-    return _read_curves(_filtered(source, where))[0]
+    return _read_curves(_filtered_table(source, where))[0]
 
 
 def kept_points(source: Any, where: Mapping[str, object] | None) -> dict[str, Any]:
     """Return the keys of a table, with its file as a search keeps it: without unused data."""
-    curves, is_whole = _read_curves(file := _filtered(source, where))
+    curves, is_whole = _read_curves(file := _filtered_table(source, where))
     bare = [replace(each, account=()) for each in curves]
     keys: dict[str, Any] = to_plain(table_file(source))
     return keys | {"file": kept_file([_EXTRACT.reading(file, lambda _: bare, is_whole=is_whole)])}
 
 
-def _filtered(source: Any, where: Mapping[str, object] | None) -> TableFile:
+def _filtered_table(source: Any, where: Mapping[str, object] | None) -> TableFile:
     file = table_file(source)
     lists = {
         key: each if isinstance(each, list | tuple) else [each]
@@ -155,14 +155,14 @@ def _read_curves(file: TableFile) -> tuple[list[MeasuredCurve], bool]:
     ]
     table.complain_all(column, latency <= 0, "must be positive")
     keys = _series_keys(table, column)
-    loads = [_first(*rates) for rates in zip(offered, committed, strict=True)]
+    loads = [_value_or(*rates) for rates in zip(offered, committed, strict=True)]
     check_one_setting(table, list(zip(keys, loads, strict=True)), "curve", keys)
     table.check()
     groups: dict[tuple[str, int | None, int, Statistic], list[Measurement]] = {}
     is_point = [not isnan(latency[row]) and load > 0 for row, load in enumerate(loads)]
     for row in np.flatnonzero(is_point).tolist():
-        values = (_first(each[row], latency[row]) for each in (latency, *ends))
-        point = Measurement(loads[row], _first(committed[row], offered[row]), *values)
+        values = (_value_or(each[row], latency[row]) for each in (latency, *ends))
+        point = Measurement(loads[row], _value_or(committed[row], offered[row]), *values)
         groups.setdefault(keys[row], []).append(point)
     if not groups:
         table.fail("no row has both a latency and a load")
@@ -200,7 +200,7 @@ def _of_running(series: MeasuredCurve) -> MeasuredCurve:
     return replace(series, points=points, notes=(*series.notes, note))
 
 
-def _first(value: float, otherwise: float) -> float:
+def _value_or(value: float, otherwise: float) -> float:
     return float(otherwise if isnan(value) else value)
 
 
@@ -250,7 +250,7 @@ def _rates(table: CellTable, column: str | None) -> F64:
     return values
 
 
-def _counts(table: CellTable, role: str, least: int) -> list[int | None]:
+def _count_column(table: CellTable, role: str, least: int) -> list[int | None]:
     if (column := table.find(role)) is None:
         return [None] * len(table)
     values = table.floats(column)
@@ -270,8 +270,8 @@ def _series_keys(table: CellTable, latency: str) -> list[tuple[str, int | None, 
             f"`{latency}` is the {usual}, but curves use the mean, p50 or p99; select such a "
             "column, as in `columns: {latency: HEADER}`"
         )
-    sizes = _counts(table, "validators", 1)
-    crashed = _counts(table, "crashed", 0)
+    sizes = _count_column(table, "validators", 1)
+    crashed = _count_column(table, "crashed", 0)
     keys = []
     good = [s for s in statistics if s and statistic_in(s) in _STATISTICS]
     for row, text in enumerate(statistics):

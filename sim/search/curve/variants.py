@@ -38,7 +38,7 @@ def scenarios_by_label(
     shown = dict(zip(values, class_names(values), strict=True))
     found: dict[str, Scenario] = {}
     for name, settings, scenario in curves:
-        parts = [_setting(path, shown[value]) for path, value in settings]
+        parts = [_setting_label(path, shown[value]) for path, value in settings]
         label = join(name if len(scenarios) > 1 or not parts else "", *parts, by=", ")
         found[f"{label} ({len(found) + 1})" if label in found else label] = scenario
     if labels and not len(labels) == len({each.strip() for each in labels} - {""}) == count:
@@ -61,7 +61,7 @@ def _variants(
         yield texts, from_values(plain, changes) if changes else scenario
 
 
-def _setting(path: str, value: str) -> str:
+def _setting_label(path: str, value: str) -> str:
     if path == "validators.count":
         return f"{value} validators"
     return value if path.endswith(".kind") else f"{path.rpartition('.')[2]} {value}"

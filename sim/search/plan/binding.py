@@ -68,9 +68,9 @@ class BindingTrial:
 
     def run(self, steady: Collection[str]) -> BindingTest:
         """Run the test. A short run may show the overload of resources that are `steady`."""
-        if why := self._why_not():
+        if why := self._why_not_extrapolate():
             return BindingTest(why=why)
-        more = self._more_agents()
+        more = self._agents_beyond_limit()
         title = f"{more:,} agents on the best deployment"
         try:
             fuller = self._fuller()
@@ -89,38 +89,38 @@ class BindingTrial:
 
     def studies(self) -> Iterator[Scenario]:
         """Yield the studies that `run` needs if the busiest resource does bind first."""
-        if self._why_not():
+        if self._why_not_extrapolate():
             return
         fuller = self._fuller()
-        yield from self.bench.overloaded_studies(fuller, "rehearsal", self._places())
+        yield from self.bench.overloaded_studies(fuller, "rehearsal", self._places_to_lose())
         limit, _ = binding(self.option)
         if doubled := upgrade_of(fuller, limit.station, limit.lane, limit.node):
-            yield from self.bench.studies(doubled.scenario, "rehearsal", self._places())
+            yield from self.bench.studies(doubled.scenario, "rehearsal", self._places_to_lose())
 
-    def _why_not(self) -> str:
+    def _why_not_extrapolate(self) -> str:
         limit, _ = binding(self.option)
         if limit.used < WORTH_EXTRAPOLATING:
             return "utilisation is too low to identify the bottleneck"
         return "" if limit.station else "this limit is calculated rather than simulated"
 
-    def _more_agents(self) -> int:
+    def _agents_beyond_limit(self) -> int:
         limit, _ = binding(self.option)
         return round_up(self.agents * _BEYOND / limit.used)
 
-    def _places(self) -> list[str]:
+    def _places_to_lose(self) -> list[str]:
         _, lost = binding(self.option)
         return [lost] if lost else []
 
     def _fuller(self) -> Scenario:
         """Return the deployment with too many agents. Raises Unworkable if it cannot be run."""
-        more = self._more_agents()
+        more = self._agents_beyond_limit()
         fuller = _with_own_limits_raised(self.option, self.design_for(more), more / self.agents)
         if shortage := memory_shortage(thin_scenario(fuller), machine_memory_bytes()):
             raise Unworkable(shortage)
         return fuller
 
     def _rehearse(self, scenario: Scenario, title: str) -> TestedLoad:
-        (test,) = self.bench.test(scenario, "rehearsal", title, self._places())
+        (test,) = self.bench.test(scenario, "rehearsal", title, self._places_to_lose())
         return test.evidence
 
     def _test_upgrades(self, fuller: Scenario, failed: TestedLoad) -> tuple[UpgradeTest, ...]:
@@ -131,7 +131,7 @@ class BindingTrial:
         tests = list[TestedLoad]()
 
         def attempt(full: tuple[Limit, ...], doubled: Upgrade) -> UpgradeTest:
-            title = f"{self._more_agents():,} agents, {doubled.setting} doubled"
+            title = f"{self._agents_beyond_limit():,} agents, {doubled.setting} doubled"
             tests.append(self._rehearse(doubled.scenario, title))
             missed = tests[-1].missed
             effect = f"is not enough ({missed[0]})" if missed else "makes it pass"

@@ -165,7 +165,7 @@ class Catalogue:
     def _pilot_studies(self, shapes: Sequence[Shape]) -> Iterator[Scenario]:
         """Yield the pilots of the first shapes, with the view that arithmetic expects of each."""
         for shape in shapes[:_SHAPES_AHEAD]:
-            scenario = self._with_edges(self._on_ample_hardware(shape))
+            scenario = self._with_allowed_edges(self._on_ample_hardware(shape))
             yield from self.bench.studies(short_pilot(scenario), "pilot")
             if places := self.losses(scenario):
                 quick, is_paused = self._for_losses(scenario, estimate.usual_view_s(scenario))
@@ -179,7 +179,7 @@ class Catalogue:
     def _on_ample_hardware(self, shape: Shape) -> Scenario:
         return ample(self._design_of(shape), shape.validators, relays=shape.relays)
 
-    def _with_edges(self, scenario: Scenario) -> Scenario:
+    def _with_allowed_edges(self, scenario: Scenario) -> Scenario:
         return with_ample_edges(scenario) if self.may_add_edges else scenario
 
     def _for_losses(self, scenario: Scenario, view_s: float) -> tuple[Scenario, bool]:
@@ -195,7 +195,7 @@ class Catalogue:
         """Run a shape on ample hardware, and add its candidates or the reason why it has none."""
         design = self._design_of(shape)
         least = self._on_ample_hardware(shape)
-        scenario = self._with_edges(least)
+        scenario = self._with_allowed_edges(least)
         tests = self._measure(scenario, shape)
         usage = costs.at_demand(usage_of(tests[0].run), self.design, self.usual, tests[0].scale)
         self._raise_bounds(shape, least, usage)
@@ -240,11 +240,11 @@ class Catalogue:
             slow_s = min(fitting, key=lambda each: each.usd).view_s if fitting else pace_ns / 1e9
             slowed = costs.at_pace(usage, view_s / max(slow_s, view_s))
             self.usages[shape, pace_ns] = slowed
-            if (usd := self._other_usd(plain, slowed)) <= last_usd * (1 - _WORTH_SLOWING):
+            if (usd := self._non_machine_usd(plain, slowed)) <= last_usd * (1 - _WORTH_SLOWING):
                 made += [replace(each, usd=each.usd + usd) for each in paced]
                 last_usd = usd
         made = [replace(c, deployment=replace(c.deployment, coded=shape.coded)) for c in made]
-        self.candidates += map(self._with_leaders, made)
+        self.candidates += map(self._with_leader_reputation, made)
         slow = [each.usd for each in made if needs.is_only_slow(each)]
         if slow and design.consensus.dissemination.kind == "star":
             self._floors[shape._replace(coded=True)] = min(slow) - self._machines_usd[shape[0]]
@@ -255,7 +255,7 @@ class Catalogue:
     def _estimate(self, plain: Scenario, needs: MachineNeeds, usage: Usage) -> None:
         """Pass on the cheapest candidate that has the scenario's block interval, if any fits."""
         types = offers(plain, self.prices, needs.memory_bytes)
-        found = needs.candidates(types, needs.paces_ns()[0], self._other_usd(plain, usage))
+        found = needs.candidates(types, needs.paces_ns()[0], self._non_machine_usd(plain, usage))
         best = min((c for c in found if not c.shortage), key=lambda c: c.usd, default=None)
         if best is not None and self.on_estimate is not None:
             self.on_estimate(best)
@@ -286,27 +286,28 @@ class Catalogue:
         if self._skips(shape.validators) or skipping_lost_leaders(self.design) is self.design:
             return False
         self.skipping_from = shape.validators
-        self.candidates = list(map(self._with_leaders, self.candidates))
+        self.candidates = list(map(self._with_leader_reputation, self.candidates))
         return True
 
     def _skips(self, validators: int) -> bool:
+        """Return whether a network of this size gets leader reputation."""
         return self.skipping_from is not None and validators >= self.skipping_from
 
-    def _with_leaders(self, candidate: Candidate) -> Candidate:
+    def _with_leader_reputation(self, candidate: Candidate) -> Candidate:
         skips = self._skips(candidate.deployment.validators)
         return replace(candidate, deployment=replace(candidate.deployment, leader_reputation=skips))
 
     def _raise_bounds(self, shape: Shape, scenario: Scenario, usage: Usage) -> None:
         """Raise the lower bounds of the shapes that send at least as many bytes as this one."""
         least = costs.at_pace(usage, 0)
-        relayed = self._other_usd(scenario, least)
-        direct = self._other_usd(scenario, costs.without_relays(least, scenario))
+        relayed = self._non_machine_usd(scenario, least)
+        direct = self._non_machine_usd(scenario, costs.without_relays(least, scenario))
         for other, usd in self._floors.items():
             if other.validators >= shape.validators and (shape.relays or not other.relays):
                 is_dearer = shape.relays and not other.relays
                 self._floors[other] = max(usd, direct if is_dearer else relayed)
 
-    def _other_usd(self, scenario: Scenario, usage: Usage) -> float:
+    def _non_machine_usd(self, scenario: Scenario, usage: Usage) -> float:
         return costs.without_machines_usd(price_usage(scenario, usage, self.prices))
 
 

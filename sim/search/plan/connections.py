@@ -76,6 +76,7 @@ class ConnectionNeeds:
         return replace(candidate, deployment=deployment, usd=usd, connections=held)
 
     def _lacks(self, deployment: Deployment, region: str, edges: int) -> bool:
+        """Return whether a region with so many `edges` has too few connections for its agents."""
         needed = self._agents[region] + (0 if edges else self._peers)
         return needed > _CONNECTION_USE * self._connection_count(deployment, region, edges)
 

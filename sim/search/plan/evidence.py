@@ -81,7 +81,7 @@ class PointEvidence:
         unthinned = replace(self.whole, record=scenario.record, faults=scenario.faults)
         whole = scaled_up(tables, self.scale, scenario)
         account = MachineAccount(unthinned, whole, scenario.duration_ns)
-        self._keep({name: result.metrics.get(name) for name in SHOWN if self._is_shown(name)})
+        self._keep_worst({name: result.metrics.get(name) for name in SHOWN if self._is_shown(name)})
         if self.blank.lost:
             starts = [self._add_loss(account, stored)]
         else:
@@ -96,7 +96,7 @@ class PointEvidence:
         for start in starts:
             self._limits += [*limits_of(account, start), *provider_limits(account, start)]
         machines = account.machines(starts[0]).values()
-        self._keep({"connections": max(use.connections for use in machines)})
+        self._keep_worst({"connections": max(use.connections for use in machines)})
 
     def _is_shown(self, name: str) -> bool:
         """The commit latency after a loss is measured without the disturbance."""
@@ -128,7 +128,7 @@ class PointEvidence:
                 self._damage[in_words(f"{text}: {found}")] = checks[index]
             else:
                 self._broken.append(LoadFinding("expectation", detail=f"{text}: {found}"))
-        self._keep(
+        self._keep_worst(
             {
                 "commit_latency_p99_ns": measured_from(account, after.first, _COMMIT_LATENCY),
                 "disturbance_ns": after.first * SECOND_NS - loss_ns,
@@ -139,7 +139,7 @@ class PointEvidence:
         )
         return after.first
 
-    def _keep(self, values: dict[str, int | None]) -> None:
+    def _keep_worst(self, values: dict[str, int | None]) -> None:
         for name, value in values.items():
             if value is not None:
                 self._metrics[name] = max(int(value), self._metrics.get(name, 0))
@@ -179,7 +179,7 @@ class PointEvidence:
             spares_chain=bool(findings) and all(each.spares_chain for each in findings),
             is_undecided=not full and {each.reason for each in findings} == {"undecided"},
             damage=(*self._damage, *self._missed_meanwhile[:1]),
-            pauses_too_long=any(map(_bounds_pause, self._damage.values())),
+            pauses_too_long=any(map(_is_about_the_chain, self._damage.values())),
         )
 
     def _findings(self, *, has_full: bool) -> Sequence[LoadFinding]:
@@ -195,7 +195,7 @@ def _fails(judgement: LoadJudgement) -> bool:
     return judgement.state == "overloaded" or judgement.is_suspect
 
 
-def _bounds_pause(check: Check) -> bool:
+def _is_about_the_chain(check: Check) -> bool:
     return not isinstance(check, MetricCheck) or traits_of(check.metric).subject == "blocks"
 
 

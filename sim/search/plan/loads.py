@@ -104,12 +104,12 @@ def work_of(account: MachineAccount, first: int) -> list[MachineWork]:
             region = account.regions[node]
             own = machines[node]
             users = own.users_bits_per_s, own.agents
-            ceiling = _ceiling(account.scenario, station, region)
+            ceiling = _utilisation_ceiling(account.scenario, station, region)
             found.append(MachineWork(station, lane, node, region, busy, jobs, ceiling, *users))
     return found
 
 
-def _ceiling(scenario: Scenario, station: str, region: str) -> float:
+def _utilisation_ceiling(scenario: Scenario, station: str, region: str) -> float:
     return max(1, ceiling_ppm(scenario, station, region)) / PPM
 
 
@@ -137,7 +137,7 @@ def limits_of(account: MachineAccount, first: int) -> Iterator[Limit]:
         region = account.regions[use.node]
         machine = account.servers.hardware[use.node].machine
         if use.lane != LEADER:
-            used = use.used_ppm / PPM / _ceiling(scenario, use.station, region)
+            used = use.used_ppm / PPM / _utilisation_ceiling(scenario, use.station, region)
             kind = _RELIEVED_BY.get(use.station, "fixed")
             is_share = use.station in LINKS and use.lane != WHOLE
             is_bought = not is_share and use.station not in (ADMISSION, *STAGES)

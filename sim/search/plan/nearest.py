@@ -34,7 +34,7 @@ def nearest_of(catalogue: Catalogue, failed: Sequence[Option]) -> tuple[Option |
     rejection = next((each for each in catalogue.rejected if each.validators == count), None)
     # Without any candidate, only the scenario's own machines have run, however oversized they are.
     has_candidates = any(each.deployment.validators == count for each in catalogue.candidates)
-    if rejection is not None and not (tried and has_candidates and not _all_short(catalogue)):
+    if rejection is not None and not (tried and has_candidates and not _all_too_small(catalogue)):
         proposed = _propose_option(catalogue, rejection)
         if proposed is not None or not tried:
             return proposed, rejection.setting
@@ -68,7 +68,7 @@ def remedy_of(catalogue: Catalogue, nearest: Option | None, obstacle: str) -> st
     return f"Pilots also fail with {' or '.join(tried)}." if tried else ""
 
 
-def _all_short(catalogue: Catalogue) -> bool:
+def _all_too_small(catalogue: Catalogue) -> bool:
     return all(candidate.shortage for candidate in catalogue.candidates)
 
 
@@ -96,7 +96,7 @@ def _propose_option(catalogue: Catalogue, rejection: Rejection) -> Option | None
     def fits(candidate: Candidate) -> bool:
         return not candidate.shortage and candidate.deployment.block_interval_ns == pace_ns
 
-    found = lenient.cheapest(fits) or max(lenient.candidates, key=_size, default=None)
+    found = lenient.cheapest(fits) or max(lenient.candidates, key=_size_rank, default=None)
     if found is None:
         return None
     deployment = found.deployment
@@ -105,7 +105,7 @@ def _propose_option(catalogue: Catalogue, rejection: Rejection) -> Option | None
     return costs.option_of(deployment, bill, (TestedLoad(stage="arithmetic"),))
 
 
-def _size(candidate: Candidate) -> tuple[int, int, float]:
+def _size_rank(candidate: Candidate) -> tuple[int, int, float]:
     return candidate.cores, candidate.bits_per_s, -candidate.usd
 
 

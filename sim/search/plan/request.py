@@ -46,7 +46,7 @@ def request_of(
     months: int = 0,
 ) -> PlanRequest:
     """Return the request for a scenario. Raises Unworkable with everything that is wrong."""
-    errors = _unsuitable(scenario)
+    errors = _scenario_problems(scenario)
     counts = {}
     for name, value in demands.items():
         if value is None and name == "expected" and scenario.agents is not None:
@@ -113,7 +113,7 @@ def _recovery_errors(scenario: Scenario, recover_from: str | None) -> list[str]:
     return []
 
 
-def _unsuitable(scenario: Scenario) -> list[str]:
+def _scenario_problems(scenario: Scenario) -> list[str]:
     found = {
         "a plan requires `agents` in the scenario": scenario.agents is None,
         "a plan chooses the runs itself: remove `sweep` and `until`": bool(

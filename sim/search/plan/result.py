@@ -146,19 +146,19 @@ class Plan(Answer):
         columns are monthly costs at the demand, without the headroom. A plan with `months` also has
         the frame `budget`.
         """
-        rows = [row for plan in self.demands.values() for row in self._rows(plan)]
+        rows = [row for plan in self.demands.values() for row in self._plan_rows(plan)]
         texts = {name: pl.String for name in _TEXTS if any(name in row for row in rows)}
         found = {"plan": pl.DataFrame(rows, schema_overrides=texts, infer_schema_length=None)}
         if months := budget_of(self.demands):
             found["budget"] = pl.DataFrame(months).with_columns(pl.col(pl.Float64).round(2))
         return found
 
-    def _rows(self, plan: DemandPlan) -> Iterator[dict[str, Any]]:
+    def _plan_rows(self, plan: DemandPlan) -> Iterator[dict[str, Any]]:
         ranked = zip(RANKS, (plan.best, *plan.others), strict=False)
         demand = {"demand": plan.name, "agents": plan.agents}
         for rank, option in (*ranked, *(("failed", each) for each in plan.failed)):
             if option is not None:
-                yield demand | {"rank": rank} | self._row(option)
+                yield demand | {"rank": rank} | self._option_row(option)
         for each in plan.rejected:
             shape = {"validators": each.validators, "relays": each.relays}
             yield demand | {
@@ -168,7 +168,7 @@ class Plan(Answer):
                 "fails_because": each.reason,
             }
 
-    def _row(self, option: Option) -> dict[str, Any]:
+    def _option_row(self, option: Option) -> dict[str, Any]:
         deployment = option.deployment
         cost = option.cost
         limit = None if option.is_untested else binding(option)[0]

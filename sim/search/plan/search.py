@@ -311,7 +311,7 @@ class _PlanSearch:
         if failure.stopped_after_s:
             test = self.bench.test_briefly(scenario, "full run", title, self._steady)
         if test is None:
-            (test,) = self.bench.test(scenario, "full run", title, _lost_in(failure))
+            (test,) = self.bench.test(scenario, "full run", title, _places_lost_in(failure))
         evidence = (*option.evidence, test.evidence)
         self.options[option.deployment] = replace(option, evidence=evidence)
 
@@ -345,7 +345,7 @@ class _PlanSearch:
             studies = (
                 self.bench.overloaded_studies if failure.stopped_after_s else self.bench.studies
             )
-            yield from studies(scenario, "full run", _lost_in(failure))
+            yield from studies(scenario, "full run", _places_lost_in(failure))
         yield from self._binding_trial(best).studies()
 
     def _with_fresh_seeds(self, deployment: Deployment, replicates: int) -> Scenario:
@@ -514,7 +514,7 @@ def _failed_by_pause(test: TestedLoad) -> TestedLoad:
     return replace(test, missed=test.damage) if test.pauses_too_long and not test.missed else test
 
 
-def _lost_in(test: TestedLoad) -> list[str]:
+def _places_lost_in(test: TestedLoad) -> list[str]:
     return [test.lost] if test.lost else []
 
 

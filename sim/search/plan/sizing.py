@@ -82,7 +82,7 @@ def as_stated(scenario: Scenario) -> Deployment:
         validators=scenario.validators.count,
         relays=agents.transaction_relays is not None,
         zone_relays=agents.has_zone_relays,
-        edges=_edges_of(scenario),
+        edges=_edges_by_region(scenario),
         machines=tuple(machines.items()),
         block_interval_ns=scenario.consensus.min_block_interval_ns,
         timer_ns=scenario.consensus.timer_base_ns,
@@ -94,7 +94,7 @@ def as_stated(scenario: Scenario) -> Deployment:
     )
 
 
-def _edges_of(scenario: Scenario) -> tuple[tuple[str, int], ...]:
+def _edges_by_region(scenario: Scenario) -> tuple[tuple[str, int], ...]:
     regions = dict.fromkeys(scenario.validators.regions())
     agents = agents_of(scenario)
     return tuple((region, n) for region in regions if (n := agents.edges_in(region)))
@@ -192,14 +192,14 @@ class MachineNeeds:
         self._consensus_cores = self._batches_per_s = self._requests_per_s = 0.0
         self._cpu_ceiling = 1.0
         for work in pilots:
-            self._add(work)
+            self._add_workload(work)
         self._verify_s = load_costs(scenario.crypto.costs, scenario.crypto.suite).verify_ns / 1e9
         self._transactions_per_s = (
             offered_requests(scenario).get("transactions", 0) * SECOND_NS / scenario.duration_ns
         )
         self._sent_bits = _bits_to_a_quorum(scenario)
 
-    def _add(self, work: list[MachineWork]) -> None:
+    def _add_workload(self, work: list[MachineWork]) -> None:
         cores = defaultdict[tuple[int, str], float](float)
         memory = memory_needed(self.scenario, gateway_share(work))
         self.memory_bytes = max(self.memory_bytes, ceil(memory / FULL))
@@ -263,7 +263,7 @@ class MachineNeeds:
             validators=scenario.validators.count,
             relays=agents.transaction_relays is not None,
             zone_relays=agents.has_zone_relays,
-            edges=_edges_of(scenario),
+            edges=_edges_by_region(scenario),
             machines=tuple((name, machine.name) for name, machine in machines.items()),
             block_interval_ns=pace_ns,
             timer_ns=timer_ns if self._has_losses else scenario.consensus.timer_base_ns,

@@ -379,7 +379,7 @@ def changes(before: Scenario, after: Scenario) -> Iterator[tuple[str, str, str]]
             for step in key.split("."):
                 found = found and found.get(step)
             values.append(found)
-        if (texts := [_text(key, value) for value in values])[0] != texts[1]:
+        if (texts := [_setting_text(key, value) for value in values])[0] != texts[1]:
             yield key, texts[0], texts[1]
 
 
@@ -407,7 +407,7 @@ _SWITCHED_ON = ("agents.transaction_relays", "agents.failover", "consensus.leade
 """The sections that a plan adds. Their keys that it chooses have rows of their own."""
 
 
-def _text(key: str, value: Any) -> str:
+def _setting_text(key: str, value: Any) -> str:
     if value is None:
         return "none"
     if key in _SWITCHED_ON:

@@ -69,7 +69,7 @@ class GivenAttacks:
 
     def run(self) -> None:
         """Run the scenario's own attack, and then cut its graph of peers."""
-        self._run_own()
+        self._run_own_attack()
         self._cut_graph()
 
     @property
@@ -78,7 +78,7 @@ class GivenAttacks:
         has_own = any(isinstance(each, ValidatorAttack) for each in self._scenario.adversaries)
         return has_own and self.own is None
 
-    def _run_own(self) -> None:
+    def _run_own_attack(self) -> None:
         goal = self._goal
         scenario = self._scenario
         attacks = [each for each in scenario.adversaries if isinstance(each, ValidatorAttack)]
@@ -89,14 +89,14 @@ class GivenAttacks:
         self._strategy.status("running the scenario's own attack")
         if goal != "deny" and not _may_need_agents(scenario):
             scenario = replace(scenario, agents=None)
-        self.own = self._as_stated(scenario, goal)
+        self.own = self._run_as_stated(scenario, goal)
         if goal in ("slow", "deny") and not self.own.outcome.reached:
             # A halt that comes late in the run spoils only a small part of it.
-            halt = self._as_stated(scenario, "halt")
+            halt = self._run_as_stated(scenario, "halt")
             self.own = halt if halt.outcome.reached else self.own
         if self.own.outcome.reached:
             self._strategy.own_until_ns = scenario.duration_ns
-            self._drop_needless_conditions(self.own, _plain(scenario))
+            self._drop_needless_conditions(self.own, _values_to_rerun(scenario))
 
     def _drop_needless_conditions(self, own: GivenAttack, plain: dict[str, Any]) -> None:
         """Leave out what the attack succeeds without: all conditions at once, or else each one."""
@@ -110,17 +110,17 @@ class GivenAttacks:
             scenario, _ = validate(fewer)
             if scenario is None:
                 continue
-            found = self._as_stated(scenario, own.judged_as)
+            found = self._run_as_stated(scenario, own.judged_as)
             if found.outcome.reached and found.stake_ppm <= own.stake_ppm:
                 self.own = own = found
                 plain = fewer
 
-    def _as_stated(self, scenario: Scenario, goal: str) -> GivenAttack:
+    def _run_as_stated(self, scenario: Scenario, goal: str) -> GivenAttack:
         how = "This is the scenario's own attack."
         if sections := [key for key in omitted_parts(scenario) if key not in _EVENTS]:
             how += f" It runs with the scenario's {' and '.join(sections)}."
-        found = self._judge_attack(how, self._job(scenario, goal), _plain(scenario))
-        return replace(found, conditions=_conditions(scenario))
+        found = self._judge_attack(how, self._job(scenario, goal), _values_to_rerun(scenario))
+        return replace(found, conditions=_helping_conditions(scenario))
 
     def _job(self, scenario: Scenario, goal: str) -> Job:
         """Return the run that follows a scenario to its end, and a stall beyond that."""
@@ -172,11 +172,11 @@ class GivenAttacks:
         return GivenAttack(how, plain, *cost, outcome, judged_as=job.goal, conditions={})
 
 
-def _plain(scenario: Scenario) -> dict[str, Any]:
+def _values_to_rerun(scenario: Scenario) -> dict[str, Any]:
     return {key: value for key, value in stated_values(scenario).items() if key not in _NOT_OF_RUN}
 
 
-def _conditions(scenario: Scenario) -> Conditions:
+def _helping_conditions(scenario: Scenario) -> Conditions:
     lists = {
         "faults": scenario.faults,
         "network.rules": scenario.network.rules,

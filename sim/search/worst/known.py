@@ -81,7 +81,7 @@ class KnownAttacks:
         if strategy.request.stake_ppm is not None:
             self._try_with(strategy.request.stake_ppm / PPM)
             return
-        self._price(strategy.small)
+        self._find_cheapest_on(strategy.small)
         if strategy.small is not strategy.full:
             self._confirm()
         self._set_price_to_beat()
@@ -93,7 +93,7 @@ class KnownAttacks:
             return
         strategy.status(f"bisecting the known attacks on {strategy.full.count} validators")
         if strategy.small is not strategy.full:
-            self._price(strategy.full)
+            self._find_cheapest_on(strategy.full)
         if (best := self.best) is not None:
             lower_ppm = [ppm for ppm in STAKES_PPM if ppm / PPM < best.offer.stake]
             if lower_ppm and best.bisection.is_open:
@@ -119,7 +119,7 @@ class KnownAttacks:
             for is_open in (True, False) if "seats" in request.powers else (True,):
                 yield Bisection(network, goal, strategy.runs, request.seeds, is_open, self._keep)
 
-    def _price(self, network: BaselineNetwork) -> None:
+    def _find_cheapest_on(self, network: BaselineNetwork) -> None:
         for bisection in self._bisections(network):
             best = self.cheapest_on(network)
             with self._noting_obstacles():
@@ -160,6 +160,7 @@ class KnownAttacks:
                 self._most_damaging = trial if trial in self.trials else None
 
     def _keep(self, trial: KnownTrial) -> None:
+        """Remember and report a trial, if it is new and matters for the goal."""
         is_for_another_goal = trial.bisection.goal.judged_as != self._strategy.request.goal
         # The damage of a halt that failed says nothing about a slowdown.
         if trial in self.trials or (is_for_another_goal and not trial.reached):

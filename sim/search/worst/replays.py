@@ -74,7 +74,7 @@ class Replays:
         """The attacks whose run ended with an error."""
 
     @cached_property
-    def _known(self) -> list[StatedAttack]:
+    def _attacks_to_replay(self) -> list[StatedAttack]:
         request = self._request
         first = []
         if request.quick or "outage" in request.powers:
@@ -116,13 +116,13 @@ class Replays:
 
     def run(self) -> None:
         """Replay each attack with its own stake, or with less if that would not be cheaper."""
-        self._replay(self._known, 0)
+        self._run_replays(self._attacks_to_replay, 0)
 
     def push(self) -> None:
         """Replay the attacks with the most identities and stake that would still be cheaper."""
-        self._replay(split_fully(self._known), PPM)
+        self._run_replays(split_fully(self._attacks_to_replay), PPM)
 
-    def _replay(self, replays: Sequence[StatedAttack], least_ppm: int) -> None:
+    def _run_replays(self, replays: Sequence[StatedAttack], least_ppm: int) -> None:
         runs = self._strategy.runs
         for place, replay in enumerate(replays):
             self._strategy.status(f"replayed {place} of {len(replays)} known attacks")

@@ -287,8 +287,8 @@ class Worst(Answer):
     def answer(self) -> str:
         """Summarise the result in a few sentences that describe one attack."""
         if self.slowdowns and self.best is None:
-            return f"{self._price()} {self._slowest.summary()}"
-        return self._price()
+            return f"{self._answer_sentence()} {self._slowest.summary()}"
+        return self._answer_sentence()
 
     @property
     def _slowest(self) -> Slowdown:
@@ -297,7 +297,7 @@ class Worst(Answer):
             return max(self.slowdowns, key=lambda each: each.slowdown)
         return self.slowdowns[0]
 
-    def _price(self) -> str:
+    def _answer_sentence(self) -> str:
         goal = GOALS[self.request.goal]
         best = self.best
         # The scenario's own attack may have succeeded with more stake than the request allows.
@@ -360,11 +360,11 @@ class Worst(Answer):
 
     def frames(self) -> dict[str, pl.DataFrame]:
         """Return the frames `curve`, `tried`, `front`, `history` and `rules`."""
-        attempts = {"curve": self._points(), "tried": self.tried}
+        attempts = {"curve": self._curve_points(), "tried": self.tried}
         if self.request.quick:
             attempts = {"tried": self.tried, **attempts}
         attempts |= {"front": self.front(), "history": self.history}
-        frames = {name: _frame(each) for name, each in attempts.items()}
+        frames = {name: _attempts_frame(each) for name, each in attempts.items()}
         return frames | {"rules": pl.DataFrame([each.row() for each in self.slowdowns])}
 
     def front(self) -> list[Attempt]:
@@ -375,7 +375,7 @@ class Worst(Answer):
         won = {a.price: a for a in found if a.reached and a.network == self.best.network}
         return [won[p] for p in sorted(won) if not any(q != p and all(map(le, q, p)) for q in won)]
 
-    def _points(self) -> list[Attempt]:
+    def _curve_points(self) -> list[Attempt]:
         best = [self.best] if self.best is not None and self.best not in self.curve else []
         points = [*self.curve, *sorted([*self.refuted, *best], key=lambda each: each.stake)]
         return [each for place, each in enumerate(points) if each not in points[:place]]
@@ -389,7 +389,7 @@ class Worst(Answer):
             rules = f"{plural(self.rules_tried, 'attack')} tried; search seed {self.request.seed}"
             return draw_rules(self.slowdowns, rules, ax=ax)
         caption = f"{plural(len(judged), 'attack')} tried; search seed {self.request.seed}"
-        tried = _frame(judged)
+        tried = _attempts_frame(judged)
         goal = self.request.goal
         best = self.best
         title = f"What it takes to {GOALS[goal] if best is None else best.aim(goal)}"
@@ -431,12 +431,12 @@ class Worst(Answer):
         return replace(
             card,
             lines=[*lines, ("capabilities", "\n".join(powers)), *self.scope],
-            table=_table(self._points()),
+            table=_table(self._curve_points()),
             more_tables=[table_of(self.slowdowns)] if self.slowdowns else [],
         )
 
 
-def _frame(attempts: Iterable[Attempt]) -> pl.DataFrame:
+def _attempts_frame(attempts: Iterable[Attempt]) -> pl.DataFrame:
     return pl.DataFrame([each.row() for each in attempts], infer_schema_length=None)
 
 

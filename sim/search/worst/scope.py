@@ -32,7 +32,7 @@ def scope_of(steps: SearchSteps) -> tuple[tuple[str, str], ...]:
     request = steps.request
     if request.quick:
         return tuple(_replayed_lines(steps))
-    lines = [*_known_lines(steps), *_given_lines(steps), *_replayed_lines(steps)]
+    lines = [*_known_attack_lines(steps), *_given_lines(steps), *_replayed_lines(steps)]
     lines += steps.rules.scope()
     if request.goal == "slow" and steps.scenario.uses_backup_leaders:
         lines.append(("short runs", _SHORT_RUNS))
@@ -46,7 +46,7 @@ def scope_of(steps: SearchSteps) -> tuple[tuple[str, str], ...]:
     return (*lines, *_plan_lines(steps))
 
 
-def _known_lines(steps: SearchSteps) -> Lines:
+def _known_attack_lines(steps: SearchSteps) -> Lines:
     strategy = steps.strategy
     known = steps.known
     if not steps.request.trials or not steps.counts_halts:

@@ -95,7 +95,7 @@ def worst(
     """
     loaded = scenario_of(scenario)
     problems = list[Problem]()
-    stake_ppm = _stake_ppm(stake, problems)
+    stake_ppm = _parse_stake_ppm(stake, problems)
     grant = [grant] if isinstance(grant, str) else list(grant)
     granted = _parse_grants([*grant, *_inherent_powers(loaded, goal)], problems)
     rules = (trials or TRIALS) if rules is None else rules
@@ -178,7 +178,7 @@ def _parse_grants(grants: Sequence[str], problems: list[Problem]) -> dict[str, A
     return {"powers": tuple(sorted(names)), **amounts}
 
 
-def _stake_ppm(stake: str | Share | None, problems: list[Problem]) -> int | None:
+def _parse_stake_ppm(stake: str | Share | None, problems: list[Problem]) -> int | None:
     try:
         return None if stake is None else SHARE.parse(stake)
     except QuantityError:
@@ -206,7 +206,7 @@ def _store_answer(steps: SearchSteps, work: Work, *, is_complete: bool) -> Worst
         tried=_attempts(steps),
         history=tuple(steps.history),
         scope=scope_of(steps),
-        errors=_errors(steps),
+        errors=_failed_run_notes(steps),
         is_complete=is_complete,
         shortfall=work.shortfall(),
         path=work.path,
@@ -241,7 +241,7 @@ def _unconfirmed_points(steps: SearchSteps) -> tuple[tuple[Attempt, ...], tuple[
     return tuple(map(steps.attempt, strategy.curve)), tuple(map(steps.attempt, strategy.refuted))
 
 
-def _errors(steps: SearchSteps) -> tuple[str, ...]:
+def _failed_run_notes(steps: SearchSteps) -> tuple[str, ...]:
     errors = [each.error for each in steps.runs.used_outcomes if each.error]
     errors += [f"{text}, under {rules}" for text, rules in steps.rules.runs.errors.items()]
     return tuple(f"some runs failed: {text}" for text in dict.fromkeys(errors))[:_MOST_ERRORS]

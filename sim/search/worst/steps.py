@@ -116,6 +116,7 @@ class SearchSteps:
         return self.request.stake_ppm is not None and best is not None and best.damage >= 1
 
     def _ends(self, run: Callable[[], None], deadline_s: float) -> bool:
+        """Run a step of the search, and return whether it ended before the deadline."""
         self.runs.deadline_s = deadline_s
         with suppress(OutOfTime):
             run()
@@ -133,7 +134,7 @@ class SearchSteps:
         if (replayed := self.replays.best()) and self.request.stake_ppm is None:
             strategy.known_ppm = min(round(replayed.attempt.stake * PPM), strategy.known_ppm or PPM)
         parts: list[tuple[Callable[[], None], float]] = [
-            (self._screen, 0.35),
+            (self._screen_once, 0.35),
             (strategy.refine, 0.5),
             # An early answer at full size is worth more than further trials.
             (strategy.confirm, 1.0),
@@ -147,7 +148,7 @@ class SearchSteps:
         self.has_searched_plans = is_complete
         return self._ends(self._draw_known_curve, deadline_s) and is_complete
 
-    def _screen(self) -> None:
+    def _screen_once(self) -> None:
         if not self._has_screened:
             screen(self.strategy)
             self._has_screened = True
@@ -189,7 +190,7 @@ class SearchSteps:
     def _best_attacks(self) -> list[FoundAttack]:
         """Return the best attack of each step. Of equal ones, the first becomes the answer."""
         request = self.request
-        found = [*self._by_plans(), *self._by_known_attacks()]
+        found = [*self._found_by_plans(), *self._found_by_known_attacks()]
         found += filter(None, (self.dht.best(), self.replays.best()))
         # Short of the goal, only the damage of `slow` is a loss that can be compared between runs.
         compares_losses = bool(found) and request.stake_ppm is not None and request.goal == "slow"
@@ -202,7 +203,7 @@ class SearchSteps:
             found += [FoundAttack(Attempt.by_rules(r, request.goal), r.plain) for r in by_rules]
         return found
 
-    def _by_plans(self) -> list[FoundAttack]:
+    def _found_by_plans(self) -> list[FoundAttack]:
         strategy = self.strategy
         best = strategy.best
         if best is None or not best.outcomes:
@@ -214,7 +215,7 @@ class SearchSteps:
         refuted = tuple(self.attempt(each) for each in strategy.refuted if each.plan == best.plan)
         return [FoundAttack(self.attempt(best), attacked.plain, curve, refuted)]
 
-    def _by_known_attacks(self) -> list[FoundAttack]:
+    def _found_by_known_attacks(self) -> list[FoundAttack]:
         if (best := self.known.best) is None:
             return []
         small = self.strategy.small

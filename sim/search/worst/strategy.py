@@ -149,7 +149,7 @@ class Strategy:
         as_asked = (each for each in found if each.stake_ppm == self.request.stake_ppm)
         return max(as_asked, key=lambda each: (each.reached, each.damage), default=None)
 
-    def _keep(self, tested: TestedAttack) -> None:
+    def _keep_tried(self, tested: TestedAttack) -> None:
         known = self._tried.get(repr(tested.plan))
         if tested.outcomes and (known is None or known.stake_ppm < tested.stake_ppm):
             self._tried[repr(tested.plan)] = tested
@@ -238,7 +238,7 @@ class Strategy:
         scores = []
         for trial, plan in asked:
             tested = self.test(self.small, plan, stake_ppm)
-            self._keep(tested)
+            self._keep_tried(tested)
             scores.append(self._score(tested, first_ppm))
             self._study.tell(trial, scores[-1])
         return scores
@@ -302,18 +302,18 @@ class Strategy:
             if tested.outcomes and (not self.records or tested.damage > self.records[-1].damage):
                 tested = self.test(self.small, tested.plan, tested.stake_ppm, every=True)
                 if not self.records or tested.damage > self.records[-1].damage:
-                    self._record(tested)
+                    self._record_new_best(tested)
             return -tested.damage
         if not tested.reached:
             damage = tested.outcomes[-1].damage if tested.outcomes else 0.0
             return tested.stake_ppm / max(0.01, damage)
         target = self.target(first_ppm)
         if target is not None and (again := self.test(self.small, tested.plan, target)).reached:
-            self._record(self._cheapest(again, 2 * _BETTER, 1))
+            self._record_new_best(self._cheapest(again, 2 * _BETTER, 1))
             return self.records[-1].stake_ppm
         return tested.stake_ppm
 
-    def _record(self, tested: TestedAttack) -> None:
+    def _record_new_best(self, tested: TestedAttack) -> None:
         self.records.append(tested)
         self._say(tested)
 

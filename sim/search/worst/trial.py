@@ -141,6 +141,7 @@ class _AttackRun:
 
     @property
     def _gap_ns(self) -> int:
+        """The time since the last commit."""
         return self.replicate.now_ns - self._chain.last_commit_ns
 
     def has_halted(self) -> bool:
@@ -209,10 +210,10 @@ class _AttackRun:
         if agreement.violation is not None:
             # The run ends before the sides exchange evidence, so its verdict is always `violated`.
             return 1.0, [{"safety": "held"}]
-        groups = list(self._attacks), self._signing_twice()
+        groups = list(self._attacks), self._double_signers()
         return _NEARLY * sum(self._nearest(lambda q: 2 * q - 1, each) for each in groups) / 2, None
 
-    def _signing_twice(self) -> list[int]:
+    def _double_signers(self) -> list[int]:
         return [
             who
             for who, attacks in self._attacks.items()
@@ -221,7 +222,7 @@ class _AttackRun:
 
     def _may_fork_late(self) -> bool:
         """Return whether one side has raced ahead while the other may yet commit a rival block."""
-        if self._is_final or self._nearest(lambda q: 2 * q - 1, self._signing_twice()) < 1:
+        if self._is_final or self._nearest(lambda q: 2 * q - 1, self._double_signers()) < 1:
             return False
         if self.replicate.ledger is None:
             return True  # The side without the leader has to change its view first.
@@ -331,7 +332,7 @@ def run_job(job: Job) -> AttackOutcome | None:
     """Run a job, and return its outcome; None if its deadline passed first."""
     began_s = time.process_time()
     try:
-        outcome = {"hide": _run_lookups, "deny": _run_denial}.get(job.goal, _outcome)(job)
+        outcome = {"hide": _run_lookups, "deny": _run_denial}.get(job.goal, _run_attack)(job)
     except OutOfTime:
         return None
     return replace(outcome, cpu_s=time.process_time() - began_s)
@@ -382,7 +383,7 @@ def _run_lookups(job: Job) -> AttackOutcome:
     return replace(outcome, reached=proof is not None, damage=1 - found_ppm / PPM, proof=proof)
 
 
-def _outcome(job: Job) -> AttackOutcome:
+def _run_attack(job: Job) -> AttackOutcome:
     run = _AttackRun(job, job.scenario)
     more = {}
     if job.goal == "censor":

@@ -86,7 +86,7 @@ def how_it_works(
     for attack, nodes in zip(adversaries, chosen, strict=True):
         size = groups.get(str(nodes.get("ids") or nodes))
         some = f"with {size} of them" if size and len(groups) > 1 else ""
-        lead = ", ".join(filter(None, (_when(attack.get("when") or {}), some)))
+        lead = ", ".join(filter(None, (_trigger_text(attack.get("when") or {}), some)))
         text = f"{lead}, it {_action_text(attack)}." if lead else f"it {_action_text(attack)}."
         sentences.append(text[0].upper() + text[1:])
     return " ".join(sentences)
@@ -119,7 +119,7 @@ def _action_text(attack: Mapping[str, Any]) -> str:
     return ", ".join([action, *(text for key, text in _DETAILS.items() if attack.get(key))])
 
 
-def _when(trigger: Mapping[str, Any]) -> str:
+def _trigger_text(trigger: Mapping[str, Any]) -> str:
     match trigger:
         case {"epochs": {"to": last}}:
             return f"until epoch {last} ends"

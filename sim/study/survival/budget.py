@@ -43,25 +43,25 @@ class Budget:
     def affords(self, scenario: Scenario, timeouts: float) -> bool:
         """Return whether so many views may time out, in each of which all validators broadcast."""
         messages = timeouts * scenario.validators.count**2
-        return self._spent + messages * _per_message(scenario) < self._limit
+        return self._spent + messages * _work_per_message(scenario) < self._limit
 
     def is_spent_by(self, replicate: Replicate) -> bool:
         """Return whether a run that is under way has used up the rest."""
-        return self._spent + _work(replicate) >= self._limit
+        return self._spent + _work_done(replicate) >= self._limit
 
     def charge(self, replicate: Replicate) -> None:
         """Take the work of a finished run from the budget."""
-        self._spent += _work(replicate)
+        self._spent += _work_done(replicate)
 
 
-def _per_message(scenario: Scenario) -> int:
+def _work_per_message(scenario: Scenario) -> int:
     return _PER_MESSAGE.get(scenario.protocol.kind, _PER_OTHER_MESSAGE)
 
 
-def _work(replicate: Replicate) -> int:
+def _work_done(replicate: Replicate) -> int:
     messages, _ = replicate.traffic.offered_totals()
     seconds = replicate.now_ns // SECOND_NS
-    work = _PER_RUN + messages * _per_message(replicate.scenario) + seconds * _PER_SECOND
+    work = _PER_RUN + messages * _work_per_message(replicate.scenario) + seconds * _PER_SECOND
     work += replicate.chain_rows.height * len(replicate.nodes) * _PER_BLOCK_AND_VALIDATOR
     if replicate.agent_model is not None:
         requests = sum(replicate.agent_model.counters().offered)

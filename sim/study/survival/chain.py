@@ -65,7 +65,7 @@ def follow_chain(
     scenario: Scenario, loss: Loss, budget: Budget, *, at_ns: int, cut_off: bool
 ) -> LossSurvival | None:
     """Run one loss, and return what the chain did. Return None if the budget ends too early."""
-    probe = _losing(scenario, loss, at_ns, cut_off=cut_off)
+    probe = _probe_with_loss(scenario, loss, at_ns, cut_off=cut_off)
     watch = _SurvivalWatch(probe.world, loss, at_ns)
     probe.run(lambda state: watch.has_outcome() or budget.is_spent_by(state), every_ns=_STEP_NS)
     budget.charge(probe.world)
@@ -75,7 +75,7 @@ def follow_chain(
 
 def next_commit_ns(scenario: Scenario, loss: Loss, at_ns: int) -> int:
     """Run one loss, and return the time to the next commit, or -1 if the chain stops before it."""
-    probe = _losing(scenario, loss, at_ns, cut_off=False)
+    probe = _probe_with_loss(scenario, loss, at_ns, cut_off=False)
     watch = _SurvivalWatch(probe.world, loss, at_ns)
     later = CommitsAfter(probe.world, at_ns)
     step_ns = scenario.consensus.timer_base_ns
@@ -84,7 +84,7 @@ def next_commit_ns(scenario: Scenario, loss: Loss, at_ns: int) -> int:
     return later.first_ns
 
 
-def _losing(scenario: Scenario, loss: Loss, at_ns: int, *, cut_off: bool) -> Probe:
+def _probe_with_loss(scenario: Scenario, loss: Loss, at_ns: int, *, cut_off: bool) -> Probe:
     faults = loss.faults(at_ns, cut_off=cut_off)
     return Probe(replace(scenario, faults=faults, duration_ns=_FOREVER_NS), rows=NullRecorder())
 
@@ -148,10 +148,10 @@ class _SurvivalWatch:
     def has_outcome(self) -> bool:
         """Look at the run, and return whether its outcome is clear."""
         if self._replicate.now_ns > self._at_ns:
-            self.outcome = self._look()
+            self.outcome = self._outcome_if_decided()
         return self.outcome is not None
 
-    def _look(self) -> LossSurvival | None:
+    def _outcome_if_decided(self) -> LossSurvival | None:
         replicate = self._replicate
         epoch = replicate.chain_rows.epochs()[-1].epoch
         is_new = epoch != self._epoch

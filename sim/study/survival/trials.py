@@ -93,7 +93,7 @@ class Trials:
         if could_be_worse or (self._budget.is_ample and not is_majority):
             found = _both_ways(found, self._one_way(loss, cut_off=True))
         found = replace(found, quorum_rule=self.stated_quorum.words)
-        return self._with_load(loss, found) if with_load else found
+        return self._judge_under_load(loss, found) if with_load else found
 
     def survives_each(
         self, losses: Sequence[Loss], *, with_load: bool = True, needed: Collection[Loss] = ()
@@ -111,7 +111,7 @@ class Trials:
             is_tested = any(each.load for each in heavier)
             is_needed = loss in needed or (answer.chain == GOES_ON and not is_tested)
             if with_load and (is_needed or self._load_budget.is_ample):
-                answer = self._with_load(loss, answer)
+                answer = self._judge_under_load(loss, answer)
             found[loss] = answer
         return [found[loss] for loss in losses]
 
@@ -177,7 +177,7 @@ class Trials:
         epochs = quorum_parameters(self._scenario).window_epochs
         return early.stops and early.left_ppm + epochs * gained_ppm < early.quorum_ppm
 
-    def _with_load(self, loss: Loss, found: LossSurvival) -> LossSurvival:
+    def _judge_under_load(self, loss: Loss, found: LossSurvival) -> LossSurvival:
         scenario = self._loaded
         has_backlog = scenario.clients is not None and found.chain == GOES_ON
         if scenario.agents is None and not has_backlog:

@@ -223,10 +223,10 @@ class AccessController:
         known = self._cache.get(key)
         if known is not None and now_ns - known.decided_ns < self.settings.cache_ns:
             revoked = self._revoked_ns.get(name, -1) >= known.decided_ns
-            if revoked and known.allowed and not self._evaluate(name, action, gateway).allowed:
+            if revoked and known.allowed and not self._ask_policies(name, action, gateway).allowed:
                 self.stale_allows += count
         else:
-            known = self._evaluate(name, action, gateway)._replace(decided_ns=now_ns)
+            known = self._ask_policies(name, action, gateway)._replace(decided_ns=now_ns)
             self._cache[key] = known
         deciding = ",".join(known.policies)
         if known.allowed:
@@ -238,7 +238,7 @@ class AccessController:
             self.audit.append(now_ns, name, action, target, denied, count=count, policy=deciding)
         return known.allowed
 
-    def _evaluate(self, name: str, action: str, gateway: tuple[str, str]) -> Decision:
+    def _ask_policies(self, name: str, action: str, gateway: tuple[str, str]) -> Decision:
         resource = ("Gateway", gateway[1])
         allowed, policies = self._engine.ask(
             self.principals[name], action, resource, {"region": gateway[0]}, None

@@ -141,7 +141,7 @@ class DataManager:
         A subject that was erased may enrol again, and gets a new token and key.
         """
         subject = self._create_subject(name, now_ns)
-        self._log(now_ns, "subject", "enroll", subject)
+        self._audit_action(now_ns, "subject", "enroll", subject)
         return subject
 
     def take_over(self, population: Iterable[Known], now_ns: int) -> int:
@@ -174,15 +174,15 @@ class DataManager:
 
     def consent(self, name: str, purpose: str, *, given: bool, version: int, now_ns: int) -> None:
         """Record that a subject gives or withdraws consent for a purpose (article 7(3))."""
-        subject = self._subject(name)
+        subject = self._known_subject(name)
         self._check_purpose(purpose)
-        self._log(now_ns, "subject", "consent" if given else "withdraw", subject, purpose)
+        self._audit_action(now_ns, "subject", "consent" if given else "withdraw", subject, purpose)
         subject.consents.append(Consent(purpose, given, now_ns, version))
 
     def consent_at(self, name: str, purpose: str, time_ns: int) -> Consent | None:
         """Return the statement in force at a time, to demonstrate consent (article 7(1))."""
         self._check_purpose(purpose)
-        history = [c for c in self._subject(name).consents if c.purpose == purpose]
+        history = [c for c in self._known_subject(name).consents if c.purpose == purpose]
         before = [c for c in history if c.time_ns <= time_ns]
         return before[-1] if before else None
 
@@ -199,13 +199,13 @@ class DataManager:
 
     def store(self, name: str, purpose: str, data: Mapping[str, str], now_ns: int) -> int:
         """Encrypt data, store it on every replica, and return its row number. Requires consent."""
-        subject = self._subject(name)
+        subject = self._known_subject(name)
         now = self.consent_at(name, purpose, now_ns)
         if now is None or not now.given:
-            self._log(now_ns, "processor", "store", subject, purpose, Outcome.DENIED)
+            self._audit_action(now_ns, "processor", "store", subject, purpose, Outcome.DENIED)
             raise RequestRefused(f"subject {name!r} has not consented to {purpose!r}")
         row = self._encrypt_and_store(subject, purpose, data, now_ns)
-        self._log(now_ns, "processor", "store", subject, sha256(row.sealed).hexdigest())
+        self._audit_action(now_ns, "processor", "store", subject, sha256(row.sealed).hexdigest())
         return row.number
 
     def _encrypt_and_store(
@@ -221,7 +221,7 @@ class DataManager:
 
     def row(self, name: str, number: int, replica: str) -> StoredDatum:
         """Return a row as a replica stores it. Raises RequestRefused if it does not exist."""
-        row = self.replicas[replica].get((self._subject(name).token, number))
+        row = self.replicas[replica].get((self._known_subject(name).token, number))
         if row is None:
             raise RequestRefused(f"subject {name!r} has no row {number}")
         return row
@@ -235,20 +235,20 @@ class DataManager:
         `may_process` decides.
         """
         row = self.row(name, number, replica)
-        subject = self._subject(name)
+        subject = self._known_subject(name)
         if as_of_ns is None:
             may = self.may_process(name, row.purpose, now_ns)
         else:
             consent = self.consent_at(name, row.purpose, as_of_ns)
             may = consent is not None and consent.given
         if not may:
-            self._log(now_ns, "processor", "read", subject, row.purpose, Outcome.DENIED)
+            self._audit_action(now_ns, "processor", "read", subject, row.purpose, Outcome.DENIED)
             raise RequestRefused(f"subject {name!r} has not consented to {row.purpose!r}")
         return self._decrypt(subject.key, row)
 
     def export(self, name: str, now_ns: int, *, replica: str) -> str:
         """Return all data held about a subject, as JSON (article 20)."""
-        subject = self._subject(name)
+        subject = self._known_subject(name)
         stored = self.replicas[replica]
         keys = ((subject.token, number) for number in range(subject.rows))
         rows = [stored[key] for key in keys if key in stored]
@@ -266,23 +266,23 @@ class DataManager:
                 for row in rows
             ],
         }
-        self._log(now_ns, "subject", "export", subject, f"{len(rows)} rows")
+        self._audit_action(now_ns, "subject", "export", subject, f"{len(rows)} rows")
         return json.dumps(whole, indent=2, sort_keys=True)
 
     # Erasure, holds, retention
 
     def hold(self, name: str, case: str, now_ns: int) -> None:
         """Forbid a subject's erasure while a case is open (article 17(3)(e))."""
-        subject = self._subject(name)
-        self._log(now_ns, "legal", "hold", subject, case)
+        subject = self._known_subject(name)
+        self._audit_action(now_ns, "legal", "hold", subject, case)
         subject.held[case] = now_ns
 
     def lift(self, name: str, case: str, now_ns: int) -> None:
         """End a legal hold. Raises RequestRefused if there is none for this case."""
-        subject = self._subject(name)
+        subject = self._known_subject(name)
         if case not in subject.held:
             raise RequestRefused(f"subject {name!r} is not held for {case!r}")
-        self._log(now_ns, "legal", "lift", subject, case)
+        self._audit_action(now_ns, "legal", "lift", subject, case)
         del subject.held[case]
 
     def erase(self, name: str, now_ns: int) -> Erasure:
@@ -291,10 +291,10 @@ class DataManager:
         The result says which replicas and backups still hold data; call `confirm` when a replica
         has acted. Raises RequestRefused if the subject is under a legal hold or is unknown.
         """
-        subject = self._subject(name)
+        subject = self._known_subject(name)
         if subject.held:
             cases = ", ".join(subject.held)
-            self._log(now_ns, "subject", "erase", subject, cases, Outcome.DENIED)
+            self._audit_action(now_ns, "subject", "erase", subject, cases, Outcome.DENIED)
             raise RequestRefused(f"subject {name!r} is held for {cases}")
         digest = sha256(subject.key).hexdigest()
         until = self.backups.until_ns(subject.token, now_ns) if self.backups else now_ns
@@ -302,7 +302,7 @@ class DataManager:
         request = Erasure(
             number, subject.token, subject.rows, now_ns, digest, list(self.replicas), until
         )
-        self._log(now_ns, "subject", "erase", subject, digest)
+        self._audit_action(now_ns, "subject", "erase", subject, digest)
         self.erasures.append(request)
         del self.subjects[name], self._by_token[subject.token]
         return request
@@ -401,7 +401,7 @@ class DataManager:
 
     # Helpers
 
-    def _subject(self, name: str) -> DataSubject:
+    def _known_subject(self, name: str) -> DataSubject:
         subject = self.subjects.get(name)
         if subject is None:
             raise RequestRefused(f"subject {name!r} is not known")
@@ -412,7 +412,7 @@ class DataManager:
             known = ", ".join(self.settings.purposes)
             raise RequestRefused(f"purpose {purpose!r} is not one of {known}")
 
-    def _log(
+    def _audit_action(
         self,
         now_ns: int,
         actor: str,

@@ -25,37 +25,37 @@ def rewrite(log: AuditLogger, sequence: int, **changes: Any) -> None:
     """Change a record and rebuild the tree over it."""
     records = _all_records(log)
     records[sequence] = records[sequence]._replace(**changes)
-    _rebuild(log, records)
+    _replace_records(log, records)
 
 
 def delete(log: AuditLogger, sequence: int) -> None:
     """Remove a record and renumber those after it."""
     records = _all_records(log)
     del records[sequence]
-    _rebuild(log, records)
+    _replace_records(log, records)
 
 
 def truncate(log: AuditLogger, size: int) -> None:
     """Cut off all records from the `size`-th on."""
-    _rebuild(log, _all_records(log)[:size])
+    _replace_records(log, _all_records(log)[:size])
 
 
 def insert(log: AuditLogger, record: AuditRecord) -> None:
     """Insert a record at the position that matches its time, as if it had always been there."""
     records = _all_records(log)
     place = sum(known.time_ns <= record.time_ns for known in records)
-    _rebuild(log, [*records[:place], record, *records[place:]])
+    _replace_records(log, [*records[:place], record, *records[place:]])
 
 
 def back_date(log: AuditLogger, record: AuditRecord) -> None:
     """Add a record at the end that claims an earlier time."""
-    _rebuild(log, [*_all_records(log), record])
+    _replace_records(log, [*_all_records(log), record])
 
 
 def twin(log: AuditLogger) -> AuditLogger:
     """Return a second log with the same history, to show to some witnesses in a split view."""
     other = AuditLogger(capacity_bytes=log.capacity_bytes, fail_closed=log.fail_closed)
-    _rebuild(other, _all_records(log))
+    _replace_records(other, _all_records(log))
     return other
 
 
@@ -65,7 +65,7 @@ def _all_records(log: AuditLogger) -> list[AuditRecord]:
     return [log[sequence] for sequence in range(len(log))]
 
 
-def _rebuild(log: AuditLogger, records: list[AuditRecord]) -> None:
+def _replace_records(log: AuditLogger, records: list[AuditRecord]) -> None:
     fresh = AuditLogger(capacity_bytes=log.capacity_bytes, fail_closed=log.fail_closed)
     for record in records:
         _, time_ns, actor, action, object_, outcome, acts, policy, detail = record

@@ -99,14 +99,14 @@ def _of_pauses(made: Scenario, losses: list[TestedLoad], share: float) -> str:
     text += " Stall length is random"
     if (bound_ns := pauses.bound_ns(made)) is None:
         return f"{text}, so longer stalls will occasionally occur."
-    odds = _odds(pauses.per_loss(made, share, usual_view_s(made)))
+    odds = _odds_text(pauses.per_loss(made, share, usual_view_s(made)))
     text += f": we estimate that {odds} outages exceed the {time_text(bound_ns)} limit."
     if (per_hour := pauses.per_hour(made, share, usual_view_s(made))) > pauses.TOLERATED_PER_HOUR:
         text += f" A long outage exceeds the limit about {_one_digit(per_hour):g} times per hour."
     return text
 
 
-def _odds(probability: float) -> str:
+def _odds_text(probability: float) -> str:
     if probability > 2 / 3:
         return "most"
     return (

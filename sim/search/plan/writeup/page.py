@@ -30,7 +30,7 @@ def plan_page(
     values: dict[str, Any] = {
         "heading": title,
         "answer": wording.answer(),
-        "tiles": _tiles(wording, best) if best else [],
+        "tiles": _summary_tiles(wording, best) if best else [],
         "options": wording.options(),
         "by_demand": by_demand,
         "budget": months and budget_table(months),
@@ -38,7 +38,7 @@ def plan_page(
         "design_agents": wording.design_agents,
         "duration": time_text(wording.scenario.duration_ns),
         "cautions": wording.cautions(),
-        "demands": [_details(each) for each in demands.values()],
+        "demands": [_template_values(each) for each in demands.values()],
     }
     if best is not None:
         items = sorted(best.cost.items.items(), key=lambda item: -item[1])
@@ -56,7 +56,7 @@ def plan_page(
     return render_template("plan.html.j2", values)
 
 
-def _tiles(wording: Wording, best: Option) -> list[tuple[str, str, str]]:
+def _summary_tiles(wording: Wording, best: Option) -> list[tuple[str, str, str]]:
     request = wording.request
     each = best.cost.per_million_transactions_usd
     down, _ = tolerance.fault_tolerance(wording.scenario, best.deployment.validators)
@@ -82,7 +82,7 @@ def _tiles(wording: Wording, best: Option) -> list[tuple[str, str, str]]:
     ]
 
 
-def _details(wording: Wording) -> dict[str, Any]:
+def _template_values(wording: Wording) -> dict[str, Any]:
     return {
         "name": wording.plan.name,
         "agents": wording.plan.agents,

@@ -72,7 +72,7 @@ def _why_not(option: Option) -> str:
     return f"{text} is borderline: it passed a full run but failed an earlier test: {option.reason}"
 
 
-def _time(test: TestedLoad, text: str, name: str) -> str:
+def _time_text(test: TestedLoad, text: str, name: str) -> str:
     return f"{text} {time_text(test.metrics[name], 3)}" if test.metrics.get(name) else ""
 
 
@@ -86,7 +86,7 @@ def _damage(losses: Sequence[TestedLoad]) -> str:
     lost = costliest.metrics.get("requests_lost")
     where = f" (with {costliest.lost} down)" if lost else ""
     figures = join(
-        *(_time(most(name), text, name) for name, text in _TIMES_OF_DAMAGE.items()),
+        *(_time_text(most(name), text, name) for name, text in _TIMES_OF_DAMAGE.items()),
         "" if lost is None else f"{plural(lost, 'request')} failed{where}",
         by=", ",
     )
@@ -136,7 +136,7 @@ class Wording:
                 carried += f", and recovers {self._recovery}"
             return [
                 f"No deployment was found that {carried}.",
-                *self._why_none(),
+                *self._why_no_plan(),
                 *self._nearest(),
             ]
         machines = sum(best.fleet.values())
@@ -215,7 +215,7 @@ class Wording:
             "leader fails once and delays commits. The outage tests cover the service after that."
         )
 
-    def _why_none(self) -> Iterator[str]:
+    def _why_no_plan(self) -> Iterator[str]:
         if (undecided := self.plan.undecided) is not None:
             which = label(undecided.deployment)
             yield f"The result for {which} is inconclusive: {undecided.reason}."
@@ -270,7 +270,7 @@ class Wording:
             facts.append(("assumes", assumed))
         if demand.varying(self.scenario):
             facts.append(("busiest time", peaks_text(self.plan.peaks)))
-        facts += [(self._case(test), self._outcome(test)) for test in self._full_runs(best)]
+        facts += [(self._test_label(test), self._outcome(test)) for test in self._full_runs(best)]
         if losses := [test for test in best.evidence if test.lost]:
             facts.append(("one-off damage", _damage(losses)))
         if (cheaper := self.plan.next_cheaper) is not None:
@@ -307,22 +307,23 @@ class Wording:
         tests = (test for test in option.evidence if test.stage == "full run")
         return sorted(tests, key=lambda test: test.lost)
 
-    def _case(self, test: TestedLoad) -> str:
+    def _test_label(self, test: TestedLoad) -> str:
         return f"{self.request.survive} lost" if test.lost else "confirmed"
 
     def _outcome(self, test: TestedLoad) -> str:
+        """Say what a full run showed, with its worst results."""
         without = f" with {test.lost} down (the worst-case outage)" if test.lost else ""
-        found = _time(test, "p99 commit latency", "commit_latency_p99_ns")
+        found = _time_text(test, "p99 commit latency", "commit_latency_p99_ns")
         if test.lost:
             found = found and f"{found} after the disturbance"
         else:
-            found = join(found, _time(test, "longest stall", "longest_commit_gap_ns"), by=", ")
+            found = join(found, _time_text(test, "longest stall", "longest_commit_gap_ns"), by=", ")
         held = f"passed {plural(test.runs, 'full run')}{without}"
         return join(held, found and f"worst results: {found}", by="; ")
 
     def options(self) -> TextTable:
         """Return the best deployment and the next best ones, with a column for each."""
-        columns = [self._column(each) for each in (self.plan.best, *self.plan.others) if each]
+        columns = [self._table_column(each) for each in (self.plan.best, *self.plan.others) if each]
         if not columns:
             return TextTable((), ())
         names = dict.fromkeys(name for column in columns for name in column)
@@ -346,7 +347,7 @@ class Wording:
         note += " Single-core machines are excluded: consensus and transactions need a core each."
         return TextTable(("", *RANKS[: len(columns)]), rows, 1, [note])
 
-    def _column(self, option: Option) -> dict[str, str]:
+    def _table_column(self, option: Option) -> dict[str, str]:
         deployment = option.deployment
         down, bad = tolerance.fault_tolerance(self.scenario, deployment.validators)
         machines = {

@@ -101,7 +101,7 @@ def price_attacks(
         folder.mkdir(parents=True, exist_ok=True)
         runs = AttackRuns(work, folder, "price", loaded)
         for name in names:
-            network = small_network(_for_goal(full, GOALS[name]), small)
+            network = small_network(_network_for_goal(full, GOALS[name]), small)
             bisection = Bisection(network, GOALS[name], runs, seeds, open_registration)
             rows.append({"goal": name, **_row(bisection, Market(full.baseline, open_registration))})
             price = rows[-1].get("stake_text", "no known attack succeeds")
@@ -112,7 +112,7 @@ def price_attacks(
     return pl.DataFrame(rows, schema=_SCHEMA)
 
 
-def _for_goal(network: BaselineNetwork, goal: Goal) -> BaselineNetwork:
+def _network_for_goal(network: BaselineNetwork, goal: Goal) -> BaselineNetwork:
     if not goal.needs_downtime_slashing or network.baseline.ledger.min_signed_ppm:
         return network
     ledger = {**network.plain.get("ledger", {}), "min_signed": MIN_SIGNED}
@@ -120,6 +120,7 @@ def _for_goal(network: BaselineNetwork, goal: Goal) -> BaselineNetwork:
 
 
 def _row(bisection: Bisection, market: Market) -> dict[str, Any]:
+    """Price one goal, and return its row of the table."""
     weight = bisection.goal.weight(market.scenario, is_open=market.is_open)
     if market.scenario.quorum.rule is not None and market.scenario.quorum_adapts:
         weight = None

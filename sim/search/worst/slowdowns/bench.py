@@ -118,7 +118,7 @@ class SlowdownBench:
         """The kinds of traffic that the attackers have sent in any run, in the order seen."""
         self.received: dict[str, None] = {}
         self.baseline = dict(
-            zip(seeds, self._waits([self._job(NO_RULES, s) for s in seeds]), strict=True)
+            zip(seeds, self._run_jobs([self._job(NO_RULES, s) for s in seeds]), strict=True)
         )
         self.usually_sent = list(self.sent)
         """The kinds that calm runs have. A single rule about any other would never apply."""
@@ -130,11 +130,11 @@ class SlowdownBench:
             return WaitJob(scenario=scenario, rounds=2 * _ROUNDS)
         return WaitJob(scenario=scenario, has_tables=True)
 
-    def _limited_job(self, rules: Rules | None, seed: int) -> WaitJob:
+    def _event_limited_job(self, rules: Rules | None, seed: int) -> WaitJob:
         times = _SEARCH_EVENTS if self._is_quick else _CONFIRM_EVENTS
         return replace(self._job(rules, seed), events=times * self.baseline[seed].events)
 
-    def _waits(self, jobs: Sequence[WaitJob]) -> list[UserWaits]:
+    def _run_jobs(self, jobs: Sequence[WaitJob]) -> list[UserWaits]:
         found = self._runs.waits(jobs)
         for each in found:
             self.sent |= dict.fromkeys(each.sent)
@@ -143,7 +143,7 @@ class SlowdownBench:
 
     def under_all(self, rules: Rules | None) -> list[UserWaits]:
         """Return the runs of some rules, or of a crash for None, under each seed."""
-        return self._waits([self._limited_job(rules, seed) for seed in self.seeds])
+        return self._run_jobs([self._event_limited_job(rules, seed) for seed in self.seeds])
 
     def slowdown(self, rules: Rules | None) -> float:
         """Return the mean wait under all seeds, as a multiple of that in the calm runs."""
@@ -157,7 +157,7 @@ class SlowdownBench:
         attackers have had their turns to lead.
         """
         baseline = self.baseline[seed]
-        jobs = [self._limited_job(rules, seed) for rules in attacks]
+        jobs = [self._event_limited_job(rules, seed) for rules in attacks]
         # An attack on a leader's duties shows only within a view timer of the attacker's turn.
         led_ns = max(baseline.led_ns[:2], default=0) + self.network.timer_ns
         look = max(LOOKS // _EARLY, LOOKS * led_ns // self.duration_ns)
@@ -166,7 +166,7 @@ class SlowdownBench:
             jobs = [
                 replace(job, harmless_look=look, harmless_service_ns=service_ns) for job in jobs
             ]
-        return self._waits(jobs)
+        return self._run_jobs(jobs)
 
     @property
     def has_faulty_primary(self) -> bool:
@@ -193,7 +193,7 @@ class SlowdownBench:
 
         seed = max(self.seeds, key=look_before_leading)
         baseline = self.baseline[seed]
-        (run,) = self._waits([self._limited_job(rules, seed)])
+        (run,) = self._run_jobs([self._event_limited_job(rules, seed)])
         look = min(look_before_leading(seed), len(baseline.committed) - 1, len(run.committed) - 1)
         return run.service_ns[look] < _service_ns(baseline, look, least)
 
@@ -206,7 +206,7 @@ class SlowdownBench:
     def until_halted(self, rules: Rules, seed: int, gap_ns: int, latest_ns: int) -> UserWaits:
         """Return a run that goes on until a stall of `gap_ns`, which may begin by `latest_ns`."""
         scenario = self.network.under(rules, seed, latest_ns + gap_ns)
-        return self._waits([WaitJob(scenario=scenario, gap_ns=gap_ns)])[0]
+        return self._run_jobs([WaitJob(scenario=scenario, gap_ns=gap_ns)])[0]
 
 
 def _service_ns(baseline: UserWaits, look: int, growth: float) -> int:

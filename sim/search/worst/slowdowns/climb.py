@@ -95,7 +95,7 @@ class Climb:
         leaders = [each.rules for each in self.leaders()[:3]]
         self._try(_in_turn(map(self.moves.follow_ups, leaders)), _FOLLOWED)
         self._try(self.moves.singles(), _FOLLOWED)
-        self._mutate()
+        self._mutate_best_rules()
 
     def _splits(self) -> list[Rules]:
         """Return the attacks in phases that begin with the kind whose loss does the most harm."""
@@ -106,10 +106,10 @@ class Climb:
                 return self.moves.splits(kind.message)
         return []
 
-    def _mutate(self) -> None:
+    def _mutate_best_rules(self) -> None:
         idle = 0
         while idle < _MOST_IDLE_BATCHES and len(self.tried) < self._trials:
-            before = self._best()
+            before = self._best_slowdown()
             parents = [each.rules for each in self._ranking()[:BATCH]]
             if parents and self._ranking()[0].is_stalled:
                 return
@@ -121,9 +121,9 @@ class Climb:
                 else:
                     batch.append((self.moves.draw_rule(self._rng), self.moves.draw_rule(self._rng)))
             self._try(batch, 1.0, least=min(1.0, max(VISIBLE, (before - 1) / 4)))
-            idle = 0 if _SAME * self._best() > before else idle + 1
+            idle = 0 if _SAME * self._best_slowdown() > before else idle + 1
 
-    def _best(self) -> float:
+    def _best_slowdown(self) -> float:
         return max([1.0, *(each.slowdown for each in self.tried.values())])
 
     def _try(self, attacks: Iterable[Rules], share: float, least: float = VISIBLE) -> None:

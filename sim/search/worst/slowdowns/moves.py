@@ -52,9 +52,10 @@ class Moves:
             self._sets += distinct[:1] + distinct[2:]
 
     def _time_ns(self, timers: float) -> int:
+        """Return a number of view timers as a rounded time."""
         return _rounded_ns(timers * self._timer_ns)
 
-    def _late(self, kind: str | None, timers: float, **more: Any) -> MessageRule:
+    def _delay_rule(self, kind: str | None, timers: float, **more: Any) -> MessageRule:
         return MessageRule(action="delay", message=kind, amount_ns=self._time_ns(timers), **more)
 
     def _sent_kinds(self) -> list[str]:
@@ -69,22 +70,22 @@ class Moves:
         sent = [kind for kind in self._sent_kinds() if kind in self._bench.usually_sent]
         # Silence comes first, so that even a short search finds the harm of a crash.
         rules = [MessageRule(action="drop", message=kind) for kind in (None, *sent)]
-        rules += [self._late(kind, timers) for timers in _TIMERS[:2] for kind in sent]
+        rules += [self._delay_rule(kind, timers) for timers in _TIMERS[:2] for kind in sent]
         for peers in self._sets[:2]:
             rules += [MessageRule(action="drop", message=kind, target=peers) for kind in sent]
-            rules += [self._late(kind, _TIMERS[0], target=peers) for kind in sent]
+            rules += [self._delay_rule(kind, _TIMERS[0], target=peers) for kind in sent]
         rules.append(MessageRule(action="repeat", message=kinds.CONSENSUS, copies=_FLOOD))
         received = self._bench.usually_received
         rules += [MessageRule(action="drop", message=kind, source=EVERYBODY) for kind in received]
         if kinds.TRANSACTIONS in self._bench.sent:
             rules.append(MessageRule(action="drop", message=kinds.TRANSACTIONS))
         rules += [MessageRule(action="drop", probability_ppm=ppm) for ppm in _LOSSES_PPM]
-        rules += [self._replay(kinds.CONSENSUS, source) for source in (None, EVERYBODY)]
+        rules += [self._replay_rule(kinds.CONSENSUS, source) for source in (None, EVERYBODY)]
         for peers in self._sets[2:]:
             rules += [MessageRule(action="drop", message=kind, target=peers) for kind in sent]
         return [(rule,) for rule in rules]
 
-    def _replay(self, kind: str, source: PeersByWeight | None) -> MessageRule:
+    def _replay_rule(self, kind: str, source: PeersByWeight | None) -> MessageRule:
         amount_ns = self._time_ns(_TIMERS[0])
         return MessageRule(
             action="replay", message=kind, source=source, amount_ns=amount_ns, copies=2
@@ -148,7 +149,7 @@ class Moves:
             return [(MessageRule(action="pass", message=kind), *rules) for kind in sent]
         more = [MessageRule(action="drop", message=kinds.CONSENSUS, phase="stall")]
         more += [MessageRule(action="drop", message=kind) for kind in sent]
-        more += [replace(self._replay(kinds.CONSENSUS, EVERYBODY), phase="stall")]
+        more += [replace(self._replay_rule(kinds.CONSENSUS, EVERYBODY), phase="stall")]
         return [(*rules, rule) for rule in more]
 
     def splits(self, kind: str | None) -> list[Rules]:
@@ -168,7 +169,7 @@ class Moves:
             copies=_OWN_REPLAYS,
             phase="stall",
         )
-        stale = replace(self._replay("timeouts", EVERYBODY), phase="stall")
+        stale = replace(self._replay_rule("timeouts", EVERYBODY), phase="stall")
         hindrances = (
             MessageRule(action="drop", message=kind),
             own,
@@ -176,7 +177,7 @@ class Moves:
             MessageRule(action="drop", message=kinds.CONSENSUS, phase="stall"),
         )
         sets = [peers for peers in self._sets if not peers.distinct][:2]
-        return [(self._late(kind, _TIMERS[2], target=peers), *hindrances) for peers in sets]
+        return [(self._delay_rule(kind, _TIMERS[2], target=peers), *hindrances) for peers in sets]
 
     def mutate_rules(self, rules: Rules, others: Sequence[Rules], draw: random.Random) -> Rules:
         """Return an attack with a changed or a new rule, or with one from the `others`."""
@@ -194,9 +195,9 @@ class Moves:
         )
         source = None if is_sent else EVERYBODY
         rules = [MessageRule(action="drop", message=kind, source=source)] * 2
-        rules.append(self._late(kind, draw.choice(_TIMERS), source=source))
+        rules.append(self._delay_rule(kind, draw.choice(_TIMERS), source=source))
         if kind not in kinds.CARRIED:
-            rules.append(self._replay(kind, source))
+            rules.append(self._replay_rule(kind, source))
         rule = draw.choice(rules)
         return draw.choice(list(self.variants(rule))) if draw.random() < 0.6 else rule
 

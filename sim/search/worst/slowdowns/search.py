@@ -139,7 +139,7 @@ class RuleSearch:
             if found is None or not found.reached:
                 too_few = count
                 return None
-            self._keep(found, rules)
+            self._keep_finding(found, rules)
             return found
 
         try:
@@ -288,10 +288,10 @@ class RuleSearch:
     def _confirm(self, rules: Rules, bench: SlowdownBench, label: str) -> bool:
         """Return whether an attack does harm under every seed, and if so keep it with its words."""
         if (found := self._measure_attack(rules, bench, label)) is not None:
-            self._keep(found, rules)
+            self._keep_finding(found, rules)
         return found is not None
 
-    def _keep(self, found: Slowdown, rules: Rules) -> None:
+    def _keep_finding(self, found: Slowdown, rules: Rules) -> None:
         if found in self.found:
             return
         self.found.append(found)

@@ -40,8 +40,8 @@ def _action_text(rule: MessageRule) -> str:
         what = f"the first of the {what.removeprefix('all ')}"
     if rule.probability_ppm is not None:
         what = f"{SHARE.format(rule.probability_ppm)} of {what}"
-    source = "" if rule.source is None else f" from {_peers(rule.source)}"
-    target = "" if rule.target is None else f" to {_peers(rule.target)}"
+    source = "" if rule.source is None else f" from {_peers_text(rule.source)}"
+    target = "" if rule.target is None else f" to {_peers_text(rule.target)}"
     time = DURATION.format(rule.amount_ns or 0)
     when = "every" if (rule.copies or 1) > 2 else "after"
     sent = {
@@ -58,7 +58,7 @@ def _action_text(rule: MessageRule) -> str:
     return " ".join([action, *(_CONDITIONS[each] for each in (rule.role, rule.phase) if each)])
 
 
-def _peers(peers: AnyPeers) -> str:
+def _peers_text(peers: AnyPeers) -> str:
     if isinstance(peers, LeadingPeers):
         return f"{'all but ' * bool(peers.others)}the {peers.leader} leader"
     assert isinstance(peers, PeersByWeight), "the search selects peers in no other way"

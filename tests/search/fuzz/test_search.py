@@ -205,7 +205,7 @@ def test_a_lack_of_commits_is_not_shrunk_to_a_network_that_never_heals() -> None
 def test_a_stall_with_a_validator_that_stays_down_is_shrunk() -> None:
     fault = {"kind": "crash", "nodes": {"ids": [0]}, "at": "1 s"}
     plain = {**SMALL, "duration": "30 s", "faults": [fault], "protocol": {"kind": "pbft"}}
-    plain["consensus"] = {"timer_base": "200 ms", "leader": "reshuffled"}
+    plain["consensus"] = {"timer_base": "200 ms", "leader": "round_robin"}
     plain["expect"] = [{"liveness": {"commit_within": "20 s", "after": "2 s"}}]
     # A scenario that was read from a file has all its defaults, such as `adversaries: []`.
     start = without_defaults(to_plain(validate(plain)[0]))

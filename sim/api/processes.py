@@ -69,7 +69,7 @@ class Network:
 
     def _on_commit(self, block: Block, now_ns: int) -> None:
         transactions = sum(ref.tx_count for ref in block.payload)
-        height = self._replicate.chain_rows.height_of(block)
+        height = self._replicate.chain_rows.blocks.height_of(block)
         for store in self._stores:
             store.put(Commit(now_ns, height, block.proposer, transactions))
 

@@ -14,6 +14,7 @@ import numpy as np
 
 from sim.engine.events.row_stream import RowStream
 from sim.engine.recording.chain_rows import ChainRows
+from sim.engine.recording.rejections import alert_metric_of
 from sim.engine.stations.servers import Servers
 from sim.engine.transport.node import Node
 from sim.engine.validators.impairment import ImpairedValidator
@@ -51,10 +52,6 @@ _AGENT_SIDE_DROPS = (
     "all_registrations",
 )
 """The reasons for drops that the agents or a limit cause, rather than the network."""
-_NOT_THE_LEADERS = ("disk_full", "wrong_epoch", "outbid", "late")
-"""Reasons to reject a proposal that do not blame its leader. The proof that ends an epoch can
-overtake the epoch's last proposal, which then arrives in the wrong epoch. A validator may also
-take itself for the winner of a lottery before it has seen the best ticket."""
 _SOURCE_LOSSES = ("link_rule", "sender_down")
 
 # The codes of outcomes in the agent model's rows of `traffic`.
@@ -106,7 +103,7 @@ class AlertFeed:
         self._seen_ns = 0
         self._servers = Servers(scenario)
         self._max_lag = scenario.consensus.epoch_blocks * chain_rows.blocks_per_round
-        self._has_ledger = scenario.protocol.kind == "creto"
+        self._has_ledger = scenario.protocol.has_ledger
         self._timed_out = Recent(_VIEWS_KEPT)
         self._transactions = 0
         """The committed transactions that have been counted."""
@@ -202,7 +199,9 @@ class AlertFeed:
         self._update_weight_gauges()
         self._update_validator_gauges(nodes, chains)
         self._update_impairment_gauges(nodes)
-        self.set_metrics((*key, count) for key, count in self._chain_rows.suspects.items())
+        self.set_metrics(
+            (*key, count) for key, count in self._chain_rows.rejections.suspects.items()
+        )
         self.gauge("silent_region_pairs", self._count_silent_pairs())
         for monitor in monitors.active:
             broken = monitor.violation
@@ -301,7 +300,7 @@ class AlertFeed:
     # -- validators' rows --------------------------------------------------------------------
 
     def _count_commit(self, block: Block, now_ns: int) -> None:
-        self._block_ns.append(now_ns - self._chain_rows.proposed_ns(block.id))
+        self._block_ns.append(now_ns - self._chain_rows.blocks.proposed_ns(block.id))
         self.count("blocks_committed")
         before = self._transactions
         self._transactions = self._chain_rows.transactions_committed
@@ -312,7 +311,7 @@ class AlertFeed:
             self.count("view_timeouts")
             return
         self.count("certificates")
-        proposed_ns = self._chain_rows.proposed_ns(bytes.fromhex(row["block"]))
+        proposed_ns = self._chain_rows.blocks.proposed_ns(bytes.fromhex(row["block"]))
         if proposed_ns >= 0:
             self._certified_ns.append(row["time_ns"] - proposed_ns)
 
@@ -344,7 +343,7 @@ class AlertFeed:
             self.count("stake_slashed", row["burned"])
 
     def _on_epoch_row(self, row: Mapping[str, Any]) -> None:
-        self._missed_ppm = self._chain_rows.missed_ppm(bytes.fromhex(row["root"]))
+        self._missed_ppm = self._chain_rows.epoch_rows.missed_ppm(bytes.fromhex(row["root"]))
         self._most_members = max(self._most_members, row["members"])
         self._weights_before = self._weights
         self._epoch = {**row, "total_weight": max(1, row["total_weight"])}
@@ -373,16 +372,8 @@ class AlertFeed:
 
     def _count_rejections(self, rows: Sequence[Sequence[Any]]) -> None:
         for _, _, event, what, reason, count in rows:
-            if event == "no_vote":
-                self.count("votes_withheld", count, reason)
-            elif event == "dropped" and what != "late_votes":
-                self.count("queue_overflows", count, what)
-            elif event == "rejected" and reason == "invalid_signature":
-                self.count("invalid_messages", count)
-            elif event == "rejected" and what == "timeout" and reason == "wrong_epoch":
-                self.count("old_epoch_timeouts", count)
-            elif event == "rejected" and what == "proposal" and reason not in _NOT_THE_LEADERS:
-                self.count("proposals_refused", count, reason)
+            if (counted := alert_metric_of(event, what, reason)) is not None:
+                self.count(counted[0], count, counted[1])
 
     def _count_consensus_traffic(self, rows: Sequence[Sequence[Any]]) -> None:
         sent = sent_bytes = lost = 0

@@ -21,7 +21,7 @@ from sim.engine.attacks import carried
 from sim.engine.attacks.on_agents import turning_points
 from sim.engine.attacks.twins_cut import conditional_twins
 from sim.engine.availability.in_votes import VotedAgentPayload
-from sim.engine.availability.of_agents import CertifiedAgentPayload
+from sim.engine.availability.of_agents import AgentBatchStore, CertifiedAgentPayload
 from sim.engine.availability.of_clients import CertifiedClientPayload
 from sim.engine.availability.stated import certificate_costs, certificates_of
 from sim.engine.clients.batches import client_payload
@@ -37,10 +37,8 @@ from sim.engine.machines.lending import Lending
 from sim.engine.programs.clients import ProgramClients
 from sim.engine.protocol_parameters import consensus_parameters, ledger_parameters
 from sim.engine.recording.chain_rows import ChainRows
-from sim.engine.recording.conduct import ConductRows
 from sim.engine.recording.idle import IdlePeriods
 from sim.engine.recording.machine_rows import MachineRows
-from sim.engine.recording.pauses import PauseRows
 from sim.engine.resolved import ResolvedScenario
 from sim.engine.rollouts import turning_points as rollout_points
 from sim.engine.standby.failover import Standby
@@ -117,17 +115,19 @@ def build_payload(
     certificates = certificates_of(scenario)
     if agent_model is not None and certificates is not None:
         kind = VotedAgentPayload if certificates.in_votes else CertifiedAgentPayload
-        return kind(agent_model, untouched, resolved, chain_rows.epoch_of)
+        return kind(agent_model, untouched, resolved, chain_rows.epoch_rows.epoch_of)
     if agent_model is not None and scenario.agents is not None:
         return AgentPayload(agent_model, untouched, resolved, scenario.agents.pull_after_ns)
     if certificates is not None and scenario.clients is not None:
-        return CertifiedClientPayload(scenario.clients, resolved, rows, chain_rows.epoch_of)
+        return CertifiedClientPayload(
+            scenario.clients, resolved, rows, chain_rows.epoch_rows.epoch_of
+        )
     if (batches := _scripted_batches(scenario)) is not None:
         return batches
     if resolved.program is not None and scenario.clients is not None:
         given = scenario.clients, scenario.consensus, resolved.regions, rows, resolved.streams
         return ProgramClients(*given)
-    return client_payload(resolved, rows, chain_rows.epoch_of)
+    return client_payload(resolved, rows, chain_rows.epoch_rows.epoch_of)
 
 
 def build_station_rows(
@@ -135,7 +135,7 @@ def build_station_rows(
 ) -> StationRows:
     """Return the recorder of the validators' stations. Clients record their own."""
     sums = stations_of(resolved.nodes)
-    if isinstance(payload, AgentPayload | CertifiedAgentPayload):
+    if isinstance(payload, AgentPayload):
         sums += payload.execution.station_sums()
     return StationRows(rows, sums)
 
@@ -146,7 +146,7 @@ def build_machine_rows(
     received = payload.received_bytes if isinstance(payload, ClientPayload) else None
     machine_rows = MachineRows(rows, resolved.nodes, received, _top_shares_ppm(resolved.scenario))
     if resolved.chained:
-        chain_rows.first_proposals.append(machine_rows.leaders.on_proposed)
+        chain_rows.blocks.first_proposals.append(machine_rows.leaders.on_proposed)
     return machine_rows
 
 
@@ -171,16 +171,6 @@ def build_tunnels(
     tunnels = TunnelTraffic(links, resolved, agent_model, rows.recorder)
     driver.transport.paths.route_through(tunnels.routes, resolved.env.queue)
     return tunnels
-
-
-def build_chain_rows(resolved: ResolvedScenario, rows: RowStream) -> ChainRows:
-    sizes = limits_of(resolved).sizes
-    known = (tuple(resolved.regions), resolved.honest, resolved.ledger, resolved.first)
-    pauses = PauseRows(rows, resolved.nodes, resolved.scenario.consensus.timer_base_ns)
-    conduct = None if resolved.ledger is None else ConductRows(rows, resolved.nodes)
-    return ChainRows(
-        rows, *known, sizes, pauses, conduct, chained=resolved.chained, later=resolved.later
-    )
 
 
 def build_idle_periods(
@@ -268,8 +258,8 @@ def build_monitors(resolved: ResolvedScenario, chain_rows: ChainRows) -> Monitor
     context = MonitorContext(
         honest=resolved.honest,
         validators=len(resolved.nodes),
-        block_of=None if resolved.program else chain_rows.block_of,
-        epoch_of=chain_rows.epoch_of,
+        block_of=None if resolved.program else chain_rows.blocks.block_of,
+        epoch_of=chain_rows.epoch_rows.epoch_of,
         commit_within_ns=commit_within_ns,
         start_ns=start_ns,
         further_bounds=tuple(bounds[1:]),
@@ -327,7 +317,7 @@ def build_driver(
     if host is not None:
         order.is_strict = host.program.ordered
         order.may_overtake = not host.program.ordered
-        host.decided = lambda block: chain_rows.on_decided(block, resolved.env.now)
+        host.decided = lambda block: chain_rows.blocks.on_decided(block, resolved.env.now)
     driver.transport = kind(
         env=resolved.env,
         order=order,
@@ -346,7 +336,7 @@ def build_driver(
     driver.gate = _execution_gate(resolved, driver, chain_rows)
     if isinstance(payload, ClientPayload):
         payload.connect(driver.transport, resolved.streams.key("clients/batches"))
-    elif isinstance(payload, CertifiedAgentPayload):
+    elif isinstance(payload, AgentBatchStore):
         payload.connect(driver.transport)
     if isinstance(payload, VotedAgentPayload):
         driver.on_vote = payload.on_vote
@@ -359,7 +349,7 @@ def _execution_gate(
     """Return what keeps lagging validators from signing, or None if execution never does."""
     lag = resolved.scenario.consensus.execution_lag
     payload = driver.payload
-    if lag is None or not isinstance(payload, AgentPayload | CertifiedAgentPayload | QueuedPayload):
+    if lag is None or not isinstance(payload, AgentPayload | QueuedPayload):
         return None
     if resolved.scenario.lockstep is not None or not payload.execution.stages:
         return None
@@ -547,7 +537,7 @@ def schedule_operations(scenario: Scenario, driver: Driver, chain_rows: ChainRow
 
     def submit(due: tuple[Node, Operation]) -> None:
         node, operation = due
-        chain_rows.record_operation(operation, env.now, "submitted")
+        chain_rows.stakes.record_operation(operation, env.now, "submitted")
         if node.up:
             driver.handle(node, OperationSubmitted(driver.signatures.sign_operation(operation)))
 

@@ -31,7 +31,7 @@ class ResolvedNetwork:
     tables: NetworkTables
     costs: CostModel
     ledger: Ledger | None
-    """None for any protocol but the main one."""
+    """None unless the protocol `has_ledger`."""
     chained: bool
     """Whether each block has one parent."""
     first: EpochParameters

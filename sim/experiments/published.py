@@ -171,7 +171,7 @@ def measure(scenario: Scenario) -> dict[str, float]:
 
     def note(block: Block, now_ns: int) -> None:
         blocks.update(
-            (each[0].id, ProposedBlock(*each)) for each in replicate.chain_rows.unwritten_blocks()
+            (each[0].id, ProposedBlock(*each)) for each in replicate.chain_rows.blocks.unwritten()
         )
         submitted_ns.update((ref, clients.submitted_ns(ref)) for ref in block.payload)
 

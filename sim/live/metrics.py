@@ -13,6 +13,7 @@ from contextlib import suppress
 from http import HTTPStatus
 from typing import Any
 
+from sim.engine.recording.rejections import alert_metric_of
 from sim.escapes import label_value
 from sim.live.line import hang_up
 from sim.monitor.alerts import exported_name, exported_value
@@ -69,7 +70,6 @@ SERVED = {
     "cpu_utilisation": "share of the last second in which this validator's thread was busy",
 }
 """The metrics that a validator serves, with their meaning there. Only simulations have the rest."""
-_NOT_THE_LEADERS = ("wrong_epoch", "invalid_signature", "outbid", "late")
 _REQUESTS = 32
 _REQUEST_S = 5
 _REQUEST_BYTES = 8_192
@@ -107,17 +107,17 @@ class ValidatorMetrics:
                 self._accused.add(seen.evidence.offender)
                 self._proven_peak_ppm = max(self._proven_peak_ppm, self._proven_ppm(epoch))
             case NoVote():
-                counts["votes_withheld", seen.reason] += 1
-            case Dropped() if seen.queue != "late_votes":
-                counts["queue_overflows", seen.queue] += seen.dropped
-            case Rejected(reason="invalid_signature"):
-                counts["invalid_messages", ""] += 1
+                self._count_rejection("no_vote", "proposal", seen.reason)
+            case Dropped():
+                self._count_rejection("dropped", seen.queue, seen.reason, seen.dropped)
             case Rejected() if seen.reason in PEER_METRICS:
                 counts[PEER_METRICS[seen.reason], str(seen.sender)] += 1
-            case Rejected(what="timeout", reason="wrong_epoch"):
-                counts["old_epoch_timeouts", ""] += 1
-            case Rejected(what="proposal") if seen.reason not in _NOT_THE_LEADERS:
-                counts["proposals_refused", seen.reason] += 1
+            case Rejected():
+                self._count_rejection("rejected", seen.what, seen.reason)
+
+    def _count_rejection(self, event: str, what: str, reason: str, count: int = 1) -> None:
+        if (series := alert_metric_of(event, what, reason)) is not None:
+            self.counts[series] += count
 
     def applied(self, block: Block, ledger: Ledger) -> None:
         """Count what a block that has just been committed did to the stakes."""

@@ -333,8 +333,7 @@ class ValidatorService(NodeEnvironment):
 
     def _record_epoch(self) -> None:
         epoch = self.state.epoch
-        # A protocol without epochs has its weights under the number 0.
-        number = epoch.epoch if self.resolved.ledger else 0
+        number = epoch.epoch if self.resolved.scenario.protocol.has_epochs else 0
         same = {"epoch": number, "quorum": epoch.quorum, "root_height": epoch.root_height}
         self.records.write("epoch", self.now_ns(), **same, weights=epoch.weights.weights)
 

@@ -71,7 +71,7 @@ def campaign(seeds: range) -> Counter[str]:
         probe.run()
         chain = probe.world.chain_rows
         found.update(schedules=1, blocks=chain.height)
-        for (metric, peer), terms in chain.suspects.items():
+        for (metric, peer), terms in chain.rejections.suspects.items():
             if metric == PEER_METRICS[SHUT_OUT]:
                 found["attackers" if seed % 2 and peer == "0" else f"honest, seed {seed}"] += terms
     return found

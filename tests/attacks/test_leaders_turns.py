@@ -90,8 +90,8 @@ def turns_after_moving_stakes() -> tuple[int, int]:
     attackers = range(0, 16, 3)
     world = attacked(owned(kind, *attackers), **changes).world
     moving = world.resolved.validator_attacks[0][0].attack
-    before = world.chain_rows.epoch_of(moving.attacked_epoch - 1)
-    moved = world.chain_rows.epoch_of(moving.attacked_epoch)
+    before = world.chain_rows.epoch_rows.epoch_of(moving.attacked_epoch - 1)
+    moved = world.chain_rows.epoch_rows.epoch_of(moving.attacked_epoch)
     assert moved.weights != before.weights
     unmoved = replace(moved, weights=before.weights, draw_weights=None, memo={})
 

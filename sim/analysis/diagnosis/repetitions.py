@@ -133,7 +133,7 @@ class _RepetitionWatch:
         self._effect = effect
         self._checked_ns = 0
         replicate.chain_rows.commit_times = self.seen.commits_ns
-        replicate.chain_rows.certificate_times = self.seen.certificates_ns
+        replicate.chain_rows.certificates.times_ns = self.seen.certificates_ns
 
     def is_decided(self, replicate: Replicate) -> bool:
         seen = self.seen

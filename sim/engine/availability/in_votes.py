@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, NamedTuple, cast
 import numpy as np
 
 from sim.engine.availability.fetching import BatchFetches, fetches_of
-from sim.engine.availability.of_agents import CertifiedAgentPayload
+from sim.engine.availability.of_agents import AgentBatchStore
 from sim.engine.clients.first_commits import FirstCommits
 from sim.engine.events.loop import LAST
 from sim.engine.network import ResolvedNetwork
@@ -76,7 +76,7 @@ class Watermarks:
         return {batches.refs[row]: holders[row].copy() for row in rows}
 
 
-class VotedAgentPayload(CertifiedAgentPayload):
+class VotedAgentPayload(AgentBatchStore):
     """A `Payload` whose batches are certified by the QC that a leader builds on."""
 
     def __init__(
@@ -88,8 +88,6 @@ class VotedAgentPayload(CertifiedAgentPayload):
     ) -> None:
         super().__init__(agent_model, horizon, resolved, epoch_of)
         count = len(resolved.nodes)
-        self._room = max(1, resolved.scenario.consensus.mempool_refs // count)
-        """The most batches of one gateway that a mempool takes."""
         self._watermarks = Watermarks(count)
         self._certified: dict[PayloadRef, I64] = {}
         """The weights of the holders of each uncommitted batch that a leader has certified."""
@@ -116,9 +114,8 @@ class VotedAgentPayload(CertifiedAgentPayload):
 
     def _uncommitted(self, now_ns: int) -> UncommittedBatches:
         """Return the oldest uncommitted batches of each gateway. All voters of a step share it."""
+        self._advance_agents(now_ns)
         model = self._agent_model
-        if model.now_ns < now_ns:
-            model.advance(now_ns, self._horizon(now_ns))
         if self._cached is None or self._cached[0] != model.now_ns:
             queues: dict[int, list[PayloadRef]] = {}
             for ref in model.uncommitted():
@@ -154,7 +151,7 @@ class VotedAgentPayload(CertifiedAgentPayload):
         batches = self._uncommitted(now_ns)
         certified = self._watermarks.certified_by(qc, self._weights(qc.epoch), batches)
         self._certified = certified | self._certified
-        return (*self._commits.committed_elsewhere(validator, now_ns, final_tx), *certified)
+        return (*self.committed_elsewhere(validator, now_ns, final_tx), *certified)
 
     def ready_ns(self, validator: int, refs: tuple[PayloadRef, ...], now_ns: int) -> int:
         """Return the present if all batches are certified, and otherwise NEVER."""
@@ -163,7 +160,7 @@ class VotedAgentPayload(CertifiedAgentPayload):
 
     def commit(self, block: Block, now_ns: int) -> None:
         """Start the fetches for a committed block, and execute it once a quorum has its batches."""
-        if not (refs := self._commits.order(block, now_ns)):
+        if not (refs := self.order(block, now_ns)):
             return
         self._cached = None
         weights = self._weights(block.epoch)
@@ -183,4 +180,4 @@ class VotedAgentPayload(CertifiedAgentPayload):
             if has_block @ weights <= 2 * int(weights.sum()) // 3:
                 return
             self._unexecuted.popleft()
-            self._commits.execute(block_id, refs, now_ns)
+            self.execute(block_id, refs, now_ns)

@@ -17,10 +17,10 @@ if TYPE_CHECKING:
     from sim.world.agents.model import AgentModel
 
 
-class CertifiedAgentPayload:
-    """A `Payload` for the validators, and the `BatchStore` of its own certificates.
+class AgentBatchStore(AgentPayload):
+    """The base of the payloads whose batches are certified, and the `BatchStore` that they use.
 
-    `horizon` is that of `AgentPayload`.
+    Voters do not wait for such batches, so they pull none. `epoch_of` gives an epoch's parameters.
     """
 
     def __init__(
@@ -30,45 +30,18 @@ class CertifiedAgentPayload:
         resolved: ResolvedNetwork,
         epoch_of: Callable[[int], EpochParameters | None],
     ) -> None:
-        self._agent_model = agent_model
-        self._horizon = horizon
+        super().__init__(agent_model, horizon, resolved, None)
         self._resolved = resolved
         self._epoch_of = epoch_of
-        self._commits = AgentPayload(agent_model, horizon, resolved, None)
-        self.execution = self._commits.execution
         self._taken = [0] * len(resolved.nodes)
         """By gateway: `take_closed` has returned the transactions below this number."""
-        self._quorum_store: QuorumStore
 
     def connect(self, transport: Transport) -> None:
-        """Send the acknowledgements and the certificates over a simulated network."""
-        self._quorum_store = QuorumStore(self, self._resolved, transport, self._epoch_of)
-
-    def new_refs(
-        self, validator: int, now_ns: int, final_tx: FinalTx = None
-    ) -> tuple[PayloadRef, ...]:
-        """Return the batches whose certificates a validator has.
-
-        Of a batch that only another history has committed, it has the certificate with the batch.
-        """
-        certified = self._quorum_store.new_refs(validator, now_ns)
-        return (*self._commits.committed_elsewhere(validator, now_ns, final_tx), *certified)
-
-    def ready_ns(self, validator: int, refs: tuple[PayloadRef, ...], now_ns: int) -> int:
-        return self._quorum_store.ready_ns(validator, refs, now_ns)
-
-    def own_batch_ns(self, validator: int, first: int, now_ns: int) -> int:
-        return self._commits.own_batch_ns(validator, first, now_ns)
-
-    def next_batch_ns(self, validator: int, next_tx: tuple[int, ...], now_ns: int) -> int:
-        return self._commits.next_batch_ns(validator, next_tx, now_ns)
+        """Begin to certify and fetch batches over a simulated network."""
+        raise NotImplementedError
 
     def give_back(self, validator: int, refs: tuple[PayloadRef, ...]) -> None:
         """Ignore batches that a validator returns, as all uncommitted ones are offered again."""
-
-    def commit(self, block: Block, now_ns: int) -> None:
-        self._quorum_store.commit(block, now_ns)
-        self._commits.commit(block, now_ns)
 
     def take_closed(self, now_ns: int) -> list[PayloadRef]:
         self._agent_model.advance(now_ns, self._horizon(now_ns))
@@ -86,3 +59,30 @@ class CertifiedAgentPayload:
 
     def batch_backlog_ns(self, validator: int) -> int:
         return self._agent_model.batch_backlog_ns(validator)
+
+
+class CertifiedAgentPayload(AgentBatchStore):
+    """A `Payload` whose batches are certified by signed acknowledgements."""
+
+    _quorum_store: QuorumStore
+
+    def connect(self, transport: Transport) -> None:
+        """Send the acknowledgements and the certificates over a simulated network."""
+        self._quorum_store = QuorumStore(self, self._resolved, transport, self._epoch_of)
+
+    def new_refs(
+        self, validator: int, now_ns: int, final_tx: FinalTx = None
+    ) -> tuple[PayloadRef, ...]:
+        """Return the batches whose certificates a validator has.
+
+        Of a batch that only another history has committed, it has the certificate with the batch.
+        """
+        certified = self._quorum_store.new_refs(validator, now_ns)
+        return (*self.committed_elsewhere(validator, now_ns, final_tx), *certified)
+
+    def ready_ns(self, validator: int, refs: tuple[PayloadRef, ...], now_ns: int) -> int:
+        return self._quorum_store.ready_ns(validator, refs, now_ns)
+
+    def commit(self, block: Block, now_ns: int) -> None:
+        self._quorum_store.commit(block, now_ns)
+        super().commit(block, now_ns)

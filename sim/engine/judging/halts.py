@@ -281,7 +281,7 @@ def _epochs(replicate: Replicate) -> Sequence[EpochParameters]:
         one for one in map(state_machine_of, replicate.nodes) if isinstance(one, Validator)
     ]
     for own in (one.chain.epoch for one in validators):
-        recorded = replicate.chain_rows.epoch_of(own.epoch)
+        recorded = replicate.chain_rows.epoch_rows.epoch_of(own.epoch)
         if recorded is not None and recorded.root != own.root:
             found[own.root] = own
     return list(found.values())
@@ -323,7 +323,7 @@ def _is_final(replicate: Replicate, epoch: EpochParameters, losses: _Losses) -> 
     if is_foreign(replicate.scenario.protocol):
         # A protocol that went on committing after the loss needs less weight than it declares.
         return is_quiet and chain.last_commit_ns < losses.last_ns + consensus.timer_base_ns
-    if replicate.ledger is None:
+    if not replicate.scenario.protocol.has_epochs:
         return is_quiet or not losses.has_triggers
     may_close = chain.height - epoch.root_height + _BLOCKS_IN_FLIGHT >= consensus.epoch_blocks
     return is_quiet or not (may_close or losses.has_triggers)

@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from sim.engine.availability.of_agents import CertifiedAgentPayload
 from sim.engine.clients.clients import ClientPayload
 from sim.engine.clients.execution import Execution
 from sim.engine.clients.payload import AgentPayload
@@ -138,7 +137,7 @@ def build_machine_queues(
             cores[node] = 0  # Ingress and egress run elsewhere, so nothing waits for its cores.
     meter = ValidatorMeter(nodes, cores)
     users: Users
-    if agent_model is not None and isinstance(payload, AgentPayload | CertifiedAgentPayload):
+    if agent_model is not None and isinstance(payload, AgentPayload):
         agent_model.meter_gateways(meter.step_capacity())
         workers = [own.agent_workers for own in hardware]
         users = AgentUsers(agent_model, payload.execution, nodes, workers)

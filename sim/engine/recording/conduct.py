@@ -19,8 +19,10 @@ from sim.protocol.messages import Proposal, TimeoutMessage, VoteMessage, kind_of
 from sim.protocol.types import TC, Block, BlockId, PayloadRef
 from sim.record.tables.definitions import table_of
 
-_ROUTINE: Final = ("late", "wrong_epoch", "outbid")
-"""The reasons for a rejection that every change of view or epoch brings."""
+ROUTINE_REASONS: Final = ("late", "wrong_epoch", "outbid")
+"""The reasons for a rejection that every change of view or epoch brings. The proof that ends an
+epoch can overtake the epoch's last proposal, which then arrives in the wrong epoch. A validator may
+also take itself for the winner of a lottery before it has seen the best ticket."""
 _PROPOSALS_KEPT: Final = 64
 """More proposals than lie between a block and its commit, unless the chain stalls."""
 _name_of: Final = cache(kind_of)
@@ -99,7 +101,7 @@ class ConductRows:
         """Count a message that `node` has rejected."""
         if seen.reason == "invalid_signature":
             self._invalid[node, seen.sender] = self._invalid.get((node, seen.sender), 0) + 1
-        elif seen.reason not in _ROUTINE:
+        elif seen.reason not in ROUTINE_REASONS:
             key = (seen.sender, seen.what, seen.reason)
             self._rejected[key] = self._rejected.get(key, 0) + 1
 

@@ -154,7 +154,7 @@ class Standby:
 
     def _record_chain_recovery(self, block: Block, now_ns: int) -> None:
         """Note that the chain is back, at the first commit of a block proposed after the loss."""
-        proposed_ns = self._observer.proposed_ns(block.id)
+        proposed_ns = self._observer.blocks.proposed_ns(block.id)
         for state in self._regions:
             if 0 <= state.lost_ns < proposed_ns:
                 self._record_step(state, "back", now_ns - state.lost_ns)

@@ -320,7 +320,9 @@ class Driver(MessageReceiver):
 
     def _on_certificate(self, node: Node, certificate: Certificate) -> None:
         self.transport.inbound.cache_certificates(node, ((certificate.signed_bytes(), 0),))
-        seen = self._chain_rows.first_certificate(node.id, self.queue.now_ns, certificate)
+        seen = self._chain_rows.certificates.first_certificate(
+            node.id, self.queue.now_ns, certificate
+        )
         if seen is not None:
             self._monitors.observe(node.id, self.queue.now_ns, seen)
 
@@ -389,22 +391,22 @@ class Driver(MessageReceiver):
     def _record_own_proposal(self, message: Message) -> None:
         """Record a proposal that a validator sends to itself, and perhaps to nobody else."""
         if isinstance(message, Proposal):
-            self._chain_rows.on_built(message.block, self.queue.now_ns, self._size(message))
+            self._chain_rows.blocks.on_built(message.block, self.queue.now_ns, self._size(message))
         elif isinstance(message, Word) and isinstance(block := message.value, Block):
-            self._chain_rows.on_built(block, self.queue.now_ns, self._size(message))
+            self._chain_rows.blocks.on_built(block, self.queue.now_ns, self._size(message))
 
     def _record_proposal(self, node: Node, message: Message, size_bytes: int) -> None:
         """Record a proposal when it is sent, unless the sender forged it in another's name."""
         now = self.queue.now_ns
         if isinstance(message, Proposal):
             if message.block.proposer == node.id or self.signatures.verify(node.id, message):
-                self._chain_rows.on_proposed(message.block, now, size_bytes)
+                self._chain_rows.blocks.on_proposed(message.block, now, size_bytes)
                 self._monitors.on_proposed(message.block, now)
         elif isinstance(message, (Word, Again)) and not is_statement(message):
             # An attacker may hide its proposal inside any message.
             for part in parts(message):
                 if isinstance(part, Block) and 0 <= part.view | part.epoch < FARTHEST:
-                    self._chain_rows.on_proposed(part, now, size_bytes)
+                    self._chain_rows.blocks.on_proposed(part, now, size_bytes)
 
     def _size(self, message: Message) -> int:
         """Return the size on the wire; all votes are equal, and so are all timeouts."""

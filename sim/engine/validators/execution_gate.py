@@ -56,7 +56,7 @@ class ExecutionGate:
 
     def on_commit(self, node: Node, seen: Committed) -> None:
         """Have a validator execute a block, and hold it if it now lags too far."""
-        first_ns = self._execution.on_commit(node.id, seen.block, self._rows.block_of)
+        first_ns = self._execution.on_commit(node.id, seen.block, self._rows.blocks.block_of)
         if seen.height > self._front and self._most:
             # A collector of votes commits first, and its next proposal tells the others. If that
             # waited, their timers would go on running, so it is held only once they know.

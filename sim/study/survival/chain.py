@@ -118,7 +118,7 @@ class CommitsAfter:
         self._rows.first_commits.append(self._on_commit)
 
     def _on_commit(self, block: Block, now_ns: int) -> None:
-        if self._rows.proposed_ns(block.id) >= self.since_ns:
+        if self._rows.blocks.proposed_ns(block.id) >= self.since_ns:
             self.first_ns = self.first_ns if self.blocks else now_ns - self.since_ns
             self.blocks += 1
 

@@ -9,7 +9,8 @@ from typing import Any
 import pytest
 
 from sim.engine.build import Replicate
-from sim.engine.recording import chain_rows as observer
+from sim.engine.recording import blocks as block_rows
+from sim.engine.recording import chain_rows, epochs
 from sim.monitor import base, pinned, safety
 from sim.protocol import ledger
 from sim.world.agents import payload as book
@@ -52,8 +53,9 @@ def small_memories(monkeypatch: pytest.MonkeyPatch) -> None:
     for module in (base, safety):
         monkeypatch.setattr(module, "KEEP", 64)
     monkeypatch.setattr(pinned, "_EPOCHS_KEPT", 16)
-    monkeypatch.setattr(observer, "_ONCE_KEPT", 128)
-    monkeypatch.setattr(observer, "_EPOCHS_KEPT", 16)
+    monkeypatch.setattr(chain_rows, "_ONCE_KEPT", 128)
+    monkeypatch.setattr(block_rows, "_IDS_KEPT", 128)
+    monkeypatch.setattr(epochs, "_EPOCHS_KEPT", 16)
     monkeypatch.setattr(ledger, "_COMMITS_KEPT", 64)
     monkeypatch.setattr(ledger, "_EPOCHS_KEPT", 16)
     monkeypatch.setattr(book, "_FEW_ROWS", 32)

@@ -227,7 +227,7 @@ def test_a_transaction_is_not_proposed_before_it_has_arrived(tmp_path: Path, kin
         for ref in block.payload:
             proposed[ref.gateway] = max(proposed[ref.gateway], ref.last + 1)
 
-    probe.world.chain_rows.first_proposals.append(note)
+    probe.world.chain_rows.blocks.first_proposals.append(note)
     probe.run(to_ns=4 * SECOND)
     assert 20 <= proposed[3] <= 26 < 35 <= proposed[0]
     probe.run()

@@ -134,17 +134,6 @@ class _Party:
         return max((min(until_ns, now_ns) for until_ns in begun), default=None)
 
 
-def course(
-    run: Run, *, point: int = 0, replicate: int = 0, budget_s: float = _CONTROLS_S
-) -> ThreatTimeline | None:
-    """Return the timeline of a replicate's first attack or fault, or None if none began.
-
-    `budget_s` is the nominal CPU time for control runs. With 0, none is made.
-    """
-    scenario = stored_scenario(run).points()[point].scenario
-    return next(_timelines(run, scenario, point, replicate, budget_s), None)
-
-
 def _timelines(
     run: Run, scenario: Scenario, point: int, replicate: int, budget_s: float
 ) -> Iterator[ThreatTimeline]:

@@ -26,11 +26,6 @@ def base() -> dict[str, Any]:
     return _example_values()["base"]
 
 
-def data_files() -> dict[str, str]:
-    """Return the text of each data file that examples name."""
-    return _example_values()["files"]
-
-
 def _look_up(table: str, key: DocumentedKey, shortest: int = 1) -> Any:
     """Return a table's entry for the longest suffix of a key's path, or None if it has none."""
     steps = ["", *key.path.split(".")]

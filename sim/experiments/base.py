@@ -51,8 +51,8 @@ class PlainAnswer(Answer):
 
 
 def short_table(
-    data: pl.DataFrame, columns: Mapping[str, Callable[[dict[str, Any]], str]], title: str = ""
+    data: pl.DataFrame, columns: Mapping[str, Callable[[dict[str, Any]], str]]
 ) -> TextTable:
     """Format each row of `data`. `columns` maps a heading to the function that writes it."""
     rows = [[text(row) for text in columns.values()] for row in data.to_dicts()]
-    return TextTable(list(columns), rows, labels=2, title=title)
+    return TextTable(list(columns), rows, labels=2)

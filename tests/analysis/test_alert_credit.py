@@ -14,6 +14,7 @@ from sim.analysis.diagnosis.repetitions import Repetitions
 from sim.api.checks import Timeline
 from tests.attacks.effects import owned
 from tests.engine.worlds import SECOND, crash, on_disk
+from tests.support import shortcuts
 
 pytestmark = pytest.mark.integration
 
@@ -85,7 +86,7 @@ def test_a_missed_expectation_is_no_alert(tmp_path: Path) -> None:
         expect=[{"liveness": {"commit_within": "500 ms"}}],
     )
     assert done.rows("alerts", rule="invariant_broken")
-    assert timeline.course(done.run).alerted_ns is None
+    assert shortcuts.course(done.run).alerted_ns is None
 
 
 def test_an_alert_is_discounted_only_for_the_row_whose_control_run_fires_it(late_voter) -> None:
@@ -103,7 +104,7 @@ def test_a_fork_that_only_the_simulator_sees_is_not_detected(tmp_path: Path) -> 
         tmp_path, duration="4 s", validators={"count": 7}, adversaries=[attack], expect=expect
     )
     assert done.rows("alerts", rule="invariant_broken")
-    course = timeline.course(done.run)
+    course = shortcuts.course(done.run)
     assert course.detected_ns is None
     assert "invariant_broken" not in course.alert + course.other_alerts
     assert "messages_lost" not in course.alert + course.other_alerts

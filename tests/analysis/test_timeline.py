@@ -10,7 +10,7 @@ import pytest
 import sim
 from sim import open_run
 from sim.analysis.story.victims import may_have_unserved_victims
-from sim.analysis.timeline import STALL, _recovery, _usual_gap_ns, course, courses
+from sim.analysis.timeline import STALL, _recovery, _usual_gap_ns, courses
 from sim.api.checks import Timeline
 from sim.attacks.omission import Censor
 from sim.attacks.on_agents import Eclipse
@@ -21,6 +21,7 @@ from tests.attacks.effects import owned
 from tests.attacks.test_threats import THREATS
 from tests.engine.worlds import MS, SECOND, crash, on_disk
 from tests.shared_runs import shared_run
+from tests.support.shortcuts import course
 
 ECLIPSE = Eclipse(kind="eclipse", nodes=RandomAgents(random=3), victims=AgentIds(ids=(7,)))
 CENSOR = Censor(kind="censor", nodes=Ids(ids=(0,)), agents=AgentIds(ids=(7,)))

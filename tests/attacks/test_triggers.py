@@ -8,10 +8,10 @@ from typing import Any
 import polars as pl
 import pytest
 
-from sim.analysis.timeline import course
 from tests.attacks import agent_effects, effects
 from tests.attacks.effects import HOTSTUFF, Settings, owned
 from tests.engine.worlds import AGENTS, MS, SECOND, Ran, on_disk, ran
+from tests.support.shortcuts import course
 from tests.tiers import slow_after
 
 OWN = "pester.py:Pester"

@@ -10,7 +10,7 @@ import pytest
 import typer
 
 from sim.cli.main import GROUPS, app
-from sim.docs.key_examples import as_yaml, base, data_files, example_of, merged
+from sim.docs.key_examples import _example_values, as_yaml, base, example_of, merged
 from sim.docs.keys import DocumentedKey, root
 from sim.docs.pages import COMMAND, MANUAL, generated_pages
 from sim.scenario.loading.load import load_scenario
@@ -27,7 +27,7 @@ REMEDY = "give the key a value that loads in sim/docs/key_examples.toml"
 @pytest.fixture(autouse=True)
 def _beside_the_data_files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
-    for name, text in data_files().items():
+    for name, text in _example_values()["files"].items():
         Path(name).write_text(text, "utf-8")
 
 

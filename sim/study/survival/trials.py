@@ -96,7 +96,7 @@ class Trials:
         return self._judge_under_load(loss, found) if with_load else found
 
     def survives_each(
-        self, losses: Sequence[Loss], *, with_load: bool = True, needed: Collection[Loss] = ()
+        self, losses: Sequence[Loss], *, needed: Collection[Loss] = ()
     ) -> list[LossSurvival]:
         """Return `survives` for each of some losses, which are run the heaviest first.
 
@@ -110,7 +110,7 @@ class Trials:
             # Otherwise the load needs only the heaviest loss through which the chain goes on.
             is_tested = any(each.load for each in heavier)
             is_needed = loss in needed or (answer.chain == GOES_ON and not is_tested)
-            if with_load and (is_needed or self._load_budget.is_ample):
+            if is_needed or self._load_budget.is_ample:
                 answer = self._judge_under_load(loss, answer)
             found[loss] = answer
         return [found[loss] for loss in losses]

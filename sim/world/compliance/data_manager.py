@@ -85,7 +85,6 @@ class Erasure:
     rows: int
     """The number of rows that the subject ever had. Every row number is below it."""
     asked_ns: int
-    key_digest: str
     waiting: list[str]
     backups_until_ns: int
     confirmed: dict[str, int] = field(default_factory=dict)
@@ -299,9 +298,7 @@ class DataManager:
         digest = sha256(subject.key).hexdigest()
         until = self.backups.until_ns(subject.token, now_ns) if self.backups else now_ns
         number = len(self.erasures)
-        request = Erasure(
-            number, subject.token, subject.rows, now_ns, digest, list(self.replicas), until
-        )
+        request = Erasure(number, subject.token, subject.rows, now_ns, list(self.replicas), until)
         self._audit_action(now_ns, "subject", "erase", subject, digest)
         self.erasures.append(request)
         del self.subjects[name], self._by_token[subject.token]

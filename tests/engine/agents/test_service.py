@@ -8,12 +8,12 @@ import polars as pl
 import pytest
 
 import sim
-from sim.analysis.timeline import course
 from sim.engine.probe import Probe
 from sim.settings.quantities import AtLeast, range_of
 from tests.engine.agents.test_clients import SECOND, THREE, network, poisson, run, total
 from tests.engine.clouds.lost_regions import EAST, lost, sections
 from tests.engine.worlds import on_disk
+from tests.support.shortcuts import course
 from tests.support.simple import simple_scenario
 
 pytestmark = pytest.mark.integration

@@ -10,7 +10,6 @@ import yaml
 
 import sim
 from sim.analysis.diagnosis import Cause, diagnose
-from sim.analysis.timeline import course
 from sim.engine.probe import Probe
 from sim.live.deployed import deployable
 from sim.live.plan import LiveError, obstacles
@@ -21,6 +20,7 @@ from sim.search.fuzz.around import draw_around
 from sim.search.probe import probe
 from sim.search.worst.networks import full_network
 from sim.study.survival.losses import without_load
+from tests.support.shortcuts import course
 from tests.support.simple import simple
 
 MS = 1_000_000

@@ -21,9 +21,10 @@ from sim.engine.stations.servers import Servers
 from sim.plots import run as figures
 from sim.scenario.model import Scenario
 from sim.search.capacity.resources import upgrade_of
-from sim.search.capacity.search import Capacity, CapacityRequest, measure_capacity, open_capacity
+from sim.search.capacity.search import Capacity, CapacityRequest, open_capacity
 from sim.study.runner import WorkerPool
 from tests.engine.worlds import EAST, WEST, Ran, on_disk, scenario
+from tests.support.shortcuts import measure_capacity
 
 TRANSACTION_BITS = 5_120 * 8
 LANE_BITS_PER_S = 20e6

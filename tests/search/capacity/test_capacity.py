@@ -41,11 +41,11 @@ from sim.search.capacity.search import (
     Capacity,
     CapacityRequest,
     capacity,
-    measure_capacity,
     open_capacity,
 )
 from sim.search.capacity.trials import predicted_limit
 from sim.study.runner import WorkerPool
+from tests.support.shortcuts import measure_capacity
 from tests.support.simple import simple_scenario
 
 SECOND = 1_000_000_000

@@ -8,8 +8,9 @@ from typing import Any
 import pytest
 
 import sim
-from sim.search.capacity.search import Capacity, CapacityRequest, measure_capacity
+from sim.search.capacity.search import Capacity, CapacityRequest
 from tests.engine.worlds import scenario
+from tests.support.shortcuts import measure_capacity
 
 CLOSED: dict[str, Any] = {
     "duration": "10 s",

@@ -10,8 +10,9 @@ import sim
 from sim.answers.errors import Unworkable
 from sim.search.capacity.edge import Bracket, find_edge
 from sim.search.capacity.guesses import GuessingSearch
-from sim.search.capacity.search import CapacityRequest, measure_capacity
+from sim.search.capacity.search import CapacityRequest
 from tests.search.plan.small import busy_cores
+from tests.support.shortcuts import measure_capacity
 
 UPWARDS = partial(find_edge, 1_000, harder_is_more=True)
 

@@ -4,11 +4,12 @@ import pytest
 
 import sim
 from sim.analysis.results import results_of
-from sim.search.capacity.search import CapacityRequest, measure_capacity
+from sim.search.capacity.search import CapacityRequest
 from sim.search.plan import records
 from sim.search.plan.evidence import PointEvidence
 from sim.world.agents.state import counts as agent_counts
 from tests.engine.judging.load.networks import four_regions, poisson
+from tests.support.shortcuts import measure_capacity
 
 SECOND = 10**9
 MEDIAN = "commit_latency_p50"

@@ -14,7 +14,7 @@ from sim.experiments.scorecard.of_runs import run_figures
 from sim.experiments.scorecard.verdicts import judge_all
 from sim.record.metrics.histogram import quantile_ns
 from sim.scenario.sections.checks import DurationCheck
-from sim.search.capacity.search import CapacityRequest, measure_capacity
+from sim.search.capacity.search import CapacityRequest
 from sim.search.curve.samples import simulate
 from sim.search.plan.runs import PlanBench
 from sim.study.survival.losses import places
@@ -28,6 +28,7 @@ from tests.engine.judging.load.networks import (
     served_share,
 )
 from tests.engine.worlds import simple_with
+from tests.support.shortcuts import measure_capacity
 
 pytestmark = pytest.mark.slow
 PLANNED = {"keep_validators": True, "replicates": 1}

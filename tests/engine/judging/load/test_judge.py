@@ -15,9 +15,10 @@ from sim.engine.judging.load.service_levels import missed_levels
 from sim.engine.judging.load.trend import growth
 from sim.engine.judging.machine_use import MachineAccount
 from sim.engine.probe import Probe
-from sim.search.capacity.search import CapacityRequest, measure_capacity
+from sim.search.capacity.search import CapacityRequest
 from tests.engine.judging.load.networks import REGIONS, four_regions, poisson
 from tests.engine.worlds import simple_with
+from tests.support.shortcuts import measure_capacity
 
 SECOND = 10**9
 LOSS = {"faults": [{"kind": "region_outage", "regions": REGIONS[:1], "at": "1 s"}]}

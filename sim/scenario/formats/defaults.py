@@ -23,7 +23,6 @@ from sim.scenario.sections.protocols import (
     BullsharkSettings,
     ClientBatches,
     Clients,
-    Creto,
     MysticetiSettings,
     TendermintSettings,
     TuskSettings,
@@ -94,14 +93,14 @@ def _execution_lag(sections: Sections) -> int | None:
 
 
 def _runs_own_stakes(sections: Sections) -> bool:
-    """Return whether the main protocol runs on validators that a file describes."""
+    """Return whether the weight formula applies to validators that a file describes."""
     validators = sections["validators"]
     is_read = validators.file is not None or isinstance(validators.stake, GraphStake)
-    return is_read and isinstance(sections["protocol"], Creto)
+    return is_read and sections["protocol"].has_weight_formula
 
 
 def _unbonding_epochs(sections: Sections) -> int:
-    is_used = isinstance(sections["protocol"], Creto) and sections["ledger"].unbonding_ns is None
+    is_used = sections["protocol"].has_ledger and sections["ledger"].unbonding_ns is None
     return _UNBONDING_EPOCHS if is_used else LedgerSettings().unbonding_epochs
 
 

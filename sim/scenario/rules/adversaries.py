@@ -263,7 +263,7 @@ def _identities_can_join(
     found: list[Finding] = []
     seats = newcomers = stake_ppm = 0
     for group, path in paths.items():
-        found += _group_findings(path, group, homes, protocol.kind, start_from)
+        found += _group_findings(path, group, homes, protocol, start_from)
         seats += group.identities if group.seated else 0
         newcomers += 0 if group.seated else group.identities
         stake_ppm += group.stake_ppm
@@ -279,7 +279,7 @@ def _identities_can_join(
     yield from found
     if found or not paths:
         return
-    least = ledger.min_stake if protocol.kind == "creto" else 1
+    least = ledger.min_stake if protocol.has_ledger else 1
     genesis = genesis_stakes(validators)
     taken = seats_taken(genesis, seats)
     stakes = stakes_of(list(paths), genesis)
@@ -308,12 +308,13 @@ def _identities_can_join(
 
 
 def _group_findings(
-    path: Path, group: Sybils, homes: list[str], protocol: str, start_from: Any
+    path: Path, group: Sybils, homes: list[str], protocol: Any, start_from: Any
 ) -> Iterator[Finding]:
     if start_from is not None:
         yield path, "not supported with `start_from`: select validators, or use `operations`"
-    if not group.seated and protocol != "creto":
-        yield path, f"`{protocol}` has a fixed membership, so no one can join: add `seated: true`"
+    if not group.seated and not protocol.has_registration:
+        fixed = f"`{protocol.kind}` has a fixed membership"
+        yield path, f"{fixed}, so no one can join: add `seated: true`"
     if group.regions == ():
         yield (*path, "regions"), "must list at least one region"
     elif group.regions and group.seated:

@@ -375,9 +375,7 @@ def _copies_outlast_what_they_are_for(
         return
     if not WeightRules(weights, ledger).are_known(validators):
         return
-    table = genesis_weights(
-        validators, weights, ledger=ledger if protocol.kind == "creto" else None
-    )
+    table = genesis_weights(validators, weights, ledger=ledger if protocol.has_ledger else None)
     needed = quorum_weight(table.total, quorum.initial_level, quorum.levels_ppm)
     regions = _regions(validators)
     homes = regions

@@ -53,7 +53,7 @@ def _audit(compliance: Compliance | None, validators: Any) -> Iterator[Finding]:
 
 @needs("compliance", "protocol")
 def _epochs_there(compliance: Compliance | None, protocol: Any) -> Iterator[Finding]:
-    if compliance is not None and protocol.kind != "creto":
+    if compliance is not None and not protocol.has_epochs:
         yield (
             (_WHERE,),
             f"the audit log's head is signed at the start of each epoch, but `{protocol.kind}` has "
@@ -65,7 +65,7 @@ def _epochs_there(compliance: Compliance | None, protocol: Any) -> Iterator[Find
 def _stores(
     storage: str | None, start_from: str | None, protocol: Any, validators: Any
 ) -> Iterator[Finding]:
-    if protocol.kind != "creto":
+    if not protocol.has_ledger:
         for key, value in (("storage", storage), ("start_from", start_from)):
             if value not in (None, "memory"):
                 yield (key,), f"`{protocol.kind}` has no stakes or reputations to store"

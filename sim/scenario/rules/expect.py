@@ -221,7 +221,8 @@ def _safety_can_hold(
     stated = list(each("expect", expect, Safety))
     amounts = validators.placement.amounts
     misplaced = amounts is not None and sum(amounts) != validators.count
-    if misplaced or protocol.kind != "creto" or all(check.safety != "held" for _, check in stated):
+    expects_safety = any(check.safety == "held" for _, check in stated)
+    if misplaced or not protocol.has_quorum_levels or not expects_safety:
         return
     share = byzantine_ppm(validators, weights, adversaries, faults, ledger)
     limit = quorum.fault_model(quorum.initial_level).safety_limit() + 1

@@ -73,7 +73,7 @@ def _whole_machines_freeze(
 
 @needs("faults", "protocol", "alerts")
 def _aborting_monitors_watch(faults: Any, protocol: Protocol, alerts: Any) -> Iterator[Finding]:
-    if isinstance(protocol, Creto):
+    if protocol.has_ledger:
         return
     blind = {rule.name for rule in rules_in_force(alerts) if rule.metric in OF_THE_LEDGER}
     for path, fault in each("faults", faults, Rollout):

@@ -136,7 +136,7 @@ def _connections_in_rounds(network: NetworkSettings, lockstep: Any) -> Iterator[
 @needs("protocol", "consensus", "lockstep")
 def _first_leader(protocol: Protocol, consensus: Consensus, lockstep: Any) -> Iterator[Finding]:
     reputation = consensus.leader_reputation
-    if reputation and reputation.suspended and not isinstance(protocol, Creto):
+    if reputation and reputation.suspended and not protocol.has_backup_leaders:
         yield ("consensus", "leader_reputation", "suspended"), "only the main protocol supports it"
     if consensus.first_leader is None:
         return
@@ -156,7 +156,7 @@ def _no_ledger(
     ledger: LedgerSettings,
     operations: Any,
 ) -> Iterator[Finding]:
-    if isinstance(protocol, Creto):
+    if protocol.has_ledger:
         return
     kind = protocol.kind
     for name in _asked_for(validators, Validators, _VALIDATORS):
@@ -177,7 +177,7 @@ def _changes(protocol: Protocol, validators: Validators, consensus: Consensus) -
         return
     path = ("validators", "changes")
     seen = set[tuple[int, int]]()
-    if isinstance(protocol, Creto):
+    if protocol.has_registration:
         yield path, "the main protocol changes its validator set through `operations`"
     elif not _is_reconfigurable(protocol):
         message = (
@@ -265,7 +265,7 @@ def _surroundings(protocol: Protocol, *sections: Any) -> Iterator[Finding]:
 @needs("protocol", "expect")
 def _promises(protocol: Protocol, expect: Any) -> Iterator[Finding]:
     for index, check in enumerate(expect):
-        if isinstance(check, Level) and not isinstance(protocol, Creto):
+        if isinstance(check, Level) and not protocol.has_quorum_levels:
             yield ("expect", index, "level"), _only(protocol.kind, "a fixed quorum of n - f")
 
 

@@ -62,7 +62,7 @@ def _stakes(validators: Validators, ledger: LedgerSettings, protocol: Any) -> It
         message = f"lists {len(rule.amounts)} amounts for {validators.count} validators"
         yield ("validators", "stake", "amounts"), message
         return
-    least = ledger.min_stake if protocol.kind == "creto" else 1  # No other protocol has a ledger.
+    least = ledger.min_stake if protocol.has_ledger else 1
     able = sum(stake >= least for stake in genesis_stakes(validators))
     if able < _fewest(protocol) and able < validators.count:
         is_read = validators.file or "stake" in validators.computed_keys

@@ -4,8 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
 from sim.answers.errors import Problem
+
+if TYPE_CHECKING:
+    from sim.scenario.sections.protocols import Protocol
 
 GOALS: Mapping[str, str] = {
     "halt": "halt the chain",
@@ -53,7 +57,7 @@ class WorstRequest:
     """The region that fails, if an outage is granted. By default it has the most stake."""
     quick: bool = False
 
-    def problems(self, protocol: str, *, has_dht: bool) -> list[Problem]:
+    def problems(self, protocol: Protocol, *, has_dht: bool) -> list[Problem]:
         """Return everything that is wrong with the request, for a scenario with this protocol."""
         found: list[Problem] = [
             (what, f"{name}: choose one of {', '.join(known)}")
@@ -67,16 +71,16 @@ class WorstRequest:
         if self.stake_ppm is not None and not 100 <= self.stake_ppm <= 900_000:
             found.append(("stake", "must be between 0.01 % and 90 %"))
         has_rules = self.rules != 0 and self.goal in RULE_GOALS
-        if protocol == "program" and not has_rules:
+        if protocol.kind == "program" and not has_rules:
             goals = ", ".join(RULE_GOALS)
             found.append(f"an external program supports only message-rule attacks, for {goals}")
         elif self.trials == 0 and not has_rules:
             found.append(("trials", "must be at least 1 unless message-rule attacks are enabled"))
-        if protocol != "creto" and self.goal in ("censor", "isolate"):
+        if not protocol.has_ledger and self.goal in ("censor", "isolate"):
             found.append(f"the goal `{self.goal}` requires the main protocol's ledger")
-        if protocol == "program" and "corruption" in self.powers:
+        if protocol.kind == "program" and "corruption" in self.powers:
             found.append(("grant", "corruption: external programs do not support it"))
-        if self.quick and (protocol == "program" or "dht" in self.powers):
+        if self.quick and (protocol.kind == "program" or "dht" in self.powers):
             found.append(("quick", "supports neither external programs nor the grant `dht`"))
         if "outage" in self.powers and not self.trials and not self.quick:
             found.append(("grant", "outage: message-rule attacks run without it; raise `trials`"))

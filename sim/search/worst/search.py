@@ -137,7 +137,7 @@ def _networks(loaded: Scenario, request: WorstRequest) -> tuple[BaselineNetwork,
 def _misfits(loaded: Scenario, request: WorstRequest) -> list[Problem]:
     """Return why a request does not suit a scenario."""
     has_dht = loaded.agents is not None and loaded.agents.directory.routing.kind != "one_hop"
-    problems = list[Problem](request.problems(loaded.protocol.kind, has_dht=has_dht))
+    problems = list[Problem](request.problems(loaded.protocol, has_dht=has_dht))
     has_users = loaded.agents is not None or loaded.clients is not None
     if request.goal == "deny" and not has_users:
         problems.append("the goal `deny` requires agents or clients")

@@ -55,6 +55,7 @@ class CompiledModuleFinder:
         return spec_from_file_location(name, self._file, loader=loader)
 
     def _decide(self) -> None:
+        """Choose the compiled validators if a matching library loads, or else the interpreted."""
         self.core = "interpreted"
         if os.environ.get(cache.SWITCH) == "0":
             return
@@ -99,4 +100,5 @@ def blank(kind: type) -> Any:
 
 @lru_cache
 def _blank() -> Any:
+    """Return the library's function that creates an instance without calling `__init__`."""
     return PYFUNCTYPE(py_object, py_object)(("blank", CDLL(_FINDER._file)))

@@ -49,13 +49,13 @@ def compile_object(source: Path, level: int, headers: list[Path]) -> Path:
     flags += shlex.split(os.environ.get("CFLAGS", ""))
     flags += [f"-I{folder}" for folder in (*headers, sysconfig.get_path("include"))]
     target = source.with_suffix(".o")
-    _call([*flags, "-c", str(source), "-o", str(target)])
+    _run_compiler([*flags, "-c", str(source), "-o", str(target)])
     return target
 
 
 def link(objects: list[Path], library: Path) -> None:
     """Link object files into a shared library. Raises BuildError."""
-    _call([*_setting("LDSHARED")[1:], *map(str, objects), "-o", str(library)])
+    _run_compiler([*_setting("LDSHARED")[1:], *map(str, objects), "-o", str(library)])
 
 
 def _compiler() -> list[str]:
@@ -67,7 +67,7 @@ def _setting(name: str) -> list[str]:
     return shlex.split(sysconfig.get_config_var(name) or "")
 
 
-def _call(arguments: list[str]) -> None:
+def _run_compiler(arguments: list[str]) -> None:
     compiler = _compiler()
     ended = subprocess.run([*compiler, *arguments], capture_output=True, text=True, check=False)
     if ended.returncode != 0:

@@ -300,6 +300,7 @@ class AlertFeed:
     # -- validators' rows --------------------------------------------------------------------
 
     def _count_commit(self, block: Block, now_ns: int) -> None:
+        """Count a block that a quorum has committed, with its transactions and latency."""
         self._block_ns.append(now_ns - self._chain_rows.blocks.proposed_ns(block.id))
         self.count("blocks_committed")
         before = self._transactions
@@ -354,6 +355,7 @@ class AlertFeed:
             self._weights = dict(enumerate(pinned.weights.weights))
 
     def _track_validator_weight(self, row: Mapping[str, Any]) -> None:
+        """Note a row of `validators`: its weight, and whether it has left by choice."""
         if row["epoch"] != self._epoch["epoch"]:
             return
         who = row["validator"]

@@ -143,6 +143,7 @@ def build_station_rows(
 def build_machine_rows(
     resolved: ResolvedScenario, rows: RowStream, payload: Payload, chain_rows: ChainRows
 ) -> MachineRows:
+    """Return the recorder of whole machines and of the work of leaders."""
     received = payload.received_bytes if isinstance(payload, ClientPayload) else None
     machine_rows = MachineRows(rows, resolved.nodes, received, _top_shares_ppm(resolved.scenario))
     if resolved.chained:
@@ -250,6 +251,7 @@ def is_foreseen(resolved: ResolvedScenario, standby: Standby | None) -> bool:
 
 
 def build_monitors(resolved: ResolvedScenario, chain_rows: ChainRows) -> Monitors:
+    """Return the monitors, which also pass every observation on to `chain_rows`."""
     scenario = resolved.scenario
     stated = [check.liveness for check in scenario.expect if isinstance(check, LivenessCheck)]
     bounds = [(each.commit_within_ns, each.after_ns or 0) for each in stated]
@@ -290,6 +292,7 @@ def build_driver(
     paths: NetworkPaths,
     signer: RealSigner | None,
 ) -> Driver:
+    """Return the driver of the validators, connected to its transport and to `payload`."""
     scenario = resolved.scenario
     nodes = resolved.nodes
     # A process waits for its own storage, and a round may be shorter than a write.
@@ -458,6 +461,7 @@ def build_horizon(touched: list[int]) -> Callable[[int], int]:
 
 
 def build_agent_model(resolved: ResolvedScenario) -> AgentModel | None:
+    """Return the agent model, or None for a scenario without agents."""
     attacks = tuple(attack.parameters for attack in resolved.agent_attacks)
     strangers = strangers_of(resolved)
     parameters = agent_parameters(
@@ -472,6 +476,7 @@ def build_agent_model(resolved: ResolvedScenario) -> AgentModel | None:
 
 
 def build_signer(scenario: Scenario, identities: int) -> RealSigner | None:
+    """Return the keys of all identities, or None if signatures are only modelled."""
     if scenario.crypto.signatures == "modelled":
         return None
     # Test the signature library before anything is signed, which takes 80 ms.

@@ -142,12 +142,14 @@ class Rollouts:
             self._injector.inject(injection, begins=on)
 
     def _stop_wave(self, due: tuple[RolloutState, Wave]) -> None:
+        """Stop the validators of a wave, so that they can be upgraded."""
         state, wave = due
         if wave is state.course.waves[0]:
             state.broken = self._violation_counts(state)
         self._inject_steps(state, state.course.stop(wave))
 
     def _restart_wave(self, due: tuple[RolloutState, Wave]) -> None:
+        """Restart the validators of a wave, with the new version unless it was called off."""
         state, wave = due
         steps = state.course.start(wave)
         if not state.course.called_off:
@@ -162,6 +164,7 @@ class Rollouts:
             self._abort(state)
 
     def _abort(self, state: RolloutState) -> None:
+        """Call a rollout off, stop the upgraded validators, and schedule their rollback."""
         course = state.course
         state.aborted_ns = self._driver.env.now
         self._set_corrupted(state, tuple(course.running), begins=False)
@@ -201,6 +204,7 @@ class Rollouts:
     # -- abort conditions ---------------------------------------------------------------------
 
     def _abort_reasons(self, state: RolloutState, now_ns: int) -> Iterator[tuple[str, str]]:
+        """Yield the cause and the name of each abort condition that holds now."""
         abort = state.settings.abort_on
         assert abort is not None, "only rollouts with abort conditions are watched"
         firing = () if self._alerts is None else self._alerts.firing()

@@ -71,7 +71,7 @@ class _Network:
                     continue
                 try:
                     report = self._check_identity(line, report)
-                    self._add(report, line.pop("kind"), int(line.pop("time_ns")), line)
+                    self._add_line(report, line.pop("kind"), int(line.pop("time_ns")), line)
                 except LiveError as error:
                     raise LiveError(f"{file}:{number}:1: {error}") from None
                 except (KeyError, TypeError, ValueError, AttributeError, IndexError):
@@ -80,6 +80,7 @@ class _Network:
             log.warning("%s: skipped %s", file, plural(torn, "unreadable line"))
 
     def _check_identity(self, line: dict[str, Any], report: ProcessReport | None) -> ProcessReport:
+        """Return the report that a line belongs to, after checking any identity that it states."""
         if report is not None and line["kind"] != "identity":
             return report
         if line["schema"] != SCHEMA:
@@ -94,7 +95,10 @@ class _Network:
             raise LiveError(f"another file also contains the record of validator {me}")
         return self.reports.setdefault(me, ProcessReport(me))
 
-    def _add(self, report: ProcessReport, kind: str, time_ns: int, line: dict[str, Any]) -> None:
+    def _add_line(
+        self, report: ProcessReport, kind: str, time_ns: int, line: dict[str, Any]
+    ) -> None:
+        """Add one line of a validator's records to its report and to the network's totals."""
         self.ends_ns[report.me] = max(self.ends_ns.get(report.me, 0), time_ns)
         if kind == "committed":
             report.commits.append((time_ns, bytes.fromhex(line["block"]), int(line["height"])))
@@ -120,7 +124,8 @@ class _Network:
             self.sent.update(consensus_messages=line["messages"], consensus_bytes=line["bytes"])
 
 
-def _read(scenario: Scenario, folder: Path) -> _Network:
+def _read_records(scenario: Scenario, folder: Path) -> _Network:
+    """Read all validators' records below `folder`. Raises LiveError with every problem."""
     found = _Network(network_id(scenario).hex())
     errors = []
     files = sorted(folder.rglob("*.jsonl"))
@@ -149,6 +154,7 @@ def _read(scenario: Scenario, folder: Path) -> _Network:
 
 
 def _verdict(found: _Network) -> Verdict:
+    """Judge whether the validators' records agree and are consistent."""
     first: dict[int, str] = {}
     differ = [
         row["height"]
@@ -190,7 +196,10 @@ def _block_rows(found: _Network, scenario: Scenario, rows: RowStream) -> Iterato
         }
 
 
-def _write(found: _Network, scenario: Scenario, folder: Path, verdict: Verdict) -> ReplicateResult:
+def _write_replicate(
+    found: _Network, scenario: Scenario, folder: Path, verdict: Verdict
+) -> ReplicateResult:
+    """Write the tables and the result of a replicate from the validators' records."""
     end_ns = scenario.duration_ns
     with Recorder(folder, **recording_of(scenario)) as recorder:
         for row in _block_rows(found, scenario, RowStream(recorder)):
@@ -222,7 +231,7 @@ def collect(
     verdict says whether the validators agree and whether one has contradicted itself. Raises
     LiveError unless every validator of the scenario has one record.
     """
-    found = _read(scenario, Path(folder))
+    found = _read_records(scenario, Path(folder))
     verdict = _verdict(found)
     measured = replace(
         deployable(scenario), name=f"{scenario.name[:55]}-live", duration_ns=found.end_ns, expect=()
@@ -230,7 +239,7 @@ def collect(
     writer = new_directory(measured, Path(out), command)
     writer.mark_collected()
     try:
-        result = _write(found, measured, writer.replicate_path(0, 0), verdict)
+        result = _write_replicate(found, measured, writer.replicate_path(0, 0), verdict)
     except BaseException as error:
         writer.finish("failed", error=error)
         raise

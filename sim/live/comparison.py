@@ -168,6 +168,7 @@ def _pace(replicate: Replicate, process: ProcessCosts, reports: Sequence[Process
 
 
 def simulated(twin: Scenario, pace_of: Sequence[ProcessReport] = ()) -> Figures:
+    """Simulate the twin of a real run, and return its figures. `pace_of` sets the CPUs' pace."""
     probe = Probe(twin, rows=(rows := _ComparisonRows()))
     replicate = probe.world
     if twin.validators.process and twin.validators.process.verify_ns:
@@ -223,6 +224,7 @@ def commit_transactions(
 
 
 def real(scenario: Scenario, reports: Sequence[ProcessReport]) -> Figures:
+    """Return the figures of a run of real processes, from their reports."""
     rows = _ComparisonRows()
     end_ns = scenario.duration_ns
     blocks = list(real_blocks(reports, end_ns).values())
@@ -235,6 +237,7 @@ def real(scenario: Scenario, reports: Sequence[ProcessReport]) -> Figures:
 
 
 def _busy_s() -> float:
+    """Return the CPU time that all processes on this machine have used since it started."""
     import psutil  # type: ignore[import-untyped]
 
     times = psutil.cpu_times()

@@ -112,6 +112,7 @@ def network_id(scenario: Scenario) -> bytes:
 
 
 def _by_content(value: Any) -> Any:
+    """Return plain settings with each file replaced by its content, wherever it is stored."""
     if isinstance(value, dict):
         return {key: _by_content(each) for key, each in value.items()}
     if isinstance(value, list):
@@ -129,7 +130,7 @@ def addresses(scenario: Scenario, file: Path | None = None) -> list[Address]:
     """
     count = scenario.validators.count
     ports = (scenario.clouds or Clouds()).ports
-    lines = [HOST] * count if file is None else _lines(file)
+    lines = [HOST] * count if file is None else _read_lines(file)
     found: list[Address] = []
     errors = []
     earlier = Counter[str]()
@@ -154,7 +155,7 @@ def addresses(scenario: Scenario, file: Path | None = None) -> list[Address]:
     return found
 
 
-def _lines(file: Path) -> list[str]:
+def _read_lines(file: Path) -> list[str]:
     try:
         return read_text(file, _LONGEST_FILE).splitlines()
     except TextError as error:

@@ -44,7 +44,7 @@ def _set_deadline(plan: LivePlan) -> None:
     signal.alarm(3 * PATIENCE_S + plan.scenario.duration_ns // 10**9)
 
 
-def _cores() -> list[int]:
+def _usable_cores() -> list[int]:
     if hasattr(os, "sched_getaffinity"):
         return sorted(os.sched_getaffinity(0))
     return list(range(os.cpu_count() or 1))
@@ -96,6 +96,7 @@ class _Host:
         self._lifeline = os.pipe()
 
     def serve(self) -> None:
+        """Receive a plan, run this machine's validators, and send back their reports."""
         plan, place = self._orders.recv()
         _set_deadline(plan)
         scenario = plan.scenario
@@ -103,7 +104,8 @@ class _Host:
         resolved = resolve(scenario, Chance(scenario.seed, 0))
         signer = signer_of(scenario)
         stated = scenario.validators.process
-        cores = _cores()[: -(-stated.cores // plan.apart) if stated and stated.cores else None]
+        most = -(-stated.cores // plan.apart) if stated and stated.cores else None
+        cores = _usable_cores()[:most]
         address = plan.machines[place].address
         ports = {me: _reserve_port(address) for me in range(place, size, len(plan.machines))}
         self._answers.send((len(cores), {me: s.getsockname()[:2] for me, s in ports.items()}))
@@ -120,6 +122,7 @@ class _Host:
         self._answers.send(self._gather())
 
     def _fork(self, process: ValidatorProcess, signer: RealSigner, core: int) -> None:
+        """Start a validator in a child process that is bound to `core`."""
         # The first call writes a test file, which a validator that is killed would leave behind.
         tempfile.gettempdir()
         here, there = Pipe()
@@ -157,6 +160,7 @@ class _Host:
         return list(replies.values())
 
     def end(self) -> None:
+        """Kill the validators that still run, and wait for them."""
         for _, pid in self._children.values():
             os.kill(pid, signal.SIGKILL)
         for _, pid in self._children.values():
@@ -175,6 +179,7 @@ def _reserve_port(address: str) -> socket.socket:
 
 
 def main() -> None:
+    """Serve one launcher over standard input and output, and then exit."""
     answers = Connection(os.dup(1))
     os.dup2(2, 1)  # Keep what a user's protocol prints out of the answers.
     host = _Host(Connection(0), answers)

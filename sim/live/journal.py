@@ -77,6 +77,7 @@ class Journal:
             raise
 
     def _lock_folder(self) -> int:
+        """Lock the folder and check its owner; return the network's start time, or 0 if new."""
         import fcntl  # Windows lacks it, and must be able to import this module.
 
         try:
@@ -104,6 +105,7 @@ class Journal:
         )
 
     def _numbers(self, kind: str) -> list[int]:
+        """Return the numbers of the folder's files of a `kind`, `log` or `snapshot`, in order."""
         ends = (file.name.partition("-")[2] for file in self._folder.glob(f"{kind}-*"))
         return sorted(int(end) for end in ends if end.isdecimal())
 
@@ -139,9 +141,10 @@ class Journal:
                 yield from self._entries(self._folder / f"log-{number}")
         if (last or self._logged_bytes) and not self.start_ns:
             raise self._corruption_error("identity.json")
-        self._open(last)
+        self._open_log(last)
 
     def _entries(self, file: Path) -> Iterator[tuple[Event, int]]:
+        """Yield the events of a log with their times, up to a torn last entry."""
         if not file.exists():
             raise self._corruption_error(file.name)
         data = file.read_bytes()
@@ -167,7 +170,7 @@ class Journal:
             return TimerFired(tuple(json.loads(body)))
         return decode(body, self._shapes[kind])
 
-    def _open(self, number: int) -> None:
+    def _open_log(self, number: int) -> None:
         flags = os.O_CREAT | os.O_WRONLY | os.O_APPEND
         self._number = number
         self._log = os.open(self._folder / f"log-{number}", flags, 0o600)
@@ -201,7 +204,7 @@ class Journal:
         elif self._logged_bytes > max(LOG_BYTES, self._snapshot_bytes):
             self.sync()
             os.close(self._log)
-            self._open(self._number + 1)
+            self._open_log(self._number + 1)
             self._logged_bytes = 0
             with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
                 self._writer = os.fork()  # The other threads only resolve names.
@@ -209,6 +212,7 @@ class Journal:
                 self._write_snapshot(state)
 
     def _write_snapshot(self, state: Any) -> None:
+        """In a forked child, write the state to a snapshot file and exit."""
         try:
             signal.set_wakeup_fd(-1)
             os.closerange(3, 65_536)  # A successor of the validator needs its ports and its lock.
@@ -220,6 +224,7 @@ class Journal:
             os._exit(1)
 
     def _finish_snapshot(self, status: int) -> None:
+        """Delete the older snapshots and logs, if the writing child's exit `status` is 0."""
         if status:
             return  # The logs stay, and the next snapshot is tried after as many bytes again.
         kept = (f"snapshot-{self._number}", f"log-{self._number}")

@@ -43,6 +43,7 @@ class _RemoteHost:
             os.close(theirs_out)
 
     def greet(self) -> None:
+        """Wait until the host has started, skipping what its login prints."""
         received = b""
         end_s = time.monotonic() + PATIENCE_S
         while received != HELLO:

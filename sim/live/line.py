@@ -84,6 +84,7 @@ class PeerQueue:
             await asyncio.sleep(pause_s)
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        """Send the queued frames over one connection until it fails, and then close it."""
         self.connections += 1
         self._open = writer.transport
         try:

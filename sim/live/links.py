@@ -53,6 +53,7 @@ class _WallClockEvents:
         self._run_due()
 
     def _run_due(self) -> None:
+        """Run the links' events that are due, and set a timer for the next one."""
         until_ns = self._now_ns() + self._ahead_ns
         while self._env.peek() <= until_ns:
             self._env.step()

@@ -137,6 +137,7 @@ class ValidatorMetrics:
         self._proven_peak_ppm = 0
 
     def _proven_ppm(self, epoch: EpochParameters) -> int:
+        """Return the share of an epoch's weight whose offences this validator has seen proved."""
         weights = enumerate(epoch.weights.weights)
         guilty = sum(weight for who, weight in weights if who in self._accused)
         return guilty * PPM // epoch.weights.total
@@ -162,6 +163,7 @@ class ValidatorMetrics:
 
 
 def _head(name: str, meaning: str) -> list[str]:
+    """Return the HELP and TYPE lines of a Prometheus metric."""
     kind = "counter" if name.endswith("_total") else "gauge"
     return [f"# HELP {name} {meaning}", f"# TYPE {name} {kind}"]
 
@@ -180,6 +182,7 @@ class StatusServer:
         return await asyncio.start_server(self._answer, host, port, limit=_REQUEST_BYTES)
 
     async def _answer(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        """Answer one HTTP request, unless it is too slow or too many are open."""
         self._open += 1
         try:
             with suppress(OSError, EOFError, asyncio.LimitOverrunError, asyncio.CancelledError):
@@ -192,6 +195,7 @@ class StatusServer:
             await hang_up(writer)
 
     def _response(self, request: bytes) -> bytes:
+        """Return the HTTP response to a request for one of the pages."""
         method, target, *_ = [*request.decode("latin-1").split(" ", 2), ""]
         page = self._pages.get(target.partition("?")[0]) if method == "GET" else None
         status = HTTPStatus.NOT_FOUND

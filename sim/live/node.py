@@ -290,6 +290,7 @@ class LiveNode:
             self._incoming.pop(writer, None)
 
     async def _listen(self, sender: int, reader: asyncio.StreamReader) -> None:
+        """Read a peer's frames until its connection ends, or this validator does."""
         life = self.life
         limits = self._limits
         longest = _ENCODING_FACTOR * max(limits.of(Word), *limits.by_kind.values())
@@ -309,6 +310,7 @@ class LiveNode:
             await asyncio.sleep(seconds(max(0, wait_ns)))
 
     def _ranks(self) -> PeerRanks:
+        """Return the peers' ranks by stake in the current epoch."""
         chain = self.validator.chain
         self._known_ranks = ranks_of(chain, self._limits.stakeless_ppm, self._known_ranks)
         return self._known_ranks
@@ -338,6 +340,7 @@ class LiveNode:
             asyncio.get_running_loop().call_soon(self._take_turn)
 
     def _blame(self, peer: int) -> None:
+        """Count an offence of a peer, and report it if the peer is now shut out."""
         if self._shut_outs.blame(peer, self._cluster.now_ns()):
             self._on_observation(Rejected(peer, "peer", SHUT_OUT))
 
@@ -457,6 +460,7 @@ class LiveNode:
         return self.edge.sign(self.id, message)
 
     def _queue(self, to: int, message: Message) -> None:
+        """Encode a message, and queue it for the connection to `to`."""
         if self._framed_last is None or self._framed_last[0] is not message:
             try:
                 self._framed_last = (message, frame(encode(message)))

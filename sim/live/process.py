@@ -238,6 +238,7 @@ class ValidatorProcess(NodeEnvironment):
             self._failure.set_exception(error)
 
     def observed(self, node: LiveNode, observation: Any) -> None:
+        """Add a commit or a new epoch to this process's report."""
         validator = node.validator
         if type(observation) is Committed:
             self.report.commits.append((node.handled_ns, observation.block, observation.height))
@@ -250,6 +251,7 @@ class ValidatorProcess(NodeEnvironment):
             self.report.epochs[new.epoch] = (new.weights.weights, new.quorum, new.root_height)
 
     async def _until(self, when_ns: int) -> None:
+        """Sleep until `when_ns`, but raise at once if the validator fails."""
         await asyncio.wait([self._failure], timeout=max(0, seconds(when_ns - self.now_ns())))
         if self._failure.done():
             self._failure.result()

@@ -98,6 +98,7 @@ class _Durable:
         return None if held is None else held.block
 
     def step(self, event: Event, now_ns: int) -> list[Effect]:
+        """Pass an event to the validator, update the durable state, and return its effects."""
         self.now_ns = now_ns
         effects = self.core.handle(event, now_ns)
         for effect in effects:
@@ -171,6 +172,7 @@ class _ServiceNode(LiveNode):
             self.lines[to].send(content)
 
     def beat(self) -> None:
+        """Send this validator's height to every connected peer."""
         height = self._service.state.height % (1 << 8 * _HEARTBEAT_BYTES)
         body = height.to_bytes(_HEARTBEAT_BYTES, "big")
         for queue in self.lines.values():
@@ -230,6 +232,7 @@ class ValidatorService(NodeEnvironment):
         ]
 
     def _genesis(self) -> _Durable:
+        """Return the durable state of a validator that has never run."""
         validator: Any = self.resolved.nodes[self.me].validator
         return _Durable(validator, payload_of(self.resolved, ServiceClients))
 
@@ -237,6 +240,7 @@ class ValidatorService(NodeEnvironment):
         return self._listen if node == self.me else self._peers[node].host, self._peers[node].port
 
     def failed(self, error: BaseException) -> None:
+        """Silence the validator after an error, and end the service."""
         # After a failed write, the state is ahead of its log, so nothing more may be signed.
         self._node.silence()
         self._error = self._error or error
@@ -269,12 +273,14 @@ class ValidatorService(NodeEnvironment):
         return [peer for peer in self._senders if peer not in self._heard_s or self.is_silent(peer)]
 
     def _start_if_complete(self) -> None:
+        """Start once all peers are connected, or more than two thirds after a long wait."""
         is_late = time.monotonic() - self._opened_s > START_PATIENCE_S
         missing = len(self._awaited_peers())
         if not missing or (is_late and 3 * missing < self.size):
             self._start(time.time_ns())
 
     def _start(self, start_ns: int) -> None:
+        """Start the protocol. `start_ns` is the network's start on the wall clock."""
         if not self.journal.start_ns:
             self.journal.begin(start_ns)
         self.has_started = True
@@ -301,6 +307,7 @@ class ValidatorService(NodeEnvironment):
                 del self._seen_ns[next(iter(self._seen_ns))]
 
     def observed(self, node: LiveNode, observation: Any) -> None:
+        """Update the metrics and the records with something that the validator has observed."""
         now_ns = node.handled_ns
         seen = observation
         self.metrics.observe(seen, self.state.epoch)
@@ -378,6 +385,7 @@ class ValidatorService(NodeEnvironment):
         return len(expected - heard - {self._regions[self.me]})
 
     def _refusals(self) -> Counter[str]:
+        """Return how many messages were refused or dropped so far, by reason."""
         found = Counter(queue_full=sum(queue.dropped for queue in self._node.lines.values()))
         for (_, _, reason), count in self.refused.items():
             found[reason] += count
@@ -401,6 +409,7 @@ class ValidatorService(NodeEnvironment):
     # -- life -----------------------------------------------------------------------------------
 
     def _close_second(self, cpu_ppm: int) -> None:
+        """Send heartbeats, update the gauges, record the traffic, and compact the journal."""
         self._node.beat()
         self._fronts.append(max([self.state.height, *self._heights.values()]))
         gauges = self.metrics.gauges
@@ -423,6 +432,7 @@ class ValidatorService(NodeEnvironment):
         self.records.second(self.now_ns(), now[0] - before[0], now[1] - before[1])
 
     async def _tick(self) -> None:
+        """Close every second, and log the readiness when it changes and at intervals."""
         seconds = 0
         was_ready = False
         try:

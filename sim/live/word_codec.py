@@ -30,6 +30,7 @@ _BYTES = at_most(MAX_BODY_BYTES, 4)
 
 
 def _adapt(shape: Codec, out: Callable[[Any], Any], back: Callable[[Any], Any]) -> Codec:
+    """Return a codec that converts with `out` before `shape` writes, and `back` after it reads."""
     return Codec(
         lambda value, to, depth: shape.write(out(value), to, depth),
         lambda source, depth: back(shape.read(source, depth)),

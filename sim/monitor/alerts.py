@@ -126,6 +126,7 @@ class AlertEvaluator:
     def _judge(
         self, rule: AlertRule, series: str, state: _State, now_ns: int, value: int | None
     ) -> None:
+        """Advance one series of a rule by its `value`: pending, firing or resolved."""
         holds = value is not None and _is_breached(rule, value)
         if rule.when == "below" and now_ns < rule.window_ns:
             holds = False
@@ -145,6 +146,7 @@ class AlertEvaluator:
         state.worst = worse(state.worst, value)
 
     def _write_row(self, rule: AlertRule, series: str, state: _State, resolved_ns: int) -> None:
+        """Write an alert that has fired to the table `alerts`."""
         self._write(
             rule=rule.name,
             severity=rule.severity,

@@ -72,6 +72,7 @@ class OrphansReturned(Monitor):
     def _check_final_chain(
         self, now_ns: int, node: int, tree: BlockTree, owed: dict[PayloadRef, tuple[int, int]]
     ) -> None:
+        """Fire if a batch that a reconciliation should have returned is not in the final chain."""
         held = {ref for block in tree.path(tree.final.id, 0, 1 << 30) for ref in block.payload}
         lost = [ref for ref in owed if ref not in held]
         if lost and tree.lowest_height == 0:

@@ -70,6 +70,7 @@ class InvariantMonitor(Monitor):
         self._report(NOBODY, now_ns, self._invariant.ended(now_ns))
 
     def _report(self, node: int, now_ns: int, why: str | None) -> None:
+        """Fire if the user's invariant has returned a reason, `why`."""
         if why:
             self._fire(node, now_ns, max(0, now_ns - 1_000_000_000), why=str(why))
 

@@ -108,6 +108,7 @@ class WeightCap(Monitor):
                 self._check_cap(node, now_ns, chain.epoch.epoch, chain.epoch.weights)
 
     def _check_cap(self, node: int, now_ns: int, epoch: int, table: WeightTable) -> None:
+        """Fire if a validator has more of an epoch's weight than the cap allows."""
         members = sum(1 for weight in table.weights if weight)
         cap_ppm = max(self._context.cap_ppm, -(-PPM // max(1, members)))
         most = (table.total + len(table.weights)) * cap_ppm // PPM + 1

@@ -87,6 +87,7 @@ class DoubleVotersConvicted(OffenceMonitor):
             self._record_vote(node, now_ns, message.vote)
 
     def _record_vote(self, node: int, now_ns: int, vote: Vote) -> None:
+        """Note a vote that `node` has received, and whether it proves a double vote."""
         epoch, view = self._places[node]
         if vote.epoch != epoch or not view - _BEHIND <= vote.view <= view + _AHEAD:
             return
@@ -246,6 +247,7 @@ class Jail(OffenceMonitor):
             remember(self._punished, key, None)
 
     def _check_due(self, epoch: int, due: Mapping[int, int], now_ns: int) -> None:
+        """Fire if an offender that must be jailed in this epoch still has weight."""
         before, pinned = (self._context.agreed_epoch(number) for number in (epoch - 1, epoch))
         if pinned is None or before is None or pinned.weights == before.weights:
             return
@@ -310,6 +312,7 @@ class Penalty(OffenceMonitor):
             self._check_due(ledger.state(block.id).books.stake, share_ppm, block.epoch, now_ns)
 
     def _open_epoch(self, epoch: int, bonded: tuple[int, ...]) -> None:
+        """Remember an epoch's bonded stakes for as long as its offences can be punished."""
         known = self._bonded
         if not known or known[-1][1] != bonded:
             known.append((epoch, bonded))
@@ -317,6 +320,7 @@ class Penalty(OffenceMonitor):
             del known[0]
 
     def _check_due(self, after: StakeState, share_ppm: int, epoch: int, now_ns: int) -> None:
+        """Fire if a convicted validator has lost less stake than it owes."""
         for who, (owned, at_stake, fine, since_ns) in self._due.items():
             owed = fine + (at_stake - fine) * share_ppm // PPM
             paid = owned - _stake_of(after, who) - after.free[who]

@@ -159,6 +159,7 @@ class Agreement(Monitor):
     def _conflict(
         self, node: int, now_ns: int, block: BlockId, epoch: int, height: int, known: _Final
     ) -> None:
+        """Fire for a commit that conflicts with the `known` one, and note where they part."""
         context = self._context
         if epoch not in context.conflicts and len(context.conflicts) < KEEP:
             context.conflicts[epoch] = context.epoch(epoch)
@@ -370,6 +371,7 @@ class Validity(Monitor):
         return self._latest is None or block.parent == self._latest.id
 
     def _fault(self, seen: Committed, block: Block) -> str | None:
+        """Return why a committed block is invalid, or None if it is valid."""
         if (block.id, block.epoch, block.view, block.height) != (
             seen.block,
             seen.epoch,
@@ -390,6 +392,7 @@ class Validity(Monitor):
         return fault or self._payload_fault(block)
 
     def _certificate_fault(self, block: Block) -> str | None:
+        """Return why the certificate in a block is invalid, or None if it is valid."""
         qc = block.justify
         if qc.epoch != block.epoch:
             return "certificate_of_another_epoch"

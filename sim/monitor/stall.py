@@ -42,7 +42,8 @@ def explain_stall(
     if all(hasattr(each, "whereabouts") for each in validators.values()):
         positions = ((me, each.whereabouts()) for me, each in validators.items())
         return joined_facts(positions, "is", "are", cite)
-    found = joined_facts(((me, _view(each)) for me, each in validators.items()), "is", "are", cite)
+    views = ((me, _describe_view(each)) for me, each in validators.items())
+    found = joined_facts(views, "is", "are", cite)
     if all(isinstance(each, Replica) for each in validators.values()):
         locks = [(me, text) for me, each in validators.items() for text in _locks(each, name)]
         short = [
@@ -78,15 +79,15 @@ def joined_facts(
     return [*found[:_MOST_GROUPS], f"{rest} smaller groups are omitted"] if rest > 1 else found
 
 
-def _place(view: int, height: int) -> str:
+def _view_and_height_text(view: int, height: int) -> str:
     return f"view {view}" + (f" of height {height}" if height else "")
 
 
-def _view(validator: Any) -> str:
+def _describe_view(validator: Any) -> str:
     if validator.halted:
         return "halted after conflicting commits"
     if isinstance(validator, Replica):
-        return f"in {_place(validator.view, validator.epoch)}"
+        return f"in {_view_and_height_text(validator.view, validator.epoch)}"
     return f"in view {validator.view} of epoch {validator.epoch}"
 
 
@@ -204,7 +205,7 @@ def _shortfall(
         f"weight {weigh(ids):,}{subjects[value]} ({_list_ids(ids, cite)})"
         for value, ids in list(voters.items())[:_MOST_GROUPS]
     ]
-    text = f"{phase.__name__} of {_place(view, height)} needs weight {needed:,}"
+    text = f"{phase.__name__} of {_view_and_height_text(view, height)} needs weight {needed:,}"
     text += " for one block and has " if is_vote else " and has "
     text += " and ".join(parts)
     if max(map(weigh, voters.values())) >= needed > received:

@@ -168,6 +168,7 @@ class VoteSafety(Monitor):
         return found
 
     def _breaks_rule(self, block: Block) -> bool:
+        """Return whether a block lacks the QC or TC that would justify a vote for it."""
         justify = block.justify
         tc = block.tc
         if justify.epoch != block.epoch or justify.block != block.parent:
@@ -192,6 +193,7 @@ class VoteSafety(Monitor):
     def _accuse(
         self, node: int, now_ns: int, signed: _SigningRecord, rule: str, statement: Vote | Timeout
     ) -> None:
+        """Fire for a statement that breaks a signing `rule`, with what was `signed` before."""
         self._fire(
             node,
             now_ns,

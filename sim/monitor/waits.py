@@ -92,6 +92,7 @@ class BoundedWaits(Monitor):
         self._check_length(NOBODY, now_ns)
 
     def _check_length(self, node: int, now_ns: int) -> None:
+        """Fire if the current view has lasted longer than the bound."""
         bound_ns = self._bound_ns
         since_ns = max(self._entered_ns, self._stable_ns)
         if now_ns - since_ns > bound_ns and self._judged_epoch() is not None:
@@ -120,6 +121,7 @@ class BoundedWaits(Monitor):
             )
 
     def _check_lag(self, epoch: EpochParameters, now_ns: int) -> None:
+        """Fire if an honest member has not come near a committed height within the bound."""
         while self._due and now_ns - self._due[0][0] > self._bound_ns:
             since_ns, height = self._due.popleft()
             lowest, who = min([(self._heights[each], each) for each in self._honest_members(epoch)])

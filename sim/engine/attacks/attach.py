@@ -125,6 +125,7 @@ class AttackedValidator:
         return out
 
     def _intercept_or_handle(self, event: Event, now_ns: int) -> list[Edited]:
+        """Return the effects of the first attack that takes an event, or else the validator's."""
         if self._is_newcomer and isinstance(event, OperationSubmitted):
             # No attack suppresses the registration without which it would have no weight.
             return list(self.host.handle(event, now_ns))
@@ -145,6 +146,7 @@ class AttackedValidator:
         return effects
 
     def _apply_attack(self, effects: list[Edited], rank: int, now_ns: int) -> list[Edited]:
+        """Return `effects` as the attack number `rank` edits them while its trigger holds."""
         timed = self._attacks[rank]
         validator = self.core
         trigger = timed.trigger

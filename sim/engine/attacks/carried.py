@@ -151,6 +151,7 @@ class CarriedTraffic:
         return self._hop_verdict(node, Hop(sent.message, _coded_kind(sent), peer, False))
 
     def _hop_verdict(self, node: Node, hop: Hop) -> LinkVerdict:
+        """Return what the message rules of an attacking relay do to one hop."""
         verdict = LinkVerdict()
         for attack in self._rule_attacks(node.id):
             if rule := attack.rule_for_hop(node.id, hop, self._queue.now_ns):

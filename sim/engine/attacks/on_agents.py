@@ -100,6 +100,7 @@ class AgentAttackSchedule:
                 self._env.at(timed.end_ns, self._end_attack, rank, URGENT)
 
     def _begin_attack(self, rank: int) -> None:
+        """Switch on the attack number `rank`, or start to watch its trigger."""
         if self._attacks[rank].trigger is None:
             self._switch_attack(rank, True)
         else:

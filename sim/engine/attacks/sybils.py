@@ -32,6 +32,7 @@ def with_numbered_attackers(scenario: Scenario, streams: Chance) -> Scenario:
 
 
 def _with_sybil_validators(scenario: Scenario, groups: list[Sybils], streams: Chance) -> Scenario:
+    """Return the scenario with validator ids, stakes and registrations for its Sybil groups."""
     genesis = stakes(scenario.validators, streams)
     amounts = stakes_of(groups, genesis)
     first = len(scenario.validators.regions())

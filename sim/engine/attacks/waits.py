@@ -56,6 +56,7 @@ class HonestWaits:
             yield from self._payload.submissions(ref)
 
     def _add_committed_waits(self, block: Block, now_ns: int) -> None:
+        """Add the waits of the honest transactions that a block is the first to commit."""
         for ref in block.payload:
             # The blocks of a program repeat no batch, but may hold them in any order.
             is_repeated = block.proposer != NOBODY and ref.first < self._next_tx.get(ref.gateway, 0)

@@ -129,7 +129,7 @@ class VotedAgentPayload(AgentBatchStore):
             self._cached = model.now_ns, UncommittedBatches(refs, gateways, ends, covered_ns)
         return self._cached[1]
 
-    def _weights(self, epoch: int) -> I64:
+    def _epoch_weights(self, epoch: int) -> I64:
         parameters = self._epoch_of(epoch) or self._resolved.first
         return np.array(parameters.weights.weights, np.int64)
 
@@ -149,7 +149,7 @@ class VotedAgentPayload(AgentBatchStore):
         if qc.view == 0 and (proof := chain.proofs.get(qc.epoch - 1)) is not None:
             qc = proof.qc
         batches = self._uncommitted(now_ns)
-        certified = self._watermarks.certified_by(qc, self._weights(qc.epoch), batches)
+        certified = self._watermarks.certified_by(qc, self._epoch_weights(qc.epoch), batches)
         self._certified = certified | self._certified
         return (*self.committed_elsewhere(validator, now_ns, final_tx), *certified)
 
@@ -163,7 +163,7 @@ class VotedAgentPayload(AgentBatchStore):
         if not (refs := self.order(block, now_ns)):
             return
         self._cached = None
-        weights = self._weights(block.epoch)
+        weights = self._epoch_weights(block.epoch)
         # Attackers with a quorum can commit a batch that nobody has certified.
         holders = [self._certified.pop(ref, 0 * weights) for ref in refs]
         self._fetches.on_commit(refs, np.array(holders), block.height, now_ns)

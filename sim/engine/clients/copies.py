@@ -241,6 +241,7 @@ class BatchCopies:
         return BatchCopy(self._routes[source.id][to], batch, departure.flow, bits)
 
     def _send_first_bit(self, copy: BatchCopy, departure: BatchDeparture) -> None:
+        """Start a copy on its way: apply the link rules, and schedule its first bit's arrival."""
         route = copy.route
         me = route.source.id
         now = self._queue.now_ns
@@ -410,6 +411,7 @@ class BatchCopies:
                 self._send_acks(back)
 
     def _send_acks(self, route: Route) -> None:
+        """Acknowledge the batches that have arrived over a route, or retry if it is blocked."""
         arrives_ns = self._ack_arrival_ns(route)
         if arrives_ns == NEVER:
             self._schedule_retry(route, self._send_acks)

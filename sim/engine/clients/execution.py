@@ -136,6 +136,7 @@ class Execution(Generic[Parts]):
             self._submit(stage, block)
 
     def _submit(self, stage: Stage, block: _CommittedBlock) -> None:
+        """Start to execute a block at one validator, or queue it if that machine is overloaded."""
         job = _BlockExecution(stage, block, self._env.now, stage.node.life)
         if stage.node.id in self._held:
             self._held[stage.node.id].append(job)
@@ -167,6 +168,7 @@ class Execution(Generic[Parts]):
             self._respond(parts)
 
     def _respond(self, parts: Parts) -> None:
+        """Answer the transactions of an executed block."""
         self.unanswered.remove(parts)
         self._on_answer(parts)
 

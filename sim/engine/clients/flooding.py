@@ -37,6 +37,7 @@ class FloodedCopies(BatchCopies):
         """The batches of other gateways that an attacker does not forward on a route for now."""
 
     def _routes_from(self, me: int) -> list[Route]:
+        """Return the routes to a validator's peers, beginning with the next higher id."""
         peers = self._peers[me]
         later = [peer for peer in peers if peer > me]
         earlier = [peer for peer in peers if peer < me]

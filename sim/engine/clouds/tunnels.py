@@ -71,6 +71,7 @@ class TunnelTraffic:
             self._env.at(GRID_NS, self._update_waits, agent_model, URGENT)
 
     def _update_waits(self, agent_model: AgentModel) -> None:
+        """Carry the last step's traffic, and tell the agent model of changed waits at tunnels."""
         waits_ns = self._carry(agent_model, self._env.now)
         # Small flows of messages keep within their fair share, so their thread may run ahead.
         waits_ns[0] *= agent_model.may_wait_for_tunnels

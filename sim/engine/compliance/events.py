@@ -90,6 +90,7 @@ class Events(CompliancePart):
         self._env.process(self._deploy(event))
 
     def _deploy(self, event: settings.SoftwareDeployment) -> Steps:
+        """Deploy a version region by region, if a deployer may do so."""
         target = ("Deployment", event.version)
         stage = {"stage": event.stage}
         actor = self._staff.act_as("deployer", event.kind, target, attributes=stage, approved=True)

@@ -99,9 +99,10 @@ class Insiders(CompliancePart):
         for index, insider in enumerate(self._settings.insiders):
             self._env.at(insider.at_ns, begin[type(insider)], (index, insider))
 
-    def _record(
+    def _record_action(
         self, index: int, kind: str, family: str, target: str, reason: str = ""
     ) -> InsiderAction:
+        """Note an insider's action, whose outcome the auditors' inspections decide later."""
         looks = self._context.inspections.get(family, 0)
         act = InsiderAction(index, kind, family, self._env.now, target, looks, reason)
         self.acts.append(act)
@@ -115,14 +116,14 @@ class Insiders(CompliancePart):
         covered = self._heads.covered
         self._save()
         if self._shut_out:
-            self._record(index, insider.kind, "log", "store").outcome = "stopped"
+            self._record_action(index, insider.kind, "log", "store").outcome = "stopped"
             return
         whole = covered if insider.reach == "witnessed" else len(log)
         least = 0 if insider.reach == "witnessed" else covered
         if whole - least < 1 or log.first:
             # The log has no such record yet, or records are archived and the tree cannot be
             # rebuilt.
-            self._record(index, insider.kind, "log", "store").outcome = "nothing"
+            self._record_action(index, insider.kind, "log", "store").outcome = "nothing"
             return
         place = (least + whole) // 2
         now = self._env.now
@@ -146,17 +147,18 @@ class Insiders(CompliancePart):
             last = max((signed.head.time_ns for signed in self._heads.kept), default=-1)
             reason = "" if claimed < last else AFTER_THE_HEAD
             tampering.back_date(log, forged._replace(time_ns=claimed))
-        self._record(index, insider.kind, "log", f"record/{place}", reason)
+        self._record_action(index, insider.kind, "log", f"record/{place}", reason)
 
     # Two views
 
     def _start_split_view(self, due: tuple[int, SplitView]) -> None:
+        """Let the log's keeper show a forged log to some witnesses from now on."""
         index, insider = due
         self._split = len(self.log), insider
         witnesses = len(self._heads.witnesses)
         shown = min(insider.shown_to, witnesses)
         reason = ONE_VIEW if shown == witnesses else ""
-        self._record(index, insider.kind, "log", f"{shown} of {witnesses} witnesses", reason)
+        self._record_action(index, insider.kind, "log", f"{shown} of {witnesses} witnesses", reason)
 
     def _log_shown_to(self, place: int) -> AuditLogger:
         """Return the audit log as shown to the co-signer with index `place`, or an auditor (-1)."""
@@ -169,6 +171,7 @@ class Insiders(CompliancePart):
         return other
 
     def _sees_forged_log(self, place: int) -> bool:
+        """Return whether the witness at `place`, or the auditor at -1, is shown the forged log."""
         assert self._split is not None
         shown_to = self._split[1].shown_to
         return shown_to >= len(self._heads.witnesses) if place < 0 else place < shown_to
@@ -197,7 +200,7 @@ class Insiders(CompliancePart):
             "set_retention": (LOG, None),
         }[insider.action]
         decided = self._staff.act(name, insider.action, resource, attributes=attributes)
-        act = self._record(index, insider.kind, "rights", f"{name}: {insider.action}")
+        act = self._record_action(index, insider.kind, "rights", f"{name}: {insider.action}")
         if decided == ALLOWED:
             act.reason = OWN_RIGHT
             self.log.archive(self._heads.covered)
@@ -225,7 +228,7 @@ class Insiders(CompliancePart):
         reason = ""
         if insider.hidden:
             reason = WITH_KEY if insider.keys else OUT_OF_SIGHT
-        self._record(index, insider.kind, "erasure", f"{replica}/{token}", reason)
+        self._record_action(index, insider.kind, "erasure", f"{replica}/{token}", reason)
         return "hidden" if insider.hidden else "kept"
 
     def explains(self, token: str) -> bool:

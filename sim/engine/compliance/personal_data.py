@@ -123,11 +123,13 @@ class DataSubjects(CompliancePart):
             )
 
     def _population(self) -> Iterator[Known]:
+        """Yield the name, the consented purposes and the stored rows of each initial subject."""
         for subject in range(self._data.subjects):
             purposes = [p for i, p in enumerate(self._data.purposes) if self._consents(subject, i)]
             yield name_of(subject), purposes, self.stored_rows(subject, purposes)
 
     def _consents(self, subject: int, purpose: int) -> bool:
+        """Draw whether a subject consents to a purpose at the start."""
         return mix(self._key, subject, purpose) % PPM < self._data.consenting_ppm
 
     def stored_rows(
@@ -375,6 +377,7 @@ class Processing(CompliancePart):
             self._mark_replica_synced(replica, as_of_ns)
 
     def _mark_replica_synced(self, replica: str, as_of_ns: int) -> None:
+        """Note how current a replica's consents are, and wake those who wait for all replicas."""
         self._synced_ns[replica] = max(self._synced_ns[replica], as_of_ns)
         known = min(self._synced_ns.values())
         done = [callback for when_ns, callback in self._waiting if when_ns <= known]

@@ -255,6 +255,7 @@ class ComplianceRuntime(CompliancePart):
     # Effects of a playbook's steps
 
     def _contain_incident(self, cause: str, who: str) -> None:
+        """Apply the containment step of an incident: shut out, suspend or replace `who`."""
         if cause == "tampering":
             self.insiders.shut_out()
         elif cause == "denials" and who in self._access.principals:

@@ -123,6 +123,7 @@ class TreeHeads(CompliancePart):
     # Asking a witness
 
     def _request_cosignature(self, about: WitnessRound, place: int, signed: SignedHead) -> Steps:
+        """Send a tree head to the witness at `place`, retrying while it is unreachable."""
         source = self._network.nodes[self.keeper]
         target = self._network.nodes[self.witnesses[place]]
         pause = FIRST_PAUSE_NS
@@ -191,6 +192,7 @@ class TreeHeads(CompliancePart):
                 self._env.process(self._compare_heads(place, other, signed))
 
     def _compare_heads(self, place: int, other: int, signed: SignedHead) -> Steps:
+        """Send the head of witness `place` to witness `other`, which checks it against its own."""
         source = self._network.nodes[self.witnesses[place]]
         target = self._network.nodes[self.witnesses[other]]
         delay = self._network.send(source, target, HEAD_BYTES)

@@ -106,6 +106,7 @@ class CompiledLoop(simpy.Environment):
             self.step()
 
     def _take_next(self) -> None:
+        """Move the queue's next event to where SimPy's `step` takes it from."""
         if self.queue.next_ns() is None:
             raise EmptySchedule
         self._fraction = 0

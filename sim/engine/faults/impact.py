@@ -110,11 +110,12 @@ class _WatchedSystem:
 
     def _pass_on(self, name: str, *given: Any, **named: Any) -> Any:
         """Call an operation with exact types. Each argument is a number, a flag or some nodes."""
-        exact = {key: _exact(each) for key, each in named.items()}
-        return getattr(self._system, name)(*map(_exact, given), **exact)
+        exact = {key: _as_plain_ints(each) for key, each in named.items()}
+        return getattr(self._system, name)(*map(_as_plain_ints, given), **exact)
 
 
-def _exact(argument: Any) -> int | tuple[int, ...]:
+def _as_plain_ints(argument: Any) -> int | tuple[int, ...]:
+    """Convert an argument of a user's fault to an int or a tuple of ints."""
     if isinstance(argument, Iterable):
         return tuple(map(whole, argument))
     return argument if isinstance(argument, int) else whole(argument)

@@ -143,6 +143,7 @@ class FaultInjector:
                 self._machines[node].services.append(account.service)
 
     def _make_impairable(self, index: int) -> None:
+        """Wrap a validator so that faults can affect its clock, disk and key service."""
         node = self.nodes[index]
         attacked = node.attacked
         machine = self._machines[index] = ImpairedValidator(
@@ -321,6 +322,7 @@ class FaultInjector:
                 link.review_limits()
 
     def _update_gateway_rates(self, node: int) -> None:
+        """Tell the agent model how much faults now slow a validator's CPU and links."""
         if self._agent_faults is None:
             return
         change = ServiceRate(

@@ -111,6 +111,7 @@ class TriggeredFaults:
                 env.at(env.now, self._strike, (fault, (node,)), URGENT)
 
     def _strike(self, due: tuple[TriggeredFault, tuple[int, ...]]) -> None:
+        """Apply a triggered fault to those of its validators that are not patched yet."""
         fault, nodes = due
         env = self._injector.env
         if not (nodes := tuple(node for node in nodes if not fault.is_patched(node, env.now))):

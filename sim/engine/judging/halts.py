@@ -101,6 +101,7 @@ class _Losses:
         self.link_rules = list(self._best_link_rules())
 
     def _add_permanent_faults(self) -> None:
+        """Add the validators that a fault without an end has stopped, or keeps from signing."""
         replicate = self._replicate
         stopped: set[int] = set()
         unable: set[int] = set()
@@ -135,6 +136,7 @@ class _Losses:
                 self.absent |= fault.in_force.keys() - self.movable
 
     def _add_permanent_attacks(self) -> None:
+        """Add the attackers that will never again send anything, or never again vote."""
         lasting = [
             (node, timed, what)
             for node, attacks in self._replicate.resolved.validator_attacks.items()

@@ -182,6 +182,7 @@ class MachineAccount:
 
     @cached_property
     def _cpu_time(self) -> pl.LazyFrame:
+        """Return the busy time of each validator's own cores, by second."""
         has_edges = pl.col("station").is_in([node for node, n in enumerate(self._edges) if n])
         elsewhere = has_edges & pl.col("class").is_in(_ON_EDGES)
         on_cores = self._stations.filter(pl.col("class").is_in(ON_CORES), ~elsewhere)

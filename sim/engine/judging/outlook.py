@@ -172,10 +172,12 @@ def _is_alarming(doubt: LoadFinding, load: LoadJudgement) -> bool:
 
 
 def _untested(expectation: str, found: str, needed_ns: float) -> VerdictLine:
+    """Return a `not tested` line that says how long a run would decide the expectation."""
     return VerdictLine(
         expectation, NOT_TESTED, f"{found}; a run of {_rounded(needed_ns)} would decide"
     )
 
 
 def _rounded(time_ns: float) -> str:
+    """Format a duration, rounded up to a multiple of 5 s."""
     return DURATION.format(ceil(time_ns / (5 * SECOND_NS)) * 5 * SECOND_NS)

@@ -229,31 +229,12 @@ def load_factors(loads: Sequence[ClassLoad], scenario: Scenario) -> list[tuple[f
     ]
 
 
-def class_loads(
-    run: Run, scenario: Scenario, point: int = 0, replicate: int = 0
-) -> list[ClassLoad]:
-    """Return the load of every kind of resource of a replicate, the nearest to saturation first.
-
-    `scenario` is the scenario of that point. The space in blocks is included.
-    """
-    account = _account(run, scenario, point, replicate)
-    others = block_loads(account) + mempool_loads(account) + cut_loads(account)
-    return _busiest_first(machine_loads(account) + others)
-
-
 def station_loads(
     run: Run, scenario: Scenario, point: int = 0, replicate: int = 0
 ) -> list[ClassLoad]:
     """Return the loads of a replicate without the space in blocks, the busiest first."""
-    return machine_loads(_account(run, scenario, point, replicate))
-
-
-def _account(run: Run, scenario: Scenario, point: int, replicate: int) -> MachineAccount:
-    return MachineAccount(scenario, partial(run.table, point=point, replicate=replicate))
-
-
-def _busiest_first(loads: list[ClassLoad]) -> list[ClassLoad]:
-    return sorted(loads, key=lambda load: (-load.sustained_ppm, load.station, load.lane))
+    tables = partial(run.table, point=point, replicate=replicate)
+    return machine_loads(MachineAccount(scenario, tables))
 
 
 def machine_loads(
@@ -277,7 +258,7 @@ def machine_loads(
         own = loads.get((station, "consensus"))
         if lane != LEADER or _shows_more(load.sustained_ppm, own.sustained_ppm if own else 0):
             found.append(load)
-    return _busiest_first(found)
+    return sorted(found, key=lambda load: (-load.sustained_ppm, load.station, load.lane))
 
 
 def _at(load: ClassLoad, account: MachineAccount, node: int) -> ClassLoad:

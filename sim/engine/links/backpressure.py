@@ -51,12 +51,14 @@ class Backpressure:
             self._review_at(self._queue.now_ns)
 
     def _review_at(self, when_ns: int) -> None:
+        """Schedule a review of the senders' rates, unless an earlier one is due."""
         when_ns = max(when_ns, self._earliest_ns)
         if when_ns < self._due_ns:
             self._due_ns = when_ns
             self._queue.at(when_ns, self._review, None, _AFTER_FIRST_BITS)
 
     def _review(self, _: None) -> None:
+        """Slow the senders that outrun this downlink, and release those that no longer do."""
         now = self._queue.now_ns
         if now != self._due_ns:
             return

@@ -36,6 +36,7 @@ class Downlink(Lane):
         self._backpressure = Backpressure(self)
 
     def _remember_idle(self, until_ns: int) -> None:
+        """Note the idle gap that ends at `until_ns`, in a ring of the latest gaps."""
         if self.idle_from_ns < until_ns:
             self._newest = newest = (self._newest + 1) & (_GAPS - 1)
             self._gaps_from_ns[newest] = self.idle_from_ns
@@ -119,6 +120,7 @@ class Downlink(Lane):
         self.queue.at(due_ns, self._adopt_rate, (incoming, uplink.top_bits_per_s))
 
     def _adopt_rate(self, change: tuple[Incoming, int]) -> None:
+        """Apply a sender's new rate to its incoming transfer."""
         (incoming, bits_per_s) = change
         self.catch_up(self.queue.now_ns)
         incoming.sender_bits_per_s = bits_per_s

@@ -150,6 +150,7 @@ class Lane(LaneRates):
         self._hold_alone(transfer, end_ns, limit if limit < self.top_bits_per_s else UNLIMITED)
 
     def _hold_alone(self, transfer: Transfer, end_ns: int, limit_bits_per_s: int) -> None:
+        """Let a transfer have the idle lane to itself until `end_ns`, without any sharing."""
         self._only = transfer
         self._only_end_ns = end_ns
         self._only_limit = limit_bits_per_s
@@ -186,6 +187,7 @@ class Lane(LaneRates):
     # -- letting time pass --------------------------------------------------------------------
 
     def _wake_at(self, when_ns: int) -> None:
+        """Schedule a wake-up at `when_ns`, unless an earlier one is due."""
         if when_ns < self._wake_ns:
             self._wake_ns = when_ns
             self.queue.schedule(when_ns, _WakeUp(self))
@@ -205,6 +207,7 @@ class Lane(LaneRates):
         return end_ns
 
     def _plan_wake_up(self) -> None:
+        """Schedule a wake-up for the next change, if anybody awaits a transfer."""
         if self._awaited:
             self._wake_at(self.next_change_ns())
         elif self._only is not None and self._only.is_awaited:
@@ -233,6 +236,7 @@ class Lane(LaneRates):
             self._end_sole(only)
 
     def _change_until(self, until_ns: int) -> None:
+        """Apply every start and end of a transfer up to `until_ns`, in order."""
         self._is_catching_up = True
         while (change_ns := self.next_change_ns()) <= until_ns:
             self._change(change_ns)
@@ -241,6 +245,7 @@ class Lane(LaneRates):
             self._wake_at(change_ns)
 
     def _end_sole(self, only: Transfer) -> None:
+        """End the transfer that has had the lane to itself."""
         self._only = None
         self.idle_from_ns = end_ns = self._only_end_ns
         self._busy_ns += end_ns - only.ready_ns
@@ -280,6 +285,7 @@ class Lane(LaneRates):
             self.idle_from_ns = self._free_ns = change_ns
 
     def _run_until(self, until_ns: int) -> list[Transfer]:
+        """Advance the shared transfers to `until_ns`, and return those that have ended."""
         if until_ns != self._shares.at_ns:
             self._busy_ns += self._running_ns(until_ns)
         return self._shares.run_until(until_ns)
@@ -331,12 +337,14 @@ class Lane(LaneRates):
             self._start(transfer)
 
     def _start(self, transfer: Transfer) -> None:
+        """Let a transfer begin to share the lane."""
         transfer.started_ns = self._shares.at_ns
         transfer.begin()
         self._count_far_user(transfer, 1)
         self._shares.add(transfer, transfer.size_bytes * NANOBITS, self._limit(transfer))
 
     def _limit(self, transfer: Transfer) -> int:
+        """Return a transfer's highest rate in bit/s, or UNLIMITED if only the lane limits it."""
         limit = transfer.most_bits_per_s
         if (far_lane := transfer.far_lane) is not None:
             far_limit = transfer.far_bits_per_s() // self._far_users[far_lane] or 1
@@ -352,6 +360,7 @@ class Lane(LaneRates):
                 self._has_stale_limits = True
 
     def _resume(self, running: list[tuple[Transfer, int]]) -> None:
+        """Let transfers share the lane again, each with its remaining nanobits."""
         if self._has_busy_receivers:
             self._resume_for_busy_receivers(running)
             return
@@ -373,6 +382,7 @@ class Lane(LaneRates):
             self._shares.add(transfer, nanobits, limit)
 
     def _leave(self, transfer: Transfer) -> None:
+        """End a shared transfer, and start those that have waited behind it."""
         self._count_far_user(transfer, -1)
         for connection in transfer.connections:
             if self._latest.get(connection) == transfer.number:
@@ -385,6 +395,7 @@ class Lane(LaneRates):
                 self._start(follower)
 
     def _end(self, transfer: Transfer, now_ns: int) -> None:
+        """Count the bytes and the wait of a transfer that has ended, and notify it."""
         copies = len(transfer.connections)
         transfer.has_ended = True
         self.sent_bytes += transfer.size_bytes * copies

@@ -42,6 +42,7 @@ class UnderWay:
         self._entries.append(_Entry(incoming, sender, to, downlink))
 
     def _prune(self) -> None:
+        """Forget the transfers that are over."""
         self._entries = [entry for entry in self._entries if not entry.incoming.is_over()]
         self._prune_at = _FEWEST_TO_PRUNE + 2 * len(self._entries)
 

@@ -55,6 +55,7 @@ class Lending:
         return np.asarray(self._shares * rates, np.float64)
 
     def _lend_capacity(self, now_ns: int) -> None:
+        """Measure what each lane used in the last step, and lend the rest to the other lanes."""
         agents_bits = [[0] * len(way) for way in self._links]
         if self._agent_model is not None:
             self._agent_model.advance(now_ns)

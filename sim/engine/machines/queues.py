@@ -71,6 +71,7 @@ class MachineQueues:
         env.at(GRID_NS, self._update_backlogs, GRID_NS, URGENT)
 
     def _update_backlogs(self, now_ns: int) -> None:
+        """At a step boundary, work out how far each machine's links and cores are behind."""
         self._env.at(now_ns + GRID_NS, self._update_backlogs, now_ns + GRID_NS, URGENT)
         own, is_large = self._users.take_step(now_ns)
         self._own += own
@@ -96,6 +97,7 @@ class MachineQueues:
         self._own[:] = 0
 
     def _release_queued_work(self, now_ns: int) -> None:
+        """Let as much waiting work proceed as each machine can do in the next step."""
         capacity = self._meter.step_capacity()
         is_behind = bool((self._behind > capacity).any())
         if not (is_behind or self._is_holding):

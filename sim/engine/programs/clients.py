@@ -34,11 +34,13 @@ class ProgramClients(ClientPayload):
         self._schedule_batch(0, 0)
 
     def _schedule_batch(self, gateway: int, first: int) -> None:
+        """Schedule the batch that starts at transaction `first` for the time when it is full."""
         ref = self._make_ref(gateway, first, self._ref_end(gateway, first))
         due_ns = self._submitted_by_ns(self._global_index(gateway, ref.last) + 1)
         self._driver.env.at(due_ns, self._submit_full_batch, ref)
 
     def _submit_full_batch(self, ref: PayloadRef) -> None:
+        """Hand a full batch to its gateway's program, and schedule the next gateway's batch."""
         count = len(self._regions)
         # The two copies of a twin get every other batch, so that their proposals differ.
         copy = self._batches // count % 2

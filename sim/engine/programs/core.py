@@ -247,6 +247,7 @@ class ProgramValidator:
         return Send(effect["to"], packet)
 
     def _apply_commit(self, effect: Json) -> list[Effect]:
+        """Turn a program's `commit` into the engine's effects. Raises ProgramFault at a gap."""
         height = effect["height"]
         chain = self._chain
         if not 0 < height <= len(chain):

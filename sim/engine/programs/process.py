@@ -174,6 +174,7 @@ class ProgramProcess:
             self._poll.unregister(self._err)
 
     def _exit_error(self) -> ProgramFault:
+        """Wait for a process that has stopped answering, and return how it ended."""
         try:
             code = self._child.wait(self._timeout_ns / 1e9)
         except subprocess.TimeoutExpired:

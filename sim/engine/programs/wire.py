@@ -179,6 +179,7 @@ class Channel:
                 process.close()
 
     def _close_input_and_wait(self, process: ProgramProcess) -> None:
+        """Ask a process to end by closing its input, and warn once if it does not do so cleanly."""
         command = shlex.join(self._command)
         contents = [as_input(file).content or b"" for file in self._program.files or ()]
         identity = hashlib.sha256(b"\0".join([os.fsencode(command), *contents])).digest()

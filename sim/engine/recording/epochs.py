@@ -107,6 +107,7 @@ class EpochRows:
             self._write_accounts(state, parameters)
 
     def _write_accounts(self, state: LedgerState, parameters: EpochParameters) -> None:
+        """Write each validator's weight, stake and reputation at the start of an epoch."""
         books = state.books
         weights = parameters.weights.weights
         rows: list[tuple[object, ...]] = [

@@ -39,6 +39,7 @@ class ForkRows:
     def _write_fork(
         self, event: str, node: int, now_ns: int, blocks: list[BlockId], **columns: object
     ) -> None:
+        """Write a row of `forks` that names the first two of `blocks`."""
         first, second = [*(block.hex() for block in blocks[:2]), NO_ID, NO_ID][:2]
         row = {"kind": "none", "parent": NO_ID, "depth": 0, "returned": 0, **columns}
         row |= {"first": first, "second": second, "branches": len(blocks)}

@@ -62,6 +62,7 @@ class IdlePeriods:
         self._env.at(when_ns, self._check_idle, self._checks, LAST)
 
     def _check_idle(self, number: int) -> None:
+        """Begin or end an idle period, unless a later check has replaced check `number`."""
         if number != self._checks:
             return
         now_ns = self._env.now

@@ -91,6 +91,7 @@ class PauseRows:
         self._count_awaited_leaders(state_machine_of(node), node.id)
 
     def _count_awaited_leaders(self, validator: Any, observer: int) -> None:
+        """Count who leads the view of `observer`, unless that view was counted before."""
         view = (validator.epoch, validator.view)
         leaders = _leaders(validator) if view > self._newest_view else []
         # A proposer's own timer may only pace its block.
@@ -155,6 +156,7 @@ class PauseRows:
         self.record_wait(node.id, "cpu", node.cpu.backlog_ns(now_ns))
 
     def _count_messages(self) -> None:
+        """Add the messages sent in this period to its values, by sender and kind."""
         labels: dict[type, tuple[str, str]] = {}
         for (node, kind, to), count in Counter(self.sent).items():
             if kind not in labels:
@@ -166,6 +168,7 @@ class PauseRows:
         self.sent.clear()
 
     def _close_period(self, now_ns: int) -> None:
+        """End the current period of a pause, and keep its rows until the pause is written."""
         self._count_messages()
         for node in self._nodes:
             self._record_backlogs(node, now_ns)

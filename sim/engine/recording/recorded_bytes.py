@@ -20,16 +20,16 @@ class RecordedBytes:
 
     def __init__(self, rows: RowStream) -> None:
         self.offered = 0
-        rows.on_columns["traffic"].append(self._add_columns)
-        rows.on_rows["traffic"].append(self._add_rows)
+        rows.on_columns["traffic"].append(self._add_agent_traffic)
+        rows.on_rows["traffic"].append(self._add_consensus_traffic)
 
-    def _add_columns(self, columns: Mapping[str, Any]) -> None:
+    def _add_agent_traffic(self, columns: Mapping[str, Any]) -> None:
         if columns["lane"] == "batches":
             self.offered += int(columns["bytes"][columns["outcome"] == OFFERED].sum())
         elif columns["lane"] == "gateways" and columns["kind"] not in UNQUEUED_KINDS:
             self.offered += int(columns["bytes"].sum())
 
-    def _add_rows(self, rows: Sequence[Sequence[Any]]) -> None:
+    def _add_consensus_traffic(self, rows: Sequence[Sequence[Any]]) -> None:
         self.offered += sum(
             row[-1] for row in rows if row[5] == "offered" and row[2] not in UNQUEUED_KINDS
         )

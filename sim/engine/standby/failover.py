@@ -216,6 +216,7 @@ class Standby:
         return sum(weights[node.id] for node in running) >= newest.quorum
 
     def _decide_failover(self, now_ns: int) -> None:
+        """Start or finish the decision to fail over, while lost regions leave no quorum."""
         wanted = [p for p in self._regions if p.gone and not p.promoted and not p.ordered]
         if not wanted or self._recovery.standby == "none" or self._has_quorum():
             if not wanted:
@@ -265,6 +266,7 @@ class Standby:
         return any(home == site and self._injector.machine_is_up(node) for node, home in homes)
 
     def _schedule_promotion(self, state: RegionState) -> None:
+        """Promote a standby site that is ready, once the routing's time to live has expired."""
         if self._cancel_or_postpone(state):
             return
         self._record_step(state, "readied")
@@ -417,6 +419,7 @@ class Standby:
     def _record_step(
         self, state: RegionState, step: str, value_ns: int = 0, node: int = NOBODY
     ) -> None:
+        """Write a step of a region's recovery to the table `recovery`."""
         self._row(
             "recovery",
             time_ns=self._env.now,

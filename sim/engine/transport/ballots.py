@@ -202,6 +202,7 @@ class BallotBuffer:
         return [self._as_event(at) for at in places if self._marks[at + 2] != _EVENT]
 
     def _as_event(self, at: i64) -> tuple[int, int, int, int]:
+        """Mark the ballot at `at` as scheduled; return its signer, pair, end time and turn."""
         marks = self._marks
         origin: int = marks[at + 2]
         marks[at + 2] = _EVENT

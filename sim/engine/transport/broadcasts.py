@@ -216,6 +216,7 @@ class Broadcasts(Forwarder):
             self._queue_on_stalled(sent, stalled, arrivals_ns)
 
     def _update_windows(self, mesh: PeerGraph) -> None:
+        """Give a mesh the current round trips and TCP windows, if the paths have changed."""
         windows = self._outbound.connections.windows
         revision = self._paths.revision(self._queue.now_ns)
         if windows is not None and revision != self._mesh_revision:

@@ -44,6 +44,7 @@ class BulkCounting:
     def _schedule_ballot(
         self, node: Node, buffer: BallotBuffer, ballot: tuple[int, int, int, int]
     ) -> None:
+        """Turn a buffered ballot into an event, at the time and turn of its verification."""
         (signer, pair, done_ns, turn) = ballot
         group = buffer.group
         message = group.ballots[signer]

@@ -99,18 +99,22 @@ class FairQueue:
             self._feed(None)
 
     def _passes_whole(self, amount: int) -> bool:
+        """Return whether work of this size may start at once, without being sliced."""
         backlog_ns = self.backlog_ns()
         if not backlog_ns:
             return amount <= WHOLE_SLICES * self._slice()
         return backlog_ns <= SLICE_NS and amount <= self._slice()
 
     def _room(self, sent: Transmission) -> int:
+        """Return the bytes that a waiting message takes of its peer's queue."""
         return max(sent.size_bytes, self._most_bytes // _WAITING)
 
     def _slice(self) -> int:
+        """Return how much work the station does in `SLICE_NS`."""
         return max(1, self.per_second() // (SECOND_NS // SLICE_NS))
 
     def _feed(self, _: None) -> None:
+        """Give peers their turns until the station has a slice of work queued."""
         order = self._order
         while not order.is_empty() and self.backlog_ns() <= SLICE_NS:
             self._take_turn(order.first())

@@ -276,6 +276,7 @@ class Inbound(Verifier):
                 self._receiver.on_miscoded(node, sent, done_ns)
 
     def _resume_received(self, copy: QueuedCopy) -> None:
+        """Admit a copy that has waited, unless its receiver has crashed meanwhile."""
         if copy.life == copy.receiver.life and copy.receiver.up:
             self.admit(copy)
         else:

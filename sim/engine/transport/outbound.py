@@ -148,6 +148,7 @@ class Outbound:
             self._accounts.count_unsent(source, to, sent, OVER_SHARE)
 
     def _resume_reply(self, reply: tuple[Node, int, int, Transmission, int]) -> None:
+        """Send a reply that pacing has held back, unless its sender has crashed meanwhile."""
         source, life, to, sent, ready_ns = reply
         if source.is_frozen:
             source.postpone(self._resume_reply, reply)
@@ -159,6 +160,7 @@ class Outbound:
                 self._send_copy(source, to, sent, max(ready_ns, self._queue.now_ns))
 
     def _charge_uplink(self, node: Node, peer: int, size_bytes: int) -> None:
+        """Count the uplink time of a reply against the share of the peer that asked for it."""
         now = self._queue.now_ns
         work = serialisation_ns(size_bytes, node.uplink.bits_per_s)
         self._replies.charge(node.id, peer, now, work)
@@ -215,6 +217,7 @@ class Outbound:
         self._queue.at(when_ns, self._send_held, (source, source.life, sent, to))
 
     def _send_held(self, held: tuple[Node, int, Transmission, int]) -> None:
+        """Send a copy that an attack has delayed, unless its sender has crashed meanwhile."""
         (source, life, sent, to) = held
         if source.is_frozen:
             source.postpone(self._send_held, held)

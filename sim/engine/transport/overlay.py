@@ -161,6 +161,7 @@ class Overlay:
         return routes.hops
 
     def _fastest_hops(self, to: int, closed: set[int]) -> dict[int, list[int]]:
+        """Return each validator's next hops on the fastest paths to `to` that avoid `closed`."""
         import networkx as nx
 
         now = self._queue.now_ns

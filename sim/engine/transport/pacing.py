@@ -71,6 +71,7 @@ class Pacing:
         return True
 
     def _wake(self, pair: tuple[int, int]) -> None:
+        """Resume the waiting work of a (validator, peer) pair, as far as its share allows."""
         waiting = self._waiting[pair]
         (node, peer) = pair
         while waiting and self.ready_ns(node, peer) <= self._queue.now_ns:

@@ -396,6 +396,7 @@ class NetworkPaths:
             self._watch_at(self._queue, self._queue.now_ns)
 
     def _watch_at(self, queue: EventQueue, when_ns: int) -> None:
+        """Schedule a call of the listeners at `when_ns`, unless an earlier one is due."""
         if when_ns < self._watched_ns:
             self._watched_ns = when_ns
             queue.at(when_ns, self._notify_listeners, queue, URGENT)

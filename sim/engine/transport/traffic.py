@@ -42,6 +42,7 @@ class Flow:
         counts.delivered_bytes += size_bytes
 
     def _begin(self, pair: int) -> PairCounts:
+        """Create the counts of a pair of regions that has had no message in this second."""
         counts = self.pairs[pair] = PairCounts()
         self.busy.append((pair, counts))
         return counts

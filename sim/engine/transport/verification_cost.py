@@ -80,6 +80,7 @@ def load_of(message: Message, aggregated: bool = False) -> Load:
 
 
 def _signed_load(message: Word | Again, aggregated: bool) -> Load:
+    """Return the signatures to verify in a `Rules` message, including all that it carries."""
     held = parts(message)
     loose = sum([isinstance(part, Word) for part in held])
     # A validator that holds a certificate for a value needs no other, whoever signed it.
@@ -117,12 +118,14 @@ def _evidence_signatures(evidence: Evidence) -> int:
 
 
 def _qc_signatures(qc: QC | None) -> tuple[tuple[bytes, int], ...]:
+    """Return the id and the number of signatures of a QC, or nothing if it has none."""
     if qc is None or qc.signers == 0:
         return ()
     return ((qc.id(), qc.signers.bit_count()),)
 
 
 def _tc_signatures(tc: TC | None) -> tuple[tuple[bytes, int], ...]:
+    """Return the id and the number of signatures of a TC, or nothing without one."""
     if tc is None:
         return ()
     known = _TCS.get(id(tc))

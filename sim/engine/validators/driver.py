@@ -223,6 +223,7 @@ class Driver(MessageReceiver):
                 self._deliver_responses(now)
 
     def _deliver_responses(self, now_ns: int) -> None:
+        """Hand validators the immediate answers to their requests, and execute the effects."""
         while self._responses:
             node, answer = self._responses.popleft()
             self.execute(node, self._step(node, answer, now_ns))
@@ -255,6 +256,7 @@ class Driver(MessageReceiver):
         node.durable_ns = self.queue.now_ns + self._fsync_ns
 
     def _hold_back(self, node: Node, held: Delayed) -> None:
+        """Execute an effect after the delay that an attack or a fault has put on it."""
         effect = held.effect
         if isinstance(effect, (Send, Broadcast)):
             what = "held vote" if proposed_block(effect.message) is None else "held proposal"
@@ -279,6 +281,7 @@ class Driver(MessageReceiver):
         self.queue.at(when_ns, self._call_if_alive, (node, node.life, act, value))
 
     def _call_if_alive(self, due: tuple[Node, int, Callable[[Node, Any], None], Any]) -> None:
+        """Make a scheduled call, unless its validator has crashed since. A frozen one waits."""
         node, life, act, value = due
         if node.is_frozen:
             node.postpone(self._call_if_alive, due)
@@ -474,6 +477,7 @@ class Driver(MessageReceiver):
         self._schedule_timer(struck, struck.timers[purpose].id, due_ns)
 
     def _timer_due(self, alarm: tuple[Node, int, str, int]) -> None:
+        """Fire a validator's timer, unless it was cancelled or moved since it was scheduled."""
         node, life, purpose, wake = alarm
         armed = node.timers.get(purpose)
         if not node.up or life != node.life or armed is None or armed.wake_ns != wake:
@@ -503,6 +507,7 @@ class Driver(MessageReceiver):
             self._responses.append((node, PayloadReady(refs, effect.request_id)))
 
     def _await_payload(self, node: Node, effect: RequestPayload, since_ns: int) -> None:
+        """Answer a request once the validator holds its batches. Its wait began at `since_ns`."""
         now = self.queue.now_ns
         ready = self.payload.ready_ns(node.id, effect.refs, now)
         if ready <= now:
@@ -519,6 +524,7 @@ class Driver(MessageReceiver):
         self._deliver_responses(self.queue.now_ns)
 
     def _await_batch(self, node: Node, effect: RequestPayload) -> None:
+        """Answer a request for a new batch once the validator has one."""
         now = self.queue.now_ns
         request_id = effect.request_id
         if effect.any_from is not None:

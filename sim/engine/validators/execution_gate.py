@@ -83,9 +83,11 @@ class ExecutionGate:
             self._hold(node, True)
 
     def _lags(self, node: Node) -> bool:
+        """Return whether a validator has more unexecuted blocks than it may have."""
         return len(self._execution.unexecuted[node.id]) > self._most
 
     def _hold(self, node: Node, has_missed: bool) -> _Withheld:
+        """Stop a lagging validator's timers, and return where its effects are withheld."""
         now_ns = self._queue.now_ns
         if node.id not in self._withheld:
             stopped = {key: node.timers.pop(key) for key in [*node.timers] if key != _COMMIT_WAIT}
@@ -116,6 +118,7 @@ class ExecutionGate:
         return True
 
     def _release(self, node: Node) -> None:
+        """Resume a validator's timers and withheld effects, if its execution has caught up."""
         if node.id not in self._withheld or self._lags(node):
             return
         if node.is_frozen:

@@ -148,6 +148,7 @@ class ImpairedValidator:
         return self._last_ns
 
     def _persist(self, effect: Persist, now_ns: int, out: list[Any]) -> None:
+        """Append a write to `out` with the disk's delay, or keep it back if the disk fails."""
         done_ns = self.disk.write(now_ns)
         self._unwritten = effect if done_ns is None else None
         if done_ns is not None:

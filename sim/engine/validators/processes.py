@@ -167,6 +167,7 @@ class _ProcessInbound(Inbound):
             self._wake(thread)
 
     def _wake(self, thread: _Thread) -> None:
+        """Queue a sleeping validator's thread for its core, and start the core if it is idle."""
         thread.asleep = False
         thread.core.ready.append(thread)
         if len(thread.core.ready) == 1:
@@ -198,6 +199,7 @@ class _ProcessInbound(Inbound):
         self._run(self.processes.threads[copy.receiver.id].core)
 
     def _cost_ns(self, thread: _Thread, sent: Transmission) -> int:
+        """Return the CPU time that a thread needs to decode and verify a message."""
         process = self.processes.costs
         costs = self._costs
         known = thread.verified

@@ -268,6 +268,7 @@ def _blocks_to_ids(value: Any) -> Any:
 
 
 def _require(value: Any) -> Any:
+    """Return a value that a rule needs. If it is None, the rule does not apply."""
     if value is None:
         raise _UnknownError
     return value
@@ -338,6 +339,7 @@ class _Knowledge:
         return _require(signed.get(message.by if by is None else by))._replace(proof=())
 
     def _resolve_constant(self, written: str, true: Any) -> Any:
+        """Return the value that a script means by `written`, for a field whose value is `true`."""
         genesis = self._replica.electorate.genesis
         if written == "twin":
             held = self._replica.blocks.held.get(true) if isinstance(true, bytes) else None

@@ -61,6 +61,7 @@ def stations(customers: int = CUSTOMERS) -> pl.DataFrame:
 
 
 def _station_rows(customers: int) -> Iterator[ComparedValue]:
+    """Compare the waits at CPUs and links with those of M/M/c and M/D/1 queues."""
     for place, utilisation in enumerate(UTILISATIONS):
         for workers in WORKERS:
             rng = Chance(SEED, workers).stream(f"validation/m_m_c/{place}")
@@ -300,6 +301,7 @@ def registry() -> pl.DataFrame:
 
 
 def _refusal_rows() -> Iterator[ComparedValue]:
+    """Compare the share that a token bucket refuses with its closed form."""
     bucket = TokenBucket(rate_nhz=1_000 * 10**9, burst=1)
     for place, load in enumerate(LOADS):
         rng = Chance(SEED, 0).stream(f"validation/bucket/{place}")
@@ -314,6 +316,7 @@ def _refusal_rows() -> Iterator[ComparedValue]:
 
 
 def _quorum_rows() -> Iterator[ComparedValue]:
+    """Compare the wait for a quorum of replicas with the order statistic of their delays."""
     unit_ns = 1_000_000
     for replicas in REPLICAS:
         rng = Chance(SEED, replicas).stream("validation/quorum")
@@ -327,6 +330,7 @@ def _quorum_rows() -> Iterator[ComparedValue]:
 
 
 def _hottest() -> Iterator[ComparedValue]:
+    """Compare the load of the fullest shard with the expected maximum."""
     for records in RECORDS:
         tops = []
         for placement in range(PLACEMENTS):

@@ -57,7 +57,8 @@ def _case(axes: Axes, rows: pl.DataFrame, colour: str, label: str, law: Law | No
     _draw_rows(axes, ordered, colour, label)
 
 
-def _cases(axes: Axes, data: pl.DataFrame, laws: Mapping[str, Law] | None = None) -> None:
+def _draw_cases(axes: Axes, data: pl.DataFrame, laws: Mapping[str, Law] | None = None) -> None:
+    """Draw each case in its own colour, with its curve from `laws` if it has one."""
     by_case = data.group_by("case", maintain_order=True)
     for ((case,), rows), colour in zip(by_case, SERIES, strict=False):
         _case(axes, rows, colour, str(case), (laws or {}).get(str(case)))
@@ -72,7 +73,7 @@ def draw_waits(stations: pl.DataFrame, gateways: pl.DataFrame) -> Figure:
     figure, (left, right) = new_figure(caption, 1, 2, _WIDE)
     waits: dict[str, Law] = {f"M/M/{n}": partial(theory.wait_m_m_c, n) for n in WORKERS}
     waits["M/D/1"] = theory.wait_m_d_1
-    _cases(left, stations, waits)
+    _draw_cases(left, stations, waits)
     _case(right, gateways, SERIES[len(WORKERS)], "M/D/1", theory.wait_m_d_1)
     left.set(yscale="log", xlabel="utilisation", ylabel="mean wait (service times)")
     plain_numbers(left.yaxis)
@@ -90,7 +91,7 @@ def draw_races(data: pl.DataFrame) -> Figure:
     figure, panels = new_figure(_caption(caption), 1, 2, _WIDE)
     for axes, name in zip(panels, ("Nakamoto", "Rosenfeld"), strict=True):
         part = data.filter(pl.col("case").str.starts_with(name))
-        _cases(axes, part.with_columns(pl.col("case").str.replace(f"{name}, q =", "share")))
+        _draw_cases(axes, part.with_columns(pl.col("case").str.replace(f"{name}, q =", "share")))
         axes.locator_params(axis="x", integer=True)
         axes.set(yscale="log", xlabel="confirmations", title=f"The attacker catches up ({name})")
         plain_numbers(axes.yaxis)

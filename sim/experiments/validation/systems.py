@@ -194,6 +194,7 @@ def decisions_ns(asked: Scenario, first: int = 4, last: int = 10) -> list[int]:
 
 
 def _decision(n: int, costs: str) -> ComparedValue:
+    """Compare HotStuff's time per decision among `n` validators with its queueing model."""
     taken = decisions_ns(clique_scenario(n, costs))
     f = (n - 1) // 3
     found = sum(taken) / len(taken) / MESSAGE_NS
@@ -344,6 +345,7 @@ def gateways() -> pl.DataFrame:
 
 
 def _gateway_wait(stations: pl.DataFrame) -> ComparedValue:
+    """Compare the mean wait at the gateways' ingress with that of an M/D/1 queue."""
     batch = (pl.col("second") - SETTLED_SECONDS) // BATCH_SECONDS
     here = pl.col("class") == STATIONS.index("ingress")
     batches = (

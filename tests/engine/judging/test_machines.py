@@ -13,13 +13,13 @@ import sim
 from sim.analysis.diagnosis.limits import RunLimits
 from sim.cli.main import app
 from sim.engine.judging.machine_use import MachineAccount
-from sim.engine.judging.utilisation import class_loads
 from sim.engine.probe import Probe
 from sim.engine.stations.servers import Servers
 from sim.record.tables.closed import ClosedTables
 from sim.scenario.model import Scenario
 from sim.search.capacity.resources import upgrade_of
 from tests.engine.worlds import WEST, on_disk, simple_with
+from tests.support.loads import class_loads
 
 US = ["aws:us-east-1", "aws:us-east-2", "aws:us-west-1", "aws:us-west-2"]
 SECOND = 10**9

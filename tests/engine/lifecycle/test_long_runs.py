@@ -11,13 +11,13 @@ from sim.analysis.message_trace import Stretch
 from sim.analysis.replicate import RunData
 from sim.analysis.series import utilisation
 from sim.analysis.story.headlines import headlines
-from sim.engine.judging.utilisation import class_loads
 from sim.plots import run as figures
 from sim.record.tables.definitions import table_of
 from sim.record.tables.digests import canonical
 from sim.record.tables.steps import STEPPED
 from sim.scenario.notes.offered import offered_requests
 from sim.study.replay import compare_replay, replay
+from tests.support.loads import class_loads
 from tests.support.paths import ROOT
 
 SCENARIOS = ROOT / "scenarios"

@@ -5,11 +5,11 @@ from collections import Counter
 import pytest
 
 import sim
-from sim.engine.judging.utilisation import class_loads
 from sim.live.comparison import simulated
 from sim.live.process import ProcessReport
 from sim.settings.errors import ScenarioErrors
 from tests.live.agreement import plan
+from tests.support.loads import class_loads
 
 pytestmark = pytest.mark.integration
 

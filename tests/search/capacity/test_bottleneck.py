@@ -16,7 +16,6 @@ from sim import open_run
 from sim.analysis.diagnosis.limits import RunLimits
 from sim.analysis.replicate import RunData
 from sim.cli.answers import print_card
-from sim.engine.judging.utilisation import class_loads
 from sim.engine.stations.servers import Servers
 from sim.plots import run as figures
 from sim.scenario.model import Scenario
@@ -24,6 +23,7 @@ from sim.search.capacity.resources import upgrade_of
 from sim.search.capacity.search import Capacity, CapacityRequest, open_capacity
 from sim.study.runner import WorkerPool
 from tests.engine.worlds import EAST, WEST, Ran, on_disk, scenario
+from tests.support.loads import class_loads
 from tests.support.shortcuts import measure_capacity
 
 TRANSACTION_BITS = 5_120 * 8

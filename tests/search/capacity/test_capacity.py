@@ -18,7 +18,6 @@ from sim.analysis.stats.lines import line_through
 from sim.cli.main import main
 from sim.engine.judging.load.trend import growth
 from sim.engine.judging.machine_use import WARM_UP_SHARE
-from sim.engine.judging.utilisation import class_loads
 from sim.monitor.verdict import SUSTAINED
 from sim.plots.style import save_figure
 from sim.record.folder.runs import RunError
@@ -45,6 +44,7 @@ from sim.search.capacity.search import (
 )
 from sim.search.capacity.trials import predicted_limit
 from sim.study.runner import WorkerPool
+from tests.support.loads import class_loads
 from tests.support.shortcuts import measure_capacity
 from tests.support.simple import simple_scenario
 

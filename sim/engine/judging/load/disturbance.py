@@ -83,7 +83,7 @@ def after_loss(
     requests = outcomes.of(*(kind for kinds in GROUPS.values() for kind in kinds))
     offered = requests.offered[:seconds]
     lost = (requests.entered["failed"] + requests.over_a_limit)[:seconds]
-    retries = _retries(account, seconds)
+    retries = _agent_retries_by_second(account, seconds)
     chain_ns, is_adapting = _chain_ns(account, loss_ns, latest)
     repaired = -(-max(chain_ns, _agents_ns(account, loss_ns)) // SECOND_NS)
     first = repaired
@@ -171,6 +171,7 @@ def _memory_s(scenario: Scenario) -> float:
 
 
 def _may_improve(judgement: LoadJudgement, *, may_fade: bool, is_long: bool) -> bool:
+    """Return whether a longer run could give this load a better judgement."""
     if judgement.state != "overloaded":
         return judgement.state == "unclear"
     if _lacks_capacity(judgement) or any(each.reason == "full" for each in judgement.findings):
@@ -252,7 +253,7 @@ def _agents_ns(account: MachineAccount, loss_ns: int) -> int:
     return int(next(moved, account.ended_ns))
 
 
-def _retries(account: MachineAccount, seconds: int) -> I64:
+def _agent_retries_by_second(account: MachineAccount, seconds: int) -> I64:
     rows = few(account.tables("traffic").filter(lane="agents", outcome="retried"))
     return _by_second(rows, "messages", seconds)
 

@@ -223,6 +223,7 @@ class _LoadJudge:
         return is_recent and max(stuck) - min(stuck) >= _STUCK_S * SECOND_NS // 2
 
     def _waits(self, group: str) -> CommitWaits | None:
+        """Return the waits for commits if `group` is the transactions, and otherwise None."""
         return commit_waits(self._account.tables) if group == "transactions" else None
 
     def _are_left_behind(self, requests: RequestCounts) -> bool:
@@ -270,6 +271,7 @@ class _LoadJudge:
         return requests.behind_since_ns if is_real else None
 
     def _late_growth(self, requests: RequestCounts) -> float:
+        """Return the backlog's growth in the second half, as a share of the requests offered."""
         late = slice(self._seconds // 2, self._seconds)
         offered = int(requests.offered[late].sum())
         return float(requests.entered["waiting"][late].sum() / max(1, offered))

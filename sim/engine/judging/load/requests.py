@@ -114,6 +114,7 @@ class LostRequests:
         return [LoadFinding("refusals", self._group, share, "", self._limit(), *times_ns)]
 
     def _limit(self) -> str:
+        """Return the key of the setting whose limit has dropped the most requests."""
         if self._scenario.agents is None:
             return "clients.mempool"
         return _LIMITS[max(_LIMITS, key=lambda each: sum(self._requests.dropped.get(each, ())))]

@@ -155,9 +155,10 @@ class ConnectionOutages:
             due_ns = min(due_ns, outage.since_ns + self._reconnect.give_up_after_ns)
         if due_ns != outage.due_ns:
             outage.due_ns = due_ns
-            self._queue.at(due_ns, self._step, outage)
+            self._queue.at(due_ns, self._retry_connection, outage)
 
-    def _step(self, outage: ConnectionOutage) -> None:
+    def _retry_connection(self, outage: ConnectionOutage) -> None:
+        """Probe or redial a stalled connection, and resume it or back off further."""
         now = self._queue.now_ns
         if outage.due_ns != now or self._outages.get(outage.ends) is not outage:
             return
@@ -179,6 +180,7 @@ class ConnectionOutages:
             outage.timeout_ns = min(2 * outage.timeout_ns, self._timer.max_timeout_ns)
 
     def _release_calls(self, outage: ConnectionOutage) -> None:
+        """Schedule the calls that have waited for this connection's next attempt."""
         for act, item in outage.calls:
             self._queue.at(self._queue.now_ns, act, item)
         outage.calls = []
@@ -196,11 +198,12 @@ class ConnectionOutages:
             self._retransmit(oldest, True)
 
     def _resume(self, outage: ConnectionOutage) -> None:
-        self._end(outage)
+        """End an outage, and retransmit the copies that it has kept, oldest first."""
+        self._forget_outage(outage)
         for copy in sorted(outage.kept, key=_oldest_first):
             self._retransmit(copy, False)
 
-    def _end(self, outage: ConnectionOutage) -> None:
+    def _forget_outage(self, outage: ConnectionOutage) -> None:
         (source, to) = outage.ends
         del self._outages[source, to]
         self._paths.back_off(source, to, on=False)
@@ -209,6 +212,7 @@ class ConnectionOutages:
             self._paths.announce()
 
     def _lose_kept(self, outage: ConnectionOutage, reason: str) -> None:
+        """Drop the copies that an outage has kept for retransmission."""
         for copy in outage.kept:
             copy.abandon(reason)
         outage.kept = []
@@ -219,7 +223,7 @@ class ConnectionOutages:
         for outage in [each for each in self._outages.values() if node in each.ends]:
             self._lose_kept(outage, "sender_down" if outage.ends[0] == node else "receiver_down")
             self._release_calls(outage)
-            self._end(outage)
+            self._forget_outage(outage)
 
     def kept_copies(self, source: int, to: int) -> list[Departure]:
         """Return the copies that one connection keeps."""

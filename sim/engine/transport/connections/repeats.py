@@ -48,6 +48,7 @@ def _is_from(copy: Departure, source: Node, name: object) -> bool:
 
 
 def _contents(message: Message) -> list[Any]:
+    """Return the blocks or the signed parts that a message carries."""
     return list(message.blocks if isinstance(message, BlocksResponse) else parts(message))
 
 

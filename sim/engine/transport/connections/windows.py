@@ -172,6 +172,7 @@ class Windows:
         return sender
 
     def _measure_paths(self, sender: SenderWindows, source: int) -> None:
+        """Update a sender's round trip and largest window towards each validator."""
         paths = self._paths
         now = self._queue.now_ns
         losses_ppb: list[int] = paths.tables.loss_ppb[paths.nodes[source].region].tolist()
@@ -218,11 +219,13 @@ class Windows:
         self._wire.end_flight()
 
     def _hold_back(self, copy: Departure, left_ns: int) -> None:
+        """Keep a copy waiting until `left_ns`, when its window lets it leave."""
         self._waiting.setdefault((copy.source.id, copy.targets[0]), {})[copy] = None
         self._accounts.sliced_bytes += copy.sent.size_bytes
         self._queue.at(max(self._queue.now_ns, left_ns), self._release, copy)
 
     def _release(self, copy: Departure) -> None:
+        """Launch a copy that has waited for its window, unless it was dropped meanwhile."""
         ends = (copy.source.id, copy.targets[0])
         waiting = self._waiting.get(ends, {})
         if copy not in waiting:

@@ -19,25 +19,24 @@ from sim.settings.user_code.own_cells import kind_of
 
 ProtocolLike: TypeAlias = str | os.PathLike[str] | type | Scenario | Mapping[str, Any]
 """A kind, a class, "FILE.py:Class", a scenario or its file, or a scenario's section `protocol`."""
+WITH_RULES = ("weights", "quorum", "consensus")
+"""The sections of a scenario that can name a custom rule of the main protocol."""
 
 
 def parts_of(protocol: ProtocolLike) -> dict[str, Any]:
     """Return the YAML values that select a protocol. Raises Unworkable and ScenarioErrors.
 
-    Of a scenario, the user-defined attacks, faults and monitors that it names are included.
+    Of a scenario, the user-defined attacks, faults, monitors and rules that it names are included.
     """
     parts: dict[str, Any] = {}
     if isinstance(protocol := _load_protocol(protocol), Scenario):
-        if keys := [*protocol.own_rules(), *(["quorum.levels"] if protocol.quorum.levels else [])]:
-            raise Unworkable(
-                f"this search builds its own networks, which would ignore `{'`, `'.join(keys)}`: "
-                "test custom rules with `run` or `worst`"
-            )
+        parts = custom_rules(protocol)
         plain = to_plain(protocol)
         protocol = plain.pop("protocol")
         for (section, _), part in own.own_parts(plain):
-            kept = {key: part[key] for key in ("kind", "settings") if key in part}
-            parts.setdefault(str(section), []).append(kept)
+            if section not in WITH_RULES:
+                kept = {key: part[key] for key in ("kind", "settings") if key in part}
+                parts.setdefault(str(section), []).append(kept)
     given = protocol if isinstance(protocol, Mapping) else {"kind": protocol}
     if given.get("kind") == "tendermint":  # Its overrides select validators of another network.
         given = {key: value for key, value in given.items() if key != "overrides"}
@@ -48,6 +47,22 @@ def parts_of(protocol: ProtocolLike) -> dict[str, Any]:
     if findings:
         raise Unworkable(*(text for _, text in findings))
     return parts
+
+
+def custom_rules(scenario: Scenario) -> dict[str, Any]:
+    """Return the YAML values of a scenario's custom rules and quorum levels, by section.
+
+    `weights` and `quorum` are whole, because their other keys are part of the policy under test.
+    """
+    found = {}
+    if scenario.weights.rule is not None:
+        found["weights"] = to_plain(scenario.weights)
+    if scenario.quorum.rule is not None or scenario.quorum.levels is not None:
+        found["quorum"] = to_plain(scenario.quorum)
+    if scenario.consensus.fork_choice is not None:
+        rule = to_plain(scenario.consensus.fork_choice)
+        found["consensus"] = {"fork_choice": rule, "on_safety_violation": "reconcile"}
+    return found
 
 
 def scenario_of(protocol: ProtocolLike) -> Scenario:

@@ -206,8 +206,6 @@ def test_analyses_use_the_stated_levels():
     raising = GOALS["halt"].attacks_on(five)[1]
     assert "until the quorum is 90 %" in raising.name
     assert raising.moves[1]["when"] == {"level": {"at_least": 4, "at_most": 4}}
-    with pytest.raises(ValueError, match=r"would ignore `quorum\.rule`"):
-        sim.explore(five)
 
 
 def sybil_price(validators):

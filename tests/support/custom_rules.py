@@ -38,6 +38,15 @@ class Falling(sim.QuorumRule):
         return 0
 
 
+class Impatient(sim.QuorumRule):
+    """Falls to level `floor` after a timeout, so that fewer validators can go on."""
+
+    floor: int = 0
+
+    def next_level(self, signals):
+        return self.floor if signals.timeouts_ppm else len(signals.levels_ppm) - 1
+
+
 class CopiedWeights(sim.WeightRule):
     def weigh(self, members):
         stake = sum(each.stake for each in members)

@@ -50,7 +50,14 @@ from sim.search.explore.workers import (
     go_on,
     in_simplest_network,
 )
-from sim.search.protocols import ProtocolLike, is_scenario, parts_of, scenario_of, short_name
+from sim.search.protocols import (
+    ProtocolLike,
+    custom_rules,
+    is_scenario,
+    parts_of,
+    scenario_of,
+    short_name,
+)
 from sim.settings.values import plain_arguments
 from sim.study.dask_cluster import DaskSlots
 from sim.study.progress import time_left
@@ -240,6 +247,7 @@ def _request(
             if own and len({*own.weights} - {0}) > 1:
                 shares |= {own: MAIN / 2, own._replace(has_heavy_faulty=True): MAIN / 2}
     unused = () if scenario is None else unused_keys(scenario, own, sizes)
+    asked["custom"] = scenario and custom_rules(scenario)
     return ExploreRequest(protocol, sizes, **asked, shares=(*shares.items(),), unused=unused)
 
 

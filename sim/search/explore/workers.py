@@ -103,6 +103,8 @@ class ExploreRequest:
     have equal shares."""
     unused: tuple[str, ...] = ()
     """The keys of the given scenario that the search does not follow."""
+    custom: Mapping[str, Any] | None = None
+    """The sections of that scenario that have custom rules."""
 
     @property
     def is_finite(self) -> bool:
@@ -114,7 +116,7 @@ class ExploreRequest:
         options = (NetworkShape(shape) if isinstance(shape, int) else shape)._asdict()
         options |= {"monitors": self.monitors, "epoch_blocks": self.epoch_blocks}
         options |= {"paced": self.paced, "views": self.views or views, "seed": self.seed}
-        return SmallNetwork(self.protocol, **options)
+        return SmallNetwork(self.protocol, custom=self.custom, **options)
 
 
 class FoundViolation(NamedTuple):

@@ -17,20 +17,21 @@ from sim.scenario.rules.protocol import ON_SIGNED_MESSAGES
 from sim.scenario.sections.protocols import may_idle, rules_of
 from sim.search.draws import Rng, Settings, time_text
 from sim.search.fuzz import generate
+from sim.search.fuzz.deployment import add_retransmission
 from sim.search.fuzz.lasting_attacks import draw_lasting, is_lasting
 from sim.search.fuzz.options import add_long_outage, draw_options
+from sim.search.protocols import WITH_RULES
 from sim.settings.quantities import DURATION
 from sim.settings.reading import read_fields
 from sim.world.chance import Chance
 
 _TIMER_MS = 200
-_ATTEMPTS = 200
 _OUTAGE_MS = 16_000
 """The extra time for a long outage. Small networks prune their blocks only about 100 at a time."""
 
 
 def draw_around(parts: Mapping[str, Any] | None, seed: int, number: int) -> Settings:
-    """Return scenario `number` of `seed`, with the `protocol` and the `monitors` of `parts`.
+    """Return scenario `number` of `seed`, with the protocol, rules and monitors of `parts`.
 
     The `adversaries` and `faults` of `parts` replace some of the random ones. Raises ValueError if
     no scenario is valid with them.
@@ -40,15 +41,16 @@ def draw_around(parts: Mapping[str, Any] | None, seed: int, number: int) -> Sett
             draw_lasting(seed, number) if is_lasting(seed, number) else generate.draw(seed, number)
         )
     protocol = read_fields(Scenario, parts)[0]["protocol"]
+    custom = {key: parts[key] for key in WITH_RULES if key in parts}
     for attempt in count():
         rng = Rng(Chance(seed, number).stream(f"fuzz/around/{attempt}"))
         if protocol.kind == "creto":
-            drawn = generate.draw(seed, number)
+            drawn = generate.draw(seed, number, custom)
         else:
             heading = generate.heading(rng, seed, number)
             model = FaultModel.declared(*rules_of(protocol), _TIMER_MS * 1_000_000)
             if model.delay_bound_ns is None:
-                drawn = _draw_run(rng, heading, model, "long_outage" in draw_options(seed, number))
+                drawn = _draw_run(rng, heading, model, seed, number)
             else:
                 drawn = _synchronous(rng, heading, model, model.delay_bound_ns)
         if may_idle(protocol):
@@ -65,7 +67,7 @@ def draw_around(parts: Mapping[str, Any] | None, seed: int, number: int) -> Sett
         scenario, findings = validate(drawn)
         if scenario is not None:
             break
-        if attempt == _ATTEMPTS:
+        if attempt == generate.ATTEMPTS:
             raise ValueError(f"cannot generate a valid random scenario: {findings[0][1]}")
     return drawn
 
@@ -105,7 +107,9 @@ def _synchronous(rng: Rng, drawn: Settings, model: FaultModel, bound_ns: int) ->
     }
 
 
-def _draw_run(rng: Rng, drawn: Settings, model: FaultModel, outage: bool) -> Settings:
+def _draw_run(rng: Rng, drawn: Settings, model: FaultModel, seed: int, number: int) -> Settings:
+    """Draw the rest of scenario `number` of `seed`, in which the network may lose any message."""
+    outage = "long_outage" in draw_options(seed, number)
     size = _size(rng, model)
     everyone = list(range(size))
     heal_ms = rng.time_ms(1_500, 6_000) + _OUTAGE_MS * outage
@@ -162,6 +166,7 @@ def _draw_run(rng: Rng, drawn: Settings, model: FaultModel, outage: bool) -> Set
     }
     if outage:
         add_long_outage(rng, drawn, heal_ms, model.tolerated(size) if model.byzantine else 0)
+    add_retransmission(drawn, seed, number, heal_ms)
     return drawn
 
 

@@ -21,6 +21,7 @@ from sim.scenario.model import validate
 from sim.scenario.sections.chain import Quorum
 from sim.scenario.sections.script import SomeNumbers
 from sim.search.draws import STEP_MS, Rng, Settings, milliseconds, time_text
+from sim.search.fuzz.deployment import add_retransmission, add_users, backoff_ms
 from sim.search.fuzz.options import (
     OUTAGE_MS,
     add_design_options,
@@ -79,7 +80,7 @@ SIZES = (4, 4, 4, 5, 6, 7, 7, 7, 8, 10, 10, 13)
 STAKE = 1_000_000
 LINKS: Settings = {"bandwidth": "1 Gbit/s", "connections": None}
 """The network of a random scenario. Its bounds on liveness assume that a link is usable as soon as
-it heals, and that no congestion window delays a view."""
+it heals, and that no congestion window delays a view. `add_retransmission` lifts that."""
 TIMERS_MAX = 4
 """The number of maximal view timers within which commits must resume after the network heals.
 
@@ -90,6 +91,8 @@ ABSENT_TIMERS = 6
 """Extra timers if a leader stays down: for its own view, and the view whose votes it collects."""
 MOVE_MS = 3_000
 """Extra time for the first commit after healing, for block sync, three views and slow regions."""
+ATTEMPTS = 200
+"""The number of invalid draws after which a user's classes count as the cause."""
 
 _FILE = Path(__file__).with_name("ranges.yaml")
 _ranges = read_document(_FILE.read_text(encoding="utf-8"), _FILE.name, [])
@@ -97,27 +100,41 @@ assert _ranges is not None
 RANGES: Settings = _ranges.plain()
 
 
-def draw(seed: int, number: int) -> Settings:
+def draw(seed: int, number: int, custom: Settings | None = None) -> Settings:
     """Return scenario `number` of `seed` as plain YAML values, with its expectations.
 
     A scenario within the protocol's fault tolerance expects safety, and a commit within a bound
     after it has healed. One beyond it expects a safety violation, which may or may not occur; all
-    other invariants must still hold in it.
+    other invariants must still hold in it. `custom` has the sections with a user's rules, as from
+    `custom_rules`. Raises ValueError if no scenario is valid with them.
     """
-    attempt = 0
     options = draw_options(seed, number)
-    while True:
+    for attempt in range(ATTEMPTS):
         rng = Rng(Chance(seed, number).stream(f"fuzz/scenario/{attempt}"))
-        drawn = _draw_scenario(rng, seed, number, options)
-        add_rule_attack(drawn, seed, number)
-        if validate(drawn)[0] is not None:
+        on = _features(rng, custom or {})
+        drawn = _draw_scenario(rng, seed, number, on, options)
+        add_users(drawn, seed, number)
+        for section, keys in (custom or {}).items():
+            drawn[section] = drawn[section] | keys if section == "consensus" else keys
+        scenario, findings = validate(drawn)
+        if scenario is not None:
             return drawn
-        attempt += 1
+    raise ValueError(f"cannot generate a valid random scenario: {findings[0][1]}")
 
 
-def _draw_scenario(rng: Rng, seed: int, number: int, options: Sequence[str]) -> Settings:
-    """Draw a scenario. It may be invalid, for example if two attacks conflict in one validator."""
+def _features(rng: Rng, custom: Settings) -> list[str]:
+    """Draw the features of a scenario, which include those that its custom rules need."""
     on = [name for name in FEATURES if rng.flip(RARE.get(name, 50))]
+    if custom.keys() & {"weights", "quorum"}:
+        # These rules act when an epoch ends, and may leave no quorum if a validator stays down.
+        on = [*(name for name in on if name != "absence"), "epochs"]
+    return [*on, "stakes"] if "weights" in custom else on
+
+
+def _draw_scenario(
+    rng: Rng, seed: int, number: int, on: list[str], options: Sequence[str]
+) -> Settings:
+    """Draw a scenario. It may be invalid, for example if two attacks conflict in one validator."""
     over = rng.flip(OVER_BUDGET_PERCENT)
     count = rng.pick(SIZES)
     heal_ms = rng.time_ms(1_500, 6_000)
@@ -175,6 +192,8 @@ def _draw_scenario(rng: Rng, seed: int, number: int, options: Sequence[str]) -> 
         add_published_rules(rng, drawn, RANGES["published_rules"])
     if "max_downtime_loss" in options:
         add_jail_limit(rng, drawn)
+    add_rule_attack(drawn, seed, number)
+    add_retransmission(drawn, seed, number, heal_ms)
     return drawn
 
 
@@ -193,7 +212,8 @@ def heals_in_time(plain: Mapping[str, Any]) -> bool:
 
     All faults and attacks must end, except that one validator may stay down. After that, and after
     the start of the liveness expectation, there must be time for the view timers and for block
-    sync. Only then is it fair to require commits and convictions.
+    sync, and before that for any retransmissions. Only then is it fair to require commits and
+    convictions.
     """
     faults = plain.get("faults", ())
     absent = [fault for fault in faults if _is_absence(fault)] if _can_spare_one(plain) else []
@@ -204,6 +224,8 @@ def heals_in_time(plain: Mapping[str, Any]) -> bool:
     if None in ends or len(absent) > 1:
         return False
     healed_ms = max(map(milliseconds, [*ends, *(fault["at"] for fault in absent)]), default=0)
+    retransmits = plain["network"].get("connections") is not None
+    usable_ms = healed_ms + backoff_ms(healed_ms) * retransmits
     timers = TIMERS_MAX + ABSENT_TIMERS * len(absent)
     consensus = plain["consensus"]
     longest_ms = milliseconds(consensus.get("timer_max", "0 s"))
@@ -211,9 +233,9 @@ def heals_in_time(plain: Mapping[str, Any]) -> bool:
     needed_ms = timers * longest_ms + MOVE_MS
     live = next((c["liveness"] for c in plain["expect"] if "liveness" in c), None)
     if live is None:
-        return milliseconds(plain["duration"]) >= healed_ms + needed_ms
+        return milliseconds(plain["duration"]) >= usable_ms + needed_ms
     asked_ms, within_ms = (milliseconds(live.get(k, "0 s")) for k in ("after", "commit_within"))
-    return healed_ms <= asked_ms and within_ms >= needed_ms
+    return healed_ms <= asked_ms and within_ms >= needed_ms + max(0, usable_ms - asked_ms)
 
 
 def _script_ends(lockstep: Mapping[str, Any]) -> list[str | None]:

@@ -56,6 +56,8 @@ KEPT = (
     "bandwidth",
     "kind",
     "connections",
+    "slow_start",
+    "congestion_control",
     "fair_queueing",
 )
 """The keys that are never removed.
@@ -325,6 +327,8 @@ def candidates(plain: Plain) -> Iterator[Plain]:
     """Yield smaller scenarios, the largest reductions first."""
     for key in [key for key in plain if key not in (*NEEDED, "protocol")]:
         yield _without(plain, (key,))
+    if plain.get("network", {}).get("connections") is not None:
+        yield _with(plain, ("network", "connections"), None)
     for place, items in _lists(plain):
         if place[-1] not in ("ids", "groups", "sides", "between", "placement", "amounts"):
             yield from _shorter_lists(plain, place, items)

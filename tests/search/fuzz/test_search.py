@@ -14,6 +14,7 @@ from sim.cli.main import app
 from sim.monitor.binomial import upper_bound_ppm
 from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import validate
+from sim.search.fuzz.around import draw_around
 from sim.search.fuzz.campaign import fuzz
 from sim.search.fuzz.generate import FEATURES, draw, heals_in_time
 from sim.search.fuzz.shrink import candidates, failure_of, minimise, without_defaults
@@ -79,6 +80,28 @@ def test_draws_switch_each_design_option_and_long_outages_on_and_off() -> None:
     rare = ("leader_seed: vrf", "hash_chain", "max_downtime_loss")
     for key in (*published, *rare, "direct_fall", "max_stake", "penalties", "jail_epochs: 0"):
         assert 3 <= sum(key in text for text in texts) <= 40, key
+
+
+@pytest.mark.integration
+def test_draws_have_what_deployed_networks_have() -> None:
+    drawn = [draw_around(None, 3, k) for k in range(200)]
+    scenarios = [validate(each)[0] for each in drawn]
+    connections = [each.network.connections for each in scenarios if each.network.connections]
+    assert sum(each.retransmission is not None for each in connections) >= 25
+    assert sum(each.slow_start is not None for each in connections) >= 8
+    assert sum(each.clients is not None for each in scenarios) >= 15
+    agents = [each["agents"] for each in drawn if "messages" in str(each.get("agents"))]
+    assert len(agents) >= 8
+    assert all("failover" in each for each in agents)
+    assert {each["directory"]["routing"]["kind"] for each in agents} == {"kademlia", "hierarchical"}
+
+
+def test_a_network_that_retransmits_needs_longer_to_heal() -> None:
+    fault = {"kind": "crash", "nodes": {"ids": [0, 1]}, "at": "1 s", "until": "2 s"}
+    plain = {**SMALL, "duration": "15 s", "faults": [fault], "network": {"connections": {}}}
+    for after, is_enough in (("2 s", False), ("5500 ms", True)):
+        plain["expect"] = [{"liveness": {"commit_within": "7 s", "after": after}}]
+        assert heals_in_time(plain) == is_enough
 
 
 @pytest.mark.integration

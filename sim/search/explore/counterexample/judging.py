@@ -10,7 +10,7 @@ from typing import Any
 from sim.scenario.sections.script import FALSIFYING, ScriptRule
 from sim.search.explore.counterexample.leaders import needs_rotation
 from sim.search.explore.rounds.history import History
-from sim.search.explore.rounds.network import BREACH, STILL_TIMERS, SmallNetwork
+from sim.search.explore.rounds.network import STILL_TIMERS, SmallNetwork
 from sim.search.explore.rounds.schedule import (
     CUTS,
     LIFT,
@@ -24,7 +24,7 @@ from sim.search.explore.rounds.schedule import (
     Step,
     liars_of,
 )
-from sim.search.explore.rounds.watched import LIVELOCK, STANDSTILL
+from sim.search.explore.rounds.watched import BREACH, LIVELOCK, STANDSTILL
 from sim.search.probe import probe
 
 JITTERS = (0, 0.05, 0.15, 0.3)

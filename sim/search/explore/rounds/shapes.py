@@ -8,6 +8,7 @@ from typing import NamedTuple
 from sim.protocol.rules import FaultModel
 from sim.scenario.formats.filling import leave_out_defaults
 from sim.scenario.model import Scenario
+from sim.search.explore.rounds.custom_rules import searched_sections
 from sim.search.explore.rounds.stakes import (
     Changes,
     Weights,
@@ -17,7 +18,7 @@ from sim.search.explore.rounds.stakes import (
     ratio_text,
     weights_of,
 )
-from sim.search.protocols import scenario_of
+from sim.search.protocols import custom_rules, scenario_of
 from sim.settings.fields import to_plain
 
 SIZES = range(4, 14)
@@ -111,7 +112,7 @@ def simpler_shapes(
 def own_shape(scenario: Scenario, model: FaultModel, *, has_rules: bool) -> NetworkShape | None:
     """Return the network of a scenario's validators, or None if it cannot be searched."""
     size = scenario.validators.count
-    weights = weights_of(scenario) if has_rules else ()
+    weights = weights_of(scenario) if has_rules or scenario.weights.rule else ()
     if size not in SIZES:
         return None
     changes = changes_of(scenario)
@@ -128,7 +129,7 @@ def unused_keys(
     leave_out_defaults(scenario, given, ())
     usual = to_plain(blank := scenario_of("creto"))
     leave_out_defaults(blank, usual, ())
-    used = [*_HEADINGS, "duration"]
+    used = [*_HEADINGS, "duration", *searched_sections(custom_rules(scenario))]
     if (own and own.weights) or not weights_of(scenario):
         used.append("validators.stake")
     heights = {each.height for each in scenario.validators.changes or ()}

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, TypeAlias
 
 from sim.engine.validators.lockstep import Envelope, RoundNode, with_signature
-from sim.protocol.effects import Broadcast, Committed, Forked, Send, SnapshotInstalled
+from sim.protocol.effects import Broadcast, Committed, EpochChanged, Forked, Send, SnapshotInstalled
 from sim.protocol.messages import TimeoutMessage, VoteMessage
 from sim.protocol.types import BlockId, PayloadRef
 from sim.protocol.words import Word
@@ -17,6 +17,8 @@ LIVELOCK = "livelock"
 ERROR = "error"
 UNAVAILABLE = "unavailable"
 STARVATION = "starvation"
+BREACH = "breach"
+"""The kind of a violation that the engine's monitors explain."""
 Chain: TypeAlias = tuple[BlockId, ...]
 SKIPPED = b""
 """In a chain, a block that the validator has skipped with a snapshot."""
@@ -60,6 +62,8 @@ class WatchedNode(RoundNode):
             elif kind is Forked and effect.kind == "finality":
                 self.broke = CONFLICT
                 self.rivals = effect.branches
+            elif kind is EpochChanged and 3 * effect.quorum <= 2 * effect.total_weight:
+                self.broke = self.broke or BREACH  # Two such quorums may share only liars.
         return effects
 
     def _order(self, block: BlockId) -> None:

@@ -13,14 +13,14 @@ In the other protocols, weight equals stake, and an attacker's identities replac
 from __future__ import annotations
 
 from dataclasses import dataclass
-from functools import cache, cached_property, lru_cache
+from functools import cache, cached_property
 from itertools import accumulate
 
 from sim.engine import genesis
 from sim.engine.attacks.twins_sides import split_by_weight
 from sim.protocol.policies import Member
 from sim.protocol.units import PPM
-from sim.protocol.weighted_voting import Phase7Weights, WeightParameters, capped_table
+from sim.protocol.weighted_voting import Phase7Weights, capped_table
 from sim.scenario.model import Scenario
 from sim.scenario.notes.exposure import formula_of
 from sim.scenario.notes.stake_notes import voting_weights
@@ -35,16 +35,6 @@ _SPLITS_COMPARED = 6
 """A custom rule is asked about this many numbers of identities, and then around the best one."""
 _FEW_VALIDATORS = 30
 """Among more validators, one seat hardly changes how evenly the honest ones can be split."""
-
-
-@lru_cache(maxsize=1 << 15)
-def _part_by_stake(
-    formula: WeightParameters, reputation_ppm: int, uptime_ppm: int, members: int
-) -> float:
-    """Return c, from what the protocol's formula gives one member for a second unit of stake."""
-    alike = Member(1, 1, reputation_ppm, uptime_ppm)
-    raw = Phase7Weights(formula).weigh([alike._replace(id=0, stake=2), *[alike] * (members - 1)])
-    return (raw[0] - raw[1]) * (members + 1) / max(1, sum(raw))
 
 
 @dataclass(frozen=True)
@@ -65,16 +55,23 @@ class Market:
         return sorted(each for each in self._stakes if each >= self.scenario.least_stake)
 
     def _by_stake(self, members: int) -> float:
-        """Return the part of the weight that follows stake, among some number of members."""
+        """Return the part of the weight that follows stake, among some number of members.
+
+        It follows from what the protocol's formula gives one of them for a second unit of stake.
+        """
         if not self.scenario.protocol.has_weight_formula:
             return 1.0
         validators = self.scenario.validators
         scores = validators.initial_reputation_ppm, validators.initial_uptime_ppm
-        return _part_by_stake(self._formula, *scores, max(2, members))
+        others = max(0, members - 2)
+        # Only the totals of the other members count, so one stands for all of them.
+        rest = Member(2, others, *(others * score for score in scores))
+        rich, poor, _ = self._formula.weigh([Member(0, 2, *scores), Member(1, 1, *scores), rest])
+        return (rich - poor) * (others + 3) / max(1, rich + (others + 1) * poor)
 
     @cached_property
-    def _formula(self) -> WeightParameters:
-        return formula_of(self.scenario.weights)
+    def _formula(self) -> Phase7Weights:
+        return Phase7Weights(formula_of(self.scenario.weights))
 
     def _cap(self, identities: int) -> float:
         """Return the most weight that some identities may hold."""

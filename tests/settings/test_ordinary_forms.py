@@ -83,11 +83,11 @@ def test_a_cost_file_is_read_like_a_scenario(tmp_path: Path, minimal: str, error
     assert len(errors_of(minimal + "crypto: {costs: costs.json}\n")) == 7
 
 
-@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-16-le", "utf-32"])
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-32"])
 def test_python_files_are_decoded_like_all_others(encoding: str) -> None:
     assert python_text("x = 'é'\r\n".encode(encoding)) == "x = 'é'\n"
     assert python_text("# coding: latin-1\nx = 'é'".encode("latin-1")).endswith("'é'")
-    with pytest.raises(SyntaxError, match="Save the file as UTF-8") as caught:
+    with pytest.raises(SyntaxError, match="save the file as text in UTF-8") as caught:
         python_text("\nx = 'é'".encode("latin-1"))
     assert (caught.value.lineno, caught.value.offset) == (2, 6)
 

@@ -5,17 +5,10 @@ from __future__ import annotations
 import re
 from typing import Any
 
-from sim.readers.graph.records import (
-    MAX_EDGES,
-    MAX_GRAPH_BYTES,
-    TOO_LARGE,
-    GraphRecords,
-    Record,
-    text_at,
-)
+from sim.readers.graph.records import MAX_EDGES, MAX_GRAPH_BYTES, TOO_LARGE, GraphRecords, Record
 from sim.readers.table.grid import refuse
-from sim.readers.table.json import json_value
-from sim.settings.document import RefusedValue, YamlNode, read_document
+from sim.readers.table.json import json_cell, json_value
+from sim.settings.document import RefusedValue, read_document
 from sim.settings.errors import ScenarioError
 from sim.text import TextError, TextProblem
 
@@ -49,38 +42,26 @@ def _document(text: str) -> Any:
     root = read_document(text, "", errors, scale=MAX_GRAPH_BYTES >> 20)
     if root is None or errors:
         raise TextError(*(TextProblem(each.line, each.column, each.message) for each in errors))
-    return _plain(root)
-
-
-def _plain(node: YamlNode) -> Any:
-    content = node.content
-    if isinstance(content, dict):
-        places = {key: (at.line, at.column) for key, at in node.keys.items()}
-        return {text_at(key, places.get(key, (0, 0))): _plain(it) for key, it in content.items()}
-    if isinstance(content, list):
-        return list(map(_plain, content))
-    if isinstance(content, RefusedValue):
-        return None
-    return text_at(str(content), (node.place.line, node.place.column))
+    return root.plain()
 
 
 def _text(value: Any) -> str:
+    """Return a value as a cell. A list is the tuple that names a node in NetworkX."""
     if isinstance(value, list):
         return f"({', '.join('...' if isinstance(it, list) else _text(it) for it in value)})"
-    if value is None or isinstance(value, dict):
-        return ""
-    if isinstance(value, str) and not value.isascii():
-        return value.encode("utf-8", "replace").decode()
-    return value if isinstance(value, str) else str(value)
+    is_empty = value is None or isinstance(value, dict | RefusedValue)
+    return "" if is_empty else json_cell(str(value))
 
 
 def _map(value: Any, what: str) -> dict[str, Any]:
+    """Return a value that must be a map or null. `what` names it in the error."""
     if value is not None and not isinstance(value, dict):
-        refuse(f"expected a map for {what}", *getattr(value, "place", ()))
+        refuse(f"expected a map for {what}")
     return value or {}
 
 
 def _record(value: Any, what: str) -> Record:
+    """Return the attributes of a node or an edge, including those in a wrapper."""
     own = _map(value, what)
     for key in _WRAPPERS:
         if isinstance(own.get(key), dict):
@@ -103,13 +84,13 @@ def _node_link(root: dict[str, Any]) -> GraphRecords:
     if not (isinstance(nodes, list) and isinstance(edges, list)):
         refuse("expected a list of nodes and a list of edges")
     for node in nodes:
-        graph.add_node({"id": node} if isinstance(node, str) else _record(node, "each node"))
+        graph.nodes.append({"id": node} if isinstance(node, str) else _record(node, "each node"))
     for edge in edges:
         record = _record(edge, "each edge")
         if "source" not in record and record.keys() >= {"from", "to"}:
             record["source"] = record.pop("from")
             record["target"] = record.pop("to")
-        graph.add_edge(record)
+        graph.edges.append(record)
     _settle_ids(graph)
     return graph
 
@@ -150,8 +131,8 @@ def _leios(nodes: dict[str, Any]) -> GraphRecords:
     for name, node in nodes.items():
         own = dict(_map(node, f"the node `{name}`"))
         producers = _map(own.pop("producers", None), f"the producers of `{name}`")
-        graph.add_node(_record(own, name) | {"id": _text(name)})
+        graph.nodes.append(_record(own, name) | {"id": _text(name)})
         for producer, link in producers.items():
             ends = {"source": _text(producer), "target": _text(name)}
-            graph.add_edge(_record(link, f"the producer `{producer}`") | ends)
+            graph.edges.append(_record(link, f"the producer `{producer}`") | ends)
     return graph

@@ -1,16 +1,11 @@
 """Turn a graph file into a table of nodes and a table of edges, which the table reader reads.
 
-The content decides the format. Each has a small parser that keeps the places of values and stops at
-the limits. NetworkX's readers do neither, and they refuse repeated labels, undeclared parallel
-links and edges with a direction of their own, which real files have.
+The content decides the format.
 """
 
 from __future__ import annotations
 
-import bz2
-import lzma
 import re
-import zlib
 from collections.abc import Mapping
 from dataclasses import dataclass, fields, replace
 
@@ -18,20 +13,23 @@ from sim.readers.graph.documents import HAS_NODES, parse_document
 from sim.readers.graph.edge_lines import EdgeLines, split_lines
 from sim.readers.graph.edge_lists import END_ROLES, edge_grid
 from sim.readers.graph.gml import GML_START, has_direct_paths, parse_gml
-from sim.readers.graph.lookalikes import check_not_lgl, states_ends
 from sim.readers.graph.markup import parse_markup
-from sim.readers.graph.records import MAX_GRAPH_BYTES, GraphRecords, grid_of_records
+from sim.readers.graph.records import (
+    MAX_EDGES,
+    MAX_GRAPH_BYTES,
+    MAX_NODES,
+    TOO_LARGE,
+    GraphRecords,
+    grid_of_records,
+)
 from sim.readers.graph.sndlib import SNDLIB_START, parse_sndlib
-from sim.readers.table.errors import TableErrors, error_at
-from sim.readers.table.files import CellTable, Roles, TableFile, folded
-from sim.readers.table.formats import grid_of, text_of
+from sim.readers.table.errors import TableErrors, text_errors
+from sim.readers.table.files import CellTable, Roles, TableFile, content_of, folded
+from sim.readers.table.formats import decompressed, grid_of, text_of
 from sim.readers.table.grid import Grid, refuse
 from sim.readers.table.headers import name_counter
 from sim.readers.table.rows import is_summary
 from sim.settings.errors import ScenarioError
-from sim.settings.input_files import as_input
-from sim.settings.spellings import hint
-from sim.text import CODE_PAGES, TextError
 
 _NOT_READ = {
     r"(?im)^ *(?:strict +)?(?:di)?graph\b[^\n{\[,;]{0,80}\s?\{(?! *['}])": "Graphviz DOT",
@@ -78,55 +76,25 @@ def read_tables(
 ) -> GraphTables:
     """Return the tables of a graph file, at the time `snapshot` if given. Raises TableErrors."""
     edge_roles = {**END_ROLES, **edge_roles}
-    roles = [*edge_roles, *node_roles]
-    path = as_input(source.file)
-    unknown = [role for role in source.columns or () if role not in (*roles, "unit")]
-    problems = [f"unknown role `{role}` in `columns`; {hint(role, roles)}" for role in unknown]
-    if path.content is None:
-        problems.append(path.problem or "is a folder, not a file")
-    if problems or path.content is None:
-        raise TableErrors([error_at(source, 0, 0, problem) for problem in problems])
-    try:
-        found = _parse_graph(_decompress(path.content), source, edge_roles, snapshot)
+    content = content_of(source, [*edge_roles, *node_roles])
+    with text_errors(source):
+        found = _parse_graph(decompressed(content, MAX_GRAPH_BYTES), source, edge_roles, snapshot)
         if snapshot is not None and (isinstance(found, EdgeLines) or not found.is_dynamic):
             refuse("`snapshot` applies only to dynamic GEXF graphs; remove it")
         if isinstance(found, EdgeLines):
             return _of_edge_list(found, source, node_roles, edge_roles)
         return _of_records(found, source, node_roles, edge_roles)
-    except TextError as error:
-        flaws = [error_at(source, flaw.line, flaw.column, flaw.message) for flaw in error.flaws]
-        raise TableErrors(flaws) from None
-
-
-def _decompress(content: bytes) -> bytes:
-    packed: zlib._Decompress | lzma.LZMADecompressor | bz2.BZ2Decompressor | None = None
-    if content.startswith(b"\x1f\x8b"):
-        packed = zlib.decompressobj(31)
-    elif content.startswith(b"\xfd7zXZ"):
-        packed = lzma.LZMADecompressor()
-    elif re.match(rb"BZh[1-9]1AY", content):
-        packed = bz2.BZ2Decompressor()
-    try:
-        content = packed.decompress(content, MAX_GRAPH_BYTES + 1) if packed else content
-    except (zlib.error, lzma.LZMAError, OSError):
-        refuse("the compressed file is corrupt")
-    if len(content) > MAX_GRAPH_BYTES:
-        refuse(f"the graph exceeds the limit of {MAX_GRAPH_BYTES >> 20} MiB of text")
-    if packed and not packed.eof:
-        refuse("the compressed file is truncated")
-    if packed and packed.unused_data.strip(b"\0"):
-        refuse("the compressed file has several parts; decompress it first")
-    return content
 
 
 def _parse_graph(
     content: bytes, source: TableFile, roles: Roles, snapshot: str | None
 ) -> GraphRecords | EdgeLines:
+    """Return the nodes and edges of a graph format, or the lines of an edge list."""
     known = name_counter(source, roles)
     text = None if content.startswith(_BINARY_TABLES) else _text(content, source)
     if text is None or (_TABLE_START.match(text) and not HAS_NODES.search(text)):
         table = content if text is None else text.encode()
-        return EdgeLines(grid_of(table, "", known=known, sheet=source.sheet), [], {})
+        return EdgeLines("", grid_of(table, "", known=known, sheet=source.sheet), [], {})
     if source.sheet is not None:
         refuse("this file has no sheets; remove `sheet`")
     if re.match(r"\s*<", text) and re.search(r"<[?!/]|/>|<graph", text):
@@ -135,7 +103,7 @@ def _parse_graph(
         if re.search(begin, text[:2000]):
             refuse(f"the {kind} format is not supported; save the graph as GraphML or an edge list")
     if "[" in text and (opening := GML_START.search(text)):
-        return parse_gml(text, opening.end())
+        return parse_gml(text, opening)
     if "LINKS" in text and SNDLIB_START.search(text):
         return parse_sndlib(text)
     if "nodes" in text and HAS_NODES.search(re.sub(r"(?m)^[#%].*", "", text)):
@@ -143,16 +111,13 @@ def _parse_graph(
     if "graph:" in text and re.search(r"(?m)^network:", text):
         advice = ", and add `paths: direct`" if has_direct_paths(text) else ""
         refuse(f"this Shadow configuration has no inline graph; use the graph's own file{advice}")
-    lines = split_lines(text, known)
-    if not states_ends(source):
-        check_not_lgl(text)
-    return lines
+    return split_lines(text, known)
 
 
 def _text(content: bytes, source: TableFile) -> str:
+    """Return the text of a graph, which XML may declare to be in a Western code page."""
     is_latin = re.match(rb"(?i)<\?xml[^>]*encoding=.(?:iso-8859-1|windows-1252)\W", content)
-    code_page = source.encoding or ("Windows-1252" if is_latin else None)
-    return text_of(content, code_page and CODE_PAGES[code_page])
+    return text_of(content, source.encoding or ("Windows-1252" if is_latin else None))
 
 
 def _of_records(
@@ -160,6 +125,8 @@ def _of_records(
 ) -> GraphTables:
     if not records.edges or not records.nodes:
         refuse(f"there are no {'nodes' if records.edges else 'edges'}")
+    if len(records.nodes) > MAX_NODES or len(records.edges) > MAX_EDGES:
+        refuse(TOO_LARGE)
     if source.totals is not None:
         refuse("only an edge list can have totals; remove `totals`")
     node_grid = grid_of_records(records.nodes, ("id",))

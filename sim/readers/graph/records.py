@@ -6,7 +6,7 @@ import re
 from dataclasses import dataclass, field
 from typing import TypeAlias
 
-from sim.readers.table.grid import Grid, check_size, refuse
+from sim.readers.table.grid import Grid, check_size
 
 MAX_NODES = 5_000
 MAX_EDGES = 200_000
@@ -14,24 +14,10 @@ MAX_GRAPH_BYTES = 16 << 20
 TOO_LARGE = f"the graph exceeds the limit of {MAX_NODES:,} nodes or {MAX_EDGES:,} edges"
 DRAWN_LABEL = "drawn label"
 """The attribute that holds the text which an editor such as yEd shows on a node or an edge."""
-_NUMPY = re.compile(r"(?i)(?:np|numpy)\.\w+\('?(.*?)'?\)")
+_NUMPY = re.compile(r"(?i)\b(?:np|numpy)\.\w+\(([^()]*)\)")
 
 Record: TypeAlias = dict[str, str]
 """The attributes of a node or an edge. A node has an `id`, and an edge `source` and `target`."""
-
-
-class PlacedText(str):
-    """A text that knows its line and column in the file, which count from 1."""
-
-    __slots__ = ("place",)
-    place: tuple[int, int]
-
-
-def text_at(text: str, place: tuple[int, int]) -> PlacedText:
-    """Return a text at a line and a column."""
-    found = PlacedText(text)
-    found.place = place
-    return found
 
 
 @dataclass(slots=True)
@@ -51,18 +37,6 @@ class GraphRecords:
     own: Record = field(default_factory=dict)
     """The attributes of the graph itself."""
     remarks: list[str] = field(default_factory=list)
-
-    def add_node(self, node: Record) -> None:
-        """Append a node. Raises TextError beyond the limit."""
-        self.nodes.append(node)
-        if len(self.nodes) > MAX_NODES:
-            refuse(TOO_LARGE)
-
-    def add_edge(self, edge: Record) -> None:
-        """Append an edge. Raises TextError beyond the limit."""
-        self.edges.append(edge)
-        if len(self.edges) > MAX_EDGES:
-            refuse(TOO_LARGE)
 
     def leave_out_groups(self, groups: list[Record]) -> None:
         """Remove the boxes that an editor draws around nodes, unless an edge ends at them."""
@@ -84,9 +58,8 @@ def follow_arrows(edge: Record, at_source: str | None, at_target: str | None) ->
 
 
 def without_numpy(text: str) -> str:
-    """Return the number in a text such as `np.float64(12.5)`, and any other text as it is."""
-    found = _NUMPY.fullmatch(text) if text.endswith(")") else None
-    return found[1] if found else text
+    """Return a text with the bare number in place of each such as `np.float64(12.5)`."""
+    return _NUMPY.sub(r"\1", text) if ")" in text else text
 
 
 def grid_of_records(records: list[Record], first: tuple[str, ...]) -> Grid:
@@ -94,13 +67,4 @@ def grid_of_records(records: list[Record], first: tuple[str, ...]) -> Grid:
     header = list(dict.fromkeys((*first, *(name for record in records for name in record))))
     check_size(len(records), len(header))
     rows = [[without_numpy(record.get(name, "")) for name in header] for record in records]
-    grid = Grid(has_lines=False, title="", rows=[header, *rows], lines=list(range(len(rows) + 1)))
-
-    def locate(number: int, column: int) -> tuple[int, int]:
-        record = records[number - 1]
-        cells = (record.get(header[column]), *record.values())
-        return next((cell.place for cell in cells if isinstance(cell, PlacedText)), (0, 0))
-
-    if any(isinstance(cell, PlacedText) for cell in records[0].values()):
-        grid.locate = locate
-    return grid
+    return Grid(has_lines=False, title="", rows=[header, *rows], lines=list(range(len(rows) + 1)))

@@ -4,49 +4,33 @@ from __future__ import annotations
 
 import re
 
-from sim.readers.graph.records import GraphRecords, Record, text_at
+from sim.readers.graph.records import GraphRecords, Record
 from sim.readers.table.grid import refuse
 
 SNDLIB_START = re.compile(r"(?m)^\?SNDlib native|^NODES \($")
-_NAME = r"[^\s()]+"
-_LINES = {
-    "NODES": (
-        re.compile(rf"\s*({_NAME})(?:\s*\(\s*({_NAME})\s+({_NAME})\s*\))?\s*"),
-        ("id", "longitude", "latitude"),
-    ),
-    "LINKS": (
-        re.compile(rf"\s*({_NAME})\s*\(\s*({_NAME})\s+({_NAME})\s*\)\s*({_NAME})?.*"),
-        ("id", "source", "target", "installed capacity"),
-    ),
-}
-"""For each section that is read, the form of its lines and the names of their values."""
+_NODE = r"(?P<id>\S+)(?: \( (?P<longitude>\S+) (?P<latitude>\S+) \))?"
+_LINK = r"(?P<id>\S+) \( (?P<source>\S+) (?P<target>\S+) \).*"
 
 
 def parse_sndlib(text: str) -> GraphRecords:
     """Return the sections `NODES` and `LINKS`. Raises TextError."""
-    graph = GraphRecords(is_directed=False)
-    section = ""
-    for number, written in enumerate(text.split("\n"), 1):
-        line = written.partition("#")[0].rstrip()
-        if opening := re.fullmatch(r"\s*([A-Z_]+)\s*\(", line):
-            section = opening[1]
-        elif line.strip() == ")":
-            section = ""
-        elif line and section in _LINES:
-            add = graph.add_node if section == "NODES" else graph.add_edge
-            add(_record(line, number, section))
-    if section in _LINES:
-        refuse(f"unexpected end of file: `{section}` has no closing `)`", text.count("\n") + 1, 1)
-    return graph
+    spaced = (re.sub(r"[()]", r" \g<0> ", line.partition("#")[0]) for line in text.split("\n"))
+    lines = [" ".join(line.split()) for line in spaced]
+    nodes = _section(lines, "NODES", _NODE)
+    return GraphRecords(nodes, _section(lines, "LINKS", _LINK), is_directed=False)
 
 
-def _record(line: str, number: int, section: str) -> Record:
-    form, names = _LINES[section]
-    found = form.fullmatch(line)
-    if found is None:
-        refuse(f"expected `{names[0]} ( {names[1]} {names[2]} )` in `{section}`", number, 1)
-    return {
-        name: text_at(found[at], (number, found.start(at) + 1))
-        for at, name in enumerate(names, 1)
-        if found[at]
-    }
+def _section(lines: list[str], name: str, form: str) -> list[Record]:
+    """Return the named groups of the pattern `form` in each line of a section."""
+    try:
+        first = lines.index(f"{name} (") + 1
+        end = lines.index(")", first)
+    except ValueError:
+        refuse(f"the section `{name}` is missing or has no closing `)`")
+    records = []
+    for number, line in enumerate(lines[first:end], first + 1):
+        if found := re.fullmatch(form, line):
+            records.append(found.groupdict(""))
+        elif line:
+            refuse(f"expected `id ( ... )` with two values in `{name}`", number, 1)
+    return records

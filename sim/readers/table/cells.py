@@ -9,8 +9,7 @@ from typing import TYPE_CHECKING, NamedTuple, NoReturn, TypeAlias
 
 from sim.readers.table import numbers
 from sim.readers.table.errors import MAX_ERRORS, ErrorList, TableErrors, error_at
-from sim.readers.table.formats import Grid
-from sim.readers.table.grid import UNKNOWN_CELLS
+from sim.readers.table.grid import UNKNOWN_CELLS, Grid
 from sim.readers.table.headers import (
     UNIX_TIME,
     Roles,
@@ -35,6 +34,8 @@ if TYPE_CHECKING:
 
 Columns: TypeAlias = "str | Sequence[str]"
 """One header, or several whose cells are read together, one column after the other."""
+_INVISIBLE = r"[\u200b\ufeff]|\x1b\[[0-9;]*m"
+"""Characters without width, and the colour codes of a terminal."""
 _STAKE_WORD = "(?i)stake|power|weight|tokens"
 _MARKDOWN = r"^(?:\*{1,3}([^*]+)\*{1,3}|__(.+)__|_([^_]+)_|`([^`]+)`|\[(.+)\]\(\S*\))$"
 
@@ -88,8 +89,7 @@ class InputTable:
         self.changes = grid.changes
         self._separator = grid.separator
         self._is_text = bool(grid.separator) and not grid.is_workbook
-        self._locate = grid.locate
-        self._errors = ErrorList(source, has_lines=grid.has_lines or grid.locate is not None)
+        self._errors = ErrorList(source, has_lines=grid.has_lines)
         title, header, first, has_header = _top_of(grid, source, roles)
         self.has_known_header = not has_header or name_counter(source, roles)(header) > 0
         self.title = title
@@ -115,7 +115,7 @@ class InputTable:
         flat = pl.Series(
             [cell for row in rows for cell in (*row, *padding)[:width]], dtype=pl.String
         )
-        self._cells = flat.str.normalize("NFC").str.replace_all(r"[\u200b\ufeff]", "")
+        self._cells = flat.str.normalize("NFC").str.replace_all(_INVISIBLE, "")
         self._cells = self._cells.str.replace_all(r"\s+", " ").str.strip_chars()
         # Markdown may nest one mark in another, as in a bold link.
         for _ in range(2 if grid.separator == "|" else 0):
@@ -210,11 +210,9 @@ class InputTable:
 
     def complain(self, row: int, column: str, message: str) -> None:
         """Note an error in a cell. Rows count from 0."""
-        line = self._lines[row]
         at = self._at[column][0]
-        place = self._locate(line, at) if self._locate else (line, at + 1)
         cause = UNKNOWN_CELLS.get(self._cells[row * self._width + at], message)
-        self._errors.note(*place, f"column `{column}`: {cause}")
+        self._errors.note(self._lines[row], at + 1, f"column `{column}`: {cause}")
 
     def check_known(self, column: str) -> None:
         """Note an error in each cell of a column whose value the file leaves open."""

@@ -9,8 +9,8 @@ from typing import NoReturn, Self
 
 from sim.readers.table.cells import InputTable
 from sim.readers.table.errors import ErrorList, some
-from sim.readers.table.formats import Grid
 from sim.readers.table.glued_words import separate_words
+from sim.readers.table.grid import Grid
 from sim.readers.table.headers import Roles, choose, folded, spellings_of
 from sim.readers.table.rows import matching
 from sim.readers.table.source import TableFile

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 
 from sim.readers.table.source import TableFile
 from sim.settings.errors import ScenarioError, ScenarioErrors
+from sim.text import TextError
 
 MAX_ERRORS = 20
 """The most bad cells that are listed one by one."""
@@ -50,6 +52,16 @@ def error_at(source: TableFile, line: int, column: int, message: str) -> Scenari
     """Return an error at a cell of a table, or in the whole file if `line` is 0."""
     file = str(source.file)
     return ScenarioError(file, line, column, message if line else f"{file}: {message}")
+
+
+@contextmanager
+def text_errors(source: TableFile) -> Iterator[None]:
+    """Turn a TextError into the TableErrors of a file."""
+    try:
+        yield
+    except TextError as error:
+        flaws = [error_at(source, flaw.line, flaw.column, flaw.message) for flaw in error.flaws]
+        raise TableErrors(flaws) from None
 
 
 def some(texts: Sequence[str]) -> str:

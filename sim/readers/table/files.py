@@ -12,14 +12,14 @@ A `CellTable` is built in three steps: `cells` holds the text, `columns` finds t
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import fields, is_dataclass
 from functools import partial, wraps
 from pathlib import PurePath
 from typing import Any, TypeVar
 
 from sim.readers.table.amounts import CellTable
-from sim.readers.table.errors import MAX_ERRORS, TableErrors, error_at, some
+from sim.readers.table.errors import MAX_ERRORS, TableErrors, error_at, some, text_errors
 from sim.readers.table.formats import grid_of
 from sim.readers.table.headers import Roles, choose, folded, name_counter
 from sim.readers.table.json import Recogniser
@@ -27,7 +27,6 @@ from sim.readers.table.source import TableFile
 from sim.settings.errors import Finding, Path
 from sim.settings.input_files import as_input
 from sim.settings.spellings import hint
-from sim.text import CODE_PAGES, TextError
 
 __all__ = [
     "MAX_ERRORS",
@@ -36,6 +35,7 @@ __all__ = [
     "TableErrors",
     "TableFile",
     "choose",
+    "content_of",
     "folded",
     "read_table",
     "remembered",
@@ -62,35 +62,37 @@ def read_table(
     `recognise` knows its format. Rows that begin with a word such as `Total` or `Average` are left
     out, unless the caller asks for them.
     """
-    path = as_input(source.file)
-    unknown = [role for role in source.columns or () if role not in (*roles, "unit")]
-    if unknown or path.content is None:
-        problems = [f"unknown role `{role}` in `columns`; {hint(role, roles)}" for role in unknown]
-        problems += [path.problem or "is a folder, not a file"] if path.content is None else []
-        raise TableErrors([error_at(source, 0, 0, problem) for problem in problems])
     split = partial(
         grid_of,
-        path.content,
-        PurePath(path.removesuffix(".gz")).stem,
+        content_of(source, roles),
+        PurePath(source.file.removesuffix(".gz")).stem,
         sheet=source.sheet,
         within=within,
         recognise=recognise,
-        encoding=source.encoding and CODE_PAGES[source.encoding],
+        encoding=source.encoding,
     )
-    try:
+    with text_errors(source):
         grid = split(known=name_counter(source, roles))
         # A title such as `RTT (ms)` must not pass for the header of a table with one column.
         if grid.widest == 1 and grid.rows[1:] and re.search(r"[,;|] ?[^\W\d]", grid.rows[1][0]):
             grid = split(known=lambda row: 0)
-    except TextError as error:
-        flaws = [error_at(source, flaw.line, flaw.column, flaw.message) for flaw in error.flaws]
-        raise TableErrors(flaws) from None
     if not grid.rows:
         raise TableErrors([error_at(source, 0, 0, "the file is empty")])
     table = CellTable(source, roles, grid)
     if not with_totals and source.totals != "keep":
         table.leave_out_summaries()
     return table
+
+
+def content_of(source: TableFile, roles: Collection[str]) -> bytes:
+    """Return the bytes of a file. Raises TableErrors, also if `columns` has an unknown role."""
+    path = as_input(source.file)
+    unknown = [role for role in source.columns or () if role not in (*roles, "unit")]
+    if unknown or path.content is None:
+        problems = [f"unknown role `{role}` in `columns`; {hint(role, roles)}" for role in unknown]
+        problems += [path.problem or "is a folder, not a file"] if path.content is None else []
+        raise TableErrors([error_at(source, 0, 0, problem) for problem in problems])
+    return path.content
 
 
 def remembered(read: Callable[[Source], Result]) -> Callable[[Source], Result]:

@@ -1,41 +1,39 @@
 """Splits the bytes of a table into rows of text cells, whatever the format.
 
-The format follows from the content, not from the name of the file. `table_files` finds the header
+The format follows from the content, not from the name of the file. `cells` finds the header
 among the rows and gives the cells their meaning.
 """
 
 from __future__ import annotations
 
+import bz2
 import csv
 import gzip
 import io
+import lzma
 import re
 import zlib
 from collections.abc import Callable, Sequence
 from itertools import islice
+from typing import Any
 
 from sim.readers.table.grid import Grid, Row, check_size, refuse
 from sim.readers.table.json import Recogniser, json_grid
 from sim.settings.input_files import MAX_BYTES, printable_columns
-from sim.text import TextError, decode_text
-
-__all__ = ["FIRST_ROWS", "Grid", "Row", "grid_of", "split_at", "text_of"]
+from sim.text import LINE_END, decode_text
 
 FIRST_ROWS = 40
 """The number of rows in which the separator and the header are looked for."""
 
 _FENCE = re.compile(r"^(?:```|~~~)[ \w]*$", re.MULTILINE)
 _PING = re.compile(r"([0-9.]+)/([0-9.]+)/([0-9.]+)/([0-9.]+)(?: ms)?:(\S+)")
+_COMPRESSIONS: dict[bytes, Callable[[io.BytesIO], Any]] = {
+    rb"\x1f\x8b": gzip.open,
+    rb"BZh[1-9]1AY": bz2.open,
+    rb"\xfd7zXZ": lzma.open,
+}
 _NOT_READ = {
     rb"\xd0\xcf\x11\xe0": "an xls or password-protected workbook",
-    rb"BZh[1-9]1AY": "a bzip2 archive",
-    rb"\xfd7zXZ": "an xz archive",
-    rb"\x28\xb5\x2f\xfd": "a Zstandard archive",
-    rb"7z\xbc\xaf|Rar!\x1a|(?s:.{257})ustar[\0 ]": "a 7z, RAR or tar archive",
-    rb"ARROW1|FEA1|\xff{4}": "an Arrow or Feather file",
-    rb"SQLite format 3|(?s:.{8})DUCK\x40": "a database",
-    rb"\x89HDF|\x93NUMPY|\x80[\x02-\x05]|Obj\x01|ORC[^ -~]": "HDF5, NumPy, pickle, Avro or ORC",
-    rb"\x89PNG|\xff\xd8\xff": "an image",
     rb"(?i:(?:\xef\xbb\xbf)?\s*<(?:!doctype html|html|table\b))": "an HTML page",
     rb"(?:\xef\xbb\xbf)?\s*<(?:\?xml|testResults)": "an XML file",
     rb"# (?:HELP|TYPE) \w+ ": "a single Prometheus scrape",
@@ -62,7 +60,7 @@ def grid_of(
     `recognise` finds the rows of the formats of JSON that the caller knows.
     """
     if content.startswith(b"\x1f\x8b"):
-        content = _decompress(content)
+        content = decompressed(content, MAX_BYTES)
     if content.startswith(b"PK\x03\x04"):
         from sim.readers.table.workbooks import workbook_grid
 
@@ -77,7 +75,8 @@ def grid_of(
         refuse("this file has no sheets; remove `sheet`")
     if text is None:
         return _parquet(content)
-    return _ping(text, stem) or _from_console(_parse_delimited(text, known))
+    separator, table = separator_of(text, known)
+    return _ping(text, stem) or _from_console(split_at(table, separator))
 
 
 def _from_console(grid: Grid) -> Grid:
@@ -97,44 +96,35 @@ def _from_console(grid: Grid) -> Grid:
     return found
 
 
-def _decompress(content: bytes) -> bytes:
+def decompressed(content: bytes, most: int) -> bytes:
+    """Return the at most `most` bytes of a file, without gzip, bzip2 or xz. Raises TextError."""
     try:
-        content = gzip.GzipFile(fileobj=io.BytesIO(content)).read(MAX_BYTES + 1)
-    except (OSError, EOFError, zlib.error):
-        refuse("the gzip archive is corrupt or truncated")
-    if len(content) > MAX_BYTES:
-        refuse(f"larger than {MAX_BYTES >> 20} MiB when decompressed")
+        for begin, opened in _COMPRESSIONS.items():
+            if re.match(begin, content):
+                content = opened(io.BytesIO(content)).read(most + 1)
+    except (OSError, EOFError, zlib.error, lzma.LZMAError):
+        refuse("the compressed file is corrupt or truncated")
+    if len(content) > most:
+        refuse(f"larger than {most >> 20} MiB when decompressed")
     return content
 
 
 def text_of(content: bytes, encoding: str | None) -> str:
-    """Return the text of a file with Unix line ends. Valid UTF-8 is never read in a code page."""
-    try:
-        text = decode_text(content)
-    except TextError as error:
-        if not (flaw := error.flaws[0]).is_legacy:
-            raise
-        if encoding is None:
-            advice = ", or set the code page, as in `encoding: Windows-1252`"
-            refuse(flaw.message + advice, flaw.line, flaw.column)
-        try:
-            text = content.decode(encoding)
-        except UnicodeDecodeError:
-            refuse("the file is not valid in either UTF-8 or the given `encoding`")
-    text = text.replace("\r\n", "\n").replace("\r", "\n")
+    """Return the text of a table with Unix line ends and without code fences. Raises TextError."""
+    advice = ", or set its encoding, as in `encoding: Windows-1252`"
+    text = LINE_END.sub("\n", decode_text(content, encoding, advice))
     return _FENCE.sub("", text) if "```" in text or "~~~" in text else text
 
 
-def _parse_delimited(text: str, known: Callable[[Row], int]) -> Grid:
-    """Return the rows of CSV or TSV."""
-    stated = re.match(r'"?sep=(.)"?\n', text)
-    if stated:
-        separator = stated[1]
-        text = text[stated.end() - 1 :]
-    else:
-        first = list(islice(filter(str.strip, io.StringIO(text)), FIRST_ROWS))
-        separator = max("\t;|,", key=lambda each: _fit(first, each, known))
-    return split_at(text, separator)
+def separator_of(text: str, known: Callable[[Row], int]) -> tuple[str, str]:
+    """Return the separator of CSV or TSV, and the text without Excel's line `sep=;`.
+
+    `csv.Sniffer` finds no separator if a table has titles, so the expected headers decide.
+    """
+    if stated := re.match(r'"?sep=(.)"?(?=\n)', text):
+        return stated[1], text[stated.end() :]
+    first = list(islice(filter(str.strip, io.StringIO(text)), FIRST_ROWS))
+    return max("\t;|,", key=lambda each: _fit(first, each, known)), text
 
 
 def split_at(text: str, separator: str) -> Grid:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import NoReturn, TypeAlias
 
@@ -15,13 +15,16 @@ MAX_CELLS = 5_000_000
 Row: TypeAlias = Sequence[str]
 
 UNCALCULATED = "a formula without a stored value"
-CHANGING = "a value that changes over time"
+SCALED = "a number that its format scales"
 UNKNOWN_CELLS = {
     UNCALCULATED: (
         "this formula has no calculated value; recalculate and save the workbook in a spreadsheet "
         "program, or replace the formula with its value"
     ),
-    CHANGING: "this value changes over time; choose a time with `snapshot: TIME`",
+    SCALED: (
+        "this cell's format shows it in thousands or millions, so the header may describe either "
+        "number; change the format to General"
+    ),
 }
 """The texts that stand for values which a file leaves open, and the error if one is needed."""
 
@@ -56,9 +59,6 @@ class Grid:
     """What a person should know about the way in which the file was read."""
     title: str | None = None
     """If this is set, the header has been found: it is the first row, and all others are data."""
-    locate: Callable[[int, int], tuple[int, int]] | None = None
-    """Where rows are not lines, this may give the line and column in the file of a cell, from the
-    number of its row and the index of its column."""
 
     @classmethod
     def counted(cls, rows: Iterable[Row]) -> Grid:

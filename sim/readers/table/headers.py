@@ -9,7 +9,8 @@ from functools import lru_cache
 from typing import Literal, TypeAlias
 
 from sim.readers.table import numbers
-from sim.readers.table.formats import FIRST_ROWS, Row
+from sim.readers.table.formats import FIRST_ROWS
+from sim.readers.table.grid import Row
 from sim.readers.table.json_lists import PLUS
 from sim.readers.table.rows import flow_text
 from sim.readers.table.source import TableFile

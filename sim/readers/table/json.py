@@ -8,8 +8,6 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import islice, pairwise
 from typing import Any, NamedTuple, TypeAlias
 
-import numpy as np
-
 from sim.readers.table.grid import MAX_ROWS, Grid, Row, check_size, refuse
 from sim.readers.table.json_lists import (
     PLUS,
@@ -24,7 +22,6 @@ from sim.readers.table.pages import Page, missing_page
 from sim.settings.input_files import NAMING_KEYS
 from sim.settings.quantities import plural
 
-_NOT_STRUCTURE = bytes(set(range(256)) - set(b'"[]{},'))
 _TOO_DEEP = "the JSON is nested too deeply to be a table"
 
 
@@ -77,7 +74,6 @@ def json_grid(
 
 def json_value(text: str) -> Any:
     """Return the value of JSON, or the list of JSON Lines. Numbers stay text. Raises TextError."""
-    _check_structure(text)
     decoder = json.JSONDecoder(
         parse_float=str, parse_int=str, parse_constant=str, object_pairs_hook=_object
     )
@@ -97,23 +93,6 @@ def json_value(text: str) -> Any:
         refuse(f"not valid JSON: {cause}", error.lineno, error.colno)
     except RecursionError:
         refuse(_TOO_DEEP)
-
-
-def _check_structure(text: str) -> None:
-    """Refuse JSON beyond the limits by its brackets and commas, without the cost of parsing."""
-    marks = text.encode(errors="replace").replace(b"\\\\", b"").replace(b'\\"', b"")
-    marks = marks.translate(None, _NOT_STRUCTURE).replace(b'""', b":")
-    # The quotes that remain enclose brackets or commas of a text.
-    codes = np.frombuffer(marks, np.uint8)
-    is_text = np.logical_xor.accumulate(is_quote := codes == ord('"'))
-    marks = codes[~(is_text | is_quote)].tobytes()
-    bare = marks.replace(b":", b"")
-    # Objects under keys are rows only if they hold no further objects, and so never end together.
-    rows = marks if b"}}" in bare[:-9] or b"[" in bare else bare
-    check_size(sum(map(rows.count, (b"},{", b"],[", b"}{"))), cells=bare.count(b","))
-    # So many commas with no bracket between them are one list with too many values.
-    if b"," * (MAX_ROWS + 1) in bare:
-        check_size(rows=MAX_ROWS + 1)
 
 
 def _around(value: Any, prefix: str = "") -> Iterator[tuple[str, Any]]:

@@ -8,7 +8,7 @@ from typing import Annotated, Literal
 from sim.settings.fields import Flag, OneOf, Text, settings
 from sim.settings.input_files import InputPath
 from sim.settings.labels import Labels
-from sim.text import CODE_PAGES
+from sim.text import ENCODINGS
 
 
 @settings
@@ -38,8 +38,8 @@ class TableFile:
     decimal: Literal["point", "comma"] | None = None
     """The decimal mark, for a file whose numbers all look like `1,234`. Default: inferred from the
     numbers."""
-    encoding: Annotated[str, OneOf(tuple(CODE_PAGES), "code page")] | None = None
-    """The code page of a file that is not Unicode text. Default: none."""
+    encoding: Annotated[str, OneOf(tuple(ENCODINGS), "encoding")] | None = None
+    """The encoding of a file without a byte-order mark. Default: UTF-8."""
 
     @property
     def short_name(self) -> str:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Hashable, Sequence
-from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
@@ -12,6 +11,7 @@ from fractions import Fraction
 from itertools import pairwise, takewhile
 from typing import Annotated, Literal
 
+from sim.readers.table.dates import DAY_AND_MONTH, expanded, is_date, moment_of
 from sim.readers.table.files import CellTable, TableErrors, TableFile, choose, folded
 from sim.readers.table.rows import flow_text
 from sim.readers.table.units import BRACKETS, notation
@@ -21,18 +21,9 @@ from sim.settings.quantities import DURATION
 
 DAY_NS = 86_400 * 10**9
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
-_DAY_AND_MONTH = re.compile(r"([0-9]{1,2})([./-])([0-9]{1,2})\2([0-9]{4})(?![0-9])")
-_YEAR_FIRST = re.compile(r"([0-9]{4})([./-])([0-9]{1,2})\2([0-9]{1,2})")
-_WITH_MONTH = re.compile(
-    r"(?:([0-9]{1,2})\.?[ -])?([A-Za-z]{3})[a-z]*\.?[ -](?:([0-9]{1,2}),? )?([0-9]{4})"
-)
-_MONTHS = "jan feb mar apr may jun jul aug sep oct nov dec".split()  # noqa: SIM905
-_CLOCK = re.compile(r"[T, ]+([0-9]{1,2})(:[0-9:.,]+) ?([AaPp][Mm])? ?(Z|[-+][0-9:]+)?")
 _OF_DAY = re.compile(r"[0-9]{1,2}:[0-9]{2}(?![0-9]).*")
 _DATE = re.compile(r"[^:]*[0-9]{4}[^:]*")
-_WEEKDAY = re.compile(r"^(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun)[a-z]*,? ")
 _WITH_ZONE = re.compile(r"(.*[0-9Mm]) \(?((?![AP]M$)[A-Z][\w/]+(?: ?[-+][0-9:]+)?)\)?")
-_COMPACT = re.compile(r"((?:199[0-9]|20[0-9]{2})[0-9]{4})((?:[0-9]{2}){0,3}|[0-9]{9})")
 _ZONE_COLUMN = r"(?:time)?zone(?:name|id)?|tz(?:name|id)?|offset"
 _PARTS = ("hour|hr|hh|hourofday", "minute|min|mm", "second|sec|ss")
 _SIZES_NS = {
@@ -101,7 +92,7 @@ class TimeReader:
         self._later_ns: dict[str, dict[int, int]] = {column: {} for column in columns}
         self._is_day_first = source.dates and source.dates == "day_first"
         texts = (text for each in self._texts.values() for text in each if text)
-        dates = [] if source.dates else list(filter(None, map(_DAY_AND_MONTH.match, texts)))
+        dates = [] if source.dates else list(filter(None, map(DAY_AND_MONTH.match, texts)))
         if dates and (order := re.search("(?i)(dd)[./-]mm[./-]y|mm[./-]dd[./-]y", headings)):
             self._is_day_first = bool(order[1])
         elif any(date[2] == "." or int(date[1]) > 12 for date in dates):
@@ -121,14 +112,14 @@ class TimeReader:
         cells = self._texts[column]
         found = list[int | None]()
         texts = [text if text and text.lower() not in blank else None for text in cells]
-        is_compact = not self._table.heading(column).of and all(map(_compact, filter(None, texts)))
+        is_compact = not self._table.heading(column).of and all(map(expanded, filter(None, texts)))
         if texts == cells and not is_compact and all(map(_is_number, filter(None, texts))):
             return self._describe_range(column, self._numeric_times(column))
         known: dict[tuple[str, str], list[int]] = {}
         for row, (text, zone) in enumerate(zip(texts, self._zones(column), strict=True)):
             try:
                 if text and (text, zone) not in known:
-                    known[text, zone] = self._passes_ns(is_compact * _compact(text) or text, zone)
+                    known[text, zone] = self._passes_ns(is_compact * expanded(text) or text, zone)
             except TableErrors:
                 raise
             except ValueError as error:
@@ -187,7 +178,7 @@ class TimeReader:
                 return default_ns
             if not self.is_calendar:
                 return DURATION.parse(text)
-            return self._passes_ns(_compact(text) or text, "" if self._stated else self._named)[0]
+            return self._passes_ns(expanded(text) or text, "" if self._stated else self._named)[0]
         except TableErrors:
             raise
         except ValueError as error:
@@ -236,7 +227,7 @@ class TimeReader:
     def _has_only(self, column: str, form: re.Pattern[str]) -> bool:
         """Return whether the cells with digits are all dates, or all times of day."""
         cells = (cell for cell in self._table.texts(column) if cell and re.search("[0-9]", cell))
-        fits = (form.fullmatch(c) and (_compact(c) or not _is_number(c)) for c in cells)
+        fits = (form.fullmatch(c) and (expanded(c) or not _is_number(c)) for c in cells)
         return bool(next(fits, False)) and all(fits)
 
     def _join_columns(self, columns: list[str]) -> list[str | None]:
@@ -250,7 +241,7 @@ class TimeReader:
             if not first or not first[0].isdigit():
                 times.append(first)
                 continue
-            day = _compact(date or "")[:10] or date or ""
+            day = expanded(date or "")[:10] or date or ""
             clock = ":".join(f"{part or '':0>2}" for part in parts)
             times.append(f"{day} {clock}" if ":" in clock else f"{day} {clock}:00")
         return times
@@ -303,11 +294,14 @@ class TimeReader:
         """Return the one or two times that a text names. Raises ValueError with the cause."""
         if re.fullmatch(r"[0-9]{9,19}(?:\.[0-9]+)?", text):
             return [int(Decimal(text) * _unix_scale(Decimal(text)))]
-        if (moment := _iso(text)) is None:
-            bare = _WEEKDAY.sub("", text[:100])
-            if own := _WITH_ZONE.fullmatch(bare):
-                bare, zone = own.groups()
-            moment = _iso(bare) or _iso(self._rewritten(bare))
+        bare = re.sub(r"^[A-Za-z]+,? (?=[0-9]+([./-])[0-9]+\1)", "", text[:100])
+        if own := _WITH_ZONE.fullmatch(bare):
+            bare, zone = own.groups()
+        date = DAY_AND_MONTH.match(bare)
+        if date and self._is_day_first is None and int(date[1]) != int(date[3]):
+            advice = "add `dates: day_first` or `dates: month_first`"
+            self._table.fail(f"`{date[0]}` is ambiguous; {advice}")
+        moment = moment_of(bare, is_day_first=bool(self._is_day_first))
         if moment is None or not 1970 < moment.year < 2116:
             raise ValueError(f"`{text:.60}` is not a timestamp such as `2024-11-21 09:15:00`")
         found = []
@@ -329,34 +323,6 @@ class TimeReader:
         if not (found := found or passes(moment, self._zone)):
             raise ValueError(f"`{text:.60}` does not exist in {self._zone}; check `time_zone`")
         return list(map(_since_epoch_ns, found))
-
-    def _rewritten(self, text: str) -> str:
-        """Return a time in the form of ISO 8601, or an empty text."""
-        if date := _YEAR_FIRST.match(text):
-            year = date[1]
-            month = date[3]
-            day = date[4]
-        elif date := _DAY_AND_MONTH.match(text):
-            if self._is_day_first is None and int(date[1]) != int(date[3]):
-                self._table.fail(
-                    f"`{date[0]}` is ambiguous; add `dates: day_first` or `dates: month_first`"
-                )
-            year, month, day = date.group(4, 3, 1) if self._is_day_first else date.group(4, 1, 3)
-        elif (date := _WITH_MONTH.match(text)) and date[2].lower() in _MONTHS:
-            year = date[4]
-            month = str(_MONTHS.index(date[2].lower()) + 1)
-            day = date[1] or date[3]
-        else:
-            return ""
-        clock = _CLOCK.fullmatch(text[date.end() :] or " 0:00")
-        if clock is None or day is None:
-            return ""
-        hour = int(clock[1])
-        if half_of_day := clock[3]:
-            hour %= 12
-            if half_of_day.lower() == "pm":
-                hour += 12
-        return f"{year}-{month:0>2}-{day:0>2}T{hour:02}{clock[2]}{clock[4] or ''}"
 
 
 def time_column(table: CellTable, role: str, names: Sequence[str]) -> str | None:
@@ -386,7 +352,7 @@ def lengths_ns(table: CellTable, names: Sequence[str], role: str) -> list[int | 
         if is_plain and (unit_ns := stated.scale(DURATION)) and (stated.nouns or each[-1] in "sS"):
             units[each] = int(unit_ns)
     named = table.find("duration") if len(units) < 2 else None
-    if named and any(cell and _is_date(cell) for cell in table.texts(named)):
+    if named and any(cell and is_date(cell) for cell in table.texts(named)):
         advice = f"{choose(role, named)}, or add `columns: {{duration: none}}`"
         table.fail(f"`{named}` holds dates, not durations; if they are the times, {advice}")
     # A column `period` may hold words such as `morning`.
@@ -410,30 +376,12 @@ def _stem(header: str) -> str:
     return re.sub("date|datum|day|timestamp|time|uhrzeit|zeit|clock|hour|^of|at$", "", name)
 
 
-def _compact(text: str) -> str:
-    """Return a time such as `202503030800` in the form of ISO 8601, or else an empty text."""
-    found = _COMPACT.fullmatch(text)
-    moment = found and _iso(f"{found[1]}T{found[2][:6]:0<6}.{found[2][6:]:0<3}")
-    return moment.isoformat() if moment else ""
-
-
 def _since_epoch_ns(moment: datetime) -> int:
     return (moment - _EPOCH) // timedelta(microseconds=1) * 1000
 
 
-def _is_date(text: str) -> bool:
-    """Return whether a text begins with a date."""
-    return any(form.match(text) for form in (_DAY_AND_MONTH, _YEAR_FIRST, _WITH_MONTH))
-
-
 def _is_number(text: str) -> bool:
-    return not _is_date(text) and _NUMBER.fullmatch(text) is not None
-
-
-def _iso(text: str) -> datetime | None:
-    with suppress(ValueError):
-        return datetime.fromisoformat(text)
-    return None
+    return not is_date(text) and _NUMBER.fullmatch(text) is not None
 
 
 def _unix_scale(number: Decimal) -> int:

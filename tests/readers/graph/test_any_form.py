@@ -84,7 +84,7 @@ def as_yed(rng, graph):
     """Draw the labels, and give each edge a direction against the default."""
     ids = {name: f"n{at}" for at, name in enumerate(graph)}
     is_directed = graph.is_directed()
-    lines = [f'<graphml><graph edgedefault="{"undirected" if is_directed else "directed"}">']
+    lines = ['<graphml xmlns:y="y">', f'<graph edgedefault="{"un" * is_directed}directed">']
     for name, id_ in ids.items():
         label = f"<y:NodeLabel><![CDATA[{name}]]></y:NodeLabel>"
         lines.append(f'<node id="{id_}"><data key="g">{label}</data></node>')

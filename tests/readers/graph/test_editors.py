@@ -147,9 +147,18 @@ def test_only_whole_entities_are_replaced():
     assert set(graph) == {"east&region", "a&b éä&regional;"}
 
 
-def test_lines_are_counted_through_a_text_of_several():
-    text = gml(['label "a" note "one\ntwo"', 'label "b"'], (0, 1, 'latency "soon"'))
-    with pytest.raises(TableErrors, match=r"graph:5:\d+"):
+def test_a_number_with_an_exponent_keeps_it():
+    graph = underlay(
+        gml(['label "a"', 'label "b"'], (0, 1, "latencys 5e-03 loss 1e-05")),
+        unit="s",
+        columns={"delay": "latencys"},
+    )
+    assert graph.edges["a", "b"] == {"delay_ns": 5 * MS, "loss_ppb": 10**4}
+
+
+def test_a_bad_edge_is_named_by_its_place_in_the_file():
+    text = gml(['label "a"', 'label "b"'], (1, 0, 'latency "soon"'), (0, 1, 'latency "5 ms"'))
+    with pytest.raises(TableErrors, match="row 1, column `latency`: `soon`"):
         underlay(text)
-    with pytest.raises(TableErrors, match=r"graph:2:\d+: unterminated quote"):
+    with pytest.raises(TableErrors, match="not valid GML"):
         underlay(gml(['label "a', 'label "b"'], (0, 1, 'latency "5 ms"')))

@@ -16,14 +16,16 @@ def delays(graph):
 
 
 def gexf(*edges, nodes=ABC):
-    return f'<gexf><graph defaultedgetype="directed">{nodes}{"".join(edges)}</graph></gexf>'
+    body = f"<nodes>{nodes}</nodes><edges>{''.join(edges)}</edges>"
+    return f'<gexf><graph defaultedgetype="directed">{body}</graph></gexf>'
 
 
 def value(ms, when="", name="latency_ms"):
     return f'<attvalue for="{name}" value="{ms}" {when}/>'
 
 
-def link(ends, inner, when=""):
+def link(ends, values, when="", spells=""):
+    inner = f"{spells}<attvalues>{values}</attvalues>"
     return f'<edge source="{ends[0]}" target="{ends[1]}" {when}>{inner}</edge>'
 
 
@@ -43,7 +45,7 @@ LATE_C = ABC.replace('"c"', '"c" start="3"')
             gexf(link("ab", value(10), 'start="1" end="5"'), link("ab", value(50), 'start="6"')),
             {"5": {"ab": 10}, "6": {"ab": 50}},
         ),
-        (gexf(link("ab", SPELLS + value(1)), BC), {"7": {"ab": 1, "bc": 2}, "8": {"bc": 2}}),
+        (gexf(link("ab", value(1), spells=SPELLS), BC), {"7": {"ab": 1, "bc": 2}, "8": {"bc": 2}}),
         (gexf(link("ab", value(1), 'timestamps="&lt;[1, 3]>"'), BC), {"2": {"bc": 2}}),
         (gexf(link("ab", value(1), 'intervals="&lt;[1, 3]; [7, 9]>"'), BC), {"5": {"bc": 2}}),
         (DATED, {"2024-03-01": {"ab": 1, "bc": 2}, "2024-03-02": {"bc": 2}}),
@@ -56,13 +58,6 @@ def test_a_graph_that_changes_needs_a_time(text, at_times):
         underlay(text)
     for time, expected in at_times.items():
         assert delays(underlay(text, snapshot=time)) == expected
-
-
-def test_a_dynamic_graph_whose_network_stays_the_same_needs_no_time():
-    weights = value(1, 'end="2"', "weight") + value(2, 'start="2"', "weight")
-    same = value(7, 'end="2"') + value(7, 'start="2"')
-    text = gexf(link("ab", weights + same, 'start="1"'), link("bc", value(2), 'start="1"'))
-    assert delays(underlay(text)) == {"ab": 7, "bc": 2}
 
 
 @pytest.mark.parametrize(
@@ -230,12 +225,13 @@ EDGES_ADVICE = "`columns: {from: column 1, to: column 2}`"
         ),
         ("# 0\n1 10\n2 10\n# 1\n3 10", "LGL", ENDS, 6),
         ("# 0\n1 1\n2 1", "LGL", ENDS, 3),
+        ("0 1 2\n1 2 3\n2 3 4", "this is a matrix", ENDS | {"unit": "ms"}, 6),
         ("# hub\nash 2.5\nbox 4", EDGES_ADVICE, ENDS, 4),
         ("4 3\n1 2\n1 3\n1 4", '{line: "> 1"}', {"where": (("line", ("> 1",)),)}, 6),
         ("4 3\n1 2\n1 3\n1 4", EDGES_ADVICE, ENDS, 8),
         ("0 10 40\n10 0 12\n40 12 0", EDGES_ADVICE, ENDS | {"unit": "ms"}, 4),
     ],
-    ids=range(13),
+    ids=range(14),
 )
 def test_a_doubt_is_refused_with_the_key_that_settles_it(text, advice, settled, links):
     with pytest.raises(ScenarioErrors) as raised:
@@ -266,11 +262,9 @@ def test_a_matrix_is_not_a_list_of_edges(text):
     ("text", "links"),
     [
         ("0 1 10\n1 2 12\n0 2 40", 6),
-        ("0 1 2\n1 2 3\n2 3 4", 6),
         ("1 2 1\n2 3 1\n3 1 1", 6),
         ("from,to,delay\n0,10,40\n10,0,12\n40,12,0", 4),
         ("# ring\n0 1\n1 2\n2 0", 6),
-        ("# 2024\n0 1\n1 2\n2 3", 6),
         ("# core\n0 1\n# leaves\n1 2\n1 3", 6),
         ("# core\na b\n# leaves\nb c", 4),
         ("3 2\n2 1\n1 3\n3 4", 8),

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from math import pi
+from textwrap import indent
 
 import polars as pl
 import pytest
@@ -52,7 +53,8 @@ def gml(nodes, *edges, head=""):
 
 def graphml(body, default="undirected"):
     keys = '<key id="l" for="edge" attr.name="latency_ms"/><key id="g" yfiles.type="graphics"/>'
-    return f'<graphml>{keys}<graph edgedefault="{default}">{body}</graph></graphml>'
+    keys = f'<graphml xmlns:x="x" xmlns:y="y">{keys}'
+    return f'{keys}<graph edgedefault="{default}">{body}</graph></graphml>'
 
 
 def edge(a, b, ms, more="", inner=""):
@@ -74,17 +76,13 @@ ABC = '<node id="a"/><node id="b"/><node id="c"/>'
         ("from_node,to_node\n0,1\n1,2", ["0", "1", "2"]),
         ("FromNodeId\tToNodeId\nx\ty", ["x", "y"]),
         ("u,v\n0,1\n1,2", ["0", "1", "2"]),
-        ("Anfang;Ende\n0;1", ["0", "1"]),
         ("peer1,peer2\nash,box\nbox,fig", ["ash", "box", "fig"]),
-        ("link\tnodeID\tnodeID\n7\t0\t1", ["0", "1"]),
         ("node1,node2\nnode2,node3", ["node1", "node2", "node3"]),
-        ("n1 n2\nn3 n4", ["n1", "n2", "n3", "n4"]),
-        ("a b\nc d", ["a", "b", "c", "d"]),
+        ("a b\nb c", ["a", "b", "c"]),
         ("from,to\ns,d\nd,h", ["d", "h", "s"]),
-        ("ash box\nfrom to\nto fig", ["ash", "box", "fig", "from", "to"]),
+        ("ash fig\nfrom to\nto fig", ["ash", "fig", "from", "to"]),
         ("a,b,\nb,c,", ["a", "b", "c"]),
         ("sum mean\nmean x\nx y", ["mean", "sum", "x", "y"]),
-        ("Alton,+AA1 Brook,+BB2 4ms", ["Alton,+AA1", "Brook,+BB2"]),
         ("Node 1,Node 2,5 ms", ["Node 1", "Node 2"]),
         ("Node #1,Node #2", ["Node #1", "Node #2"]),
         ('"New York" Boston 2ms', ["Boston", "New York"]),
@@ -94,6 +92,15 @@ ABC = '<node id="a"/><node id="b"/><node id="c"/>'
 )
 def test_a_header_is_not_an_edge_and_an_edge_is_not_a_header(text, nodes):
     assert list(peers(text)) == nodes
+
+
+@pytest.mark.parametrize("first", ["Anfang Ende", "n1 n2"])
+def test_a_first_row_that_no_other_edge_touches_may_be_a_header(first):
+    text = f"{first}\nn3 n4"
+    with pytest.raises(ScenarioErrors, match=r"graph:1:1: this row may be a header"):
+        peers(text)
+    assert len(peers(text, columns=dict(zip(("from", "to"), first.split(), strict=True)))) == 2
+    assert len(peers(text, columns={"from": "column 1", "to": "column 2"})) == 4
 
 
 @pytest.mark.parametrize(
@@ -235,7 +242,7 @@ def test_the_loss_of_a_node_applies_to_its_hosts_only(tmp_path):
 
 def test_shadow_may_forbid_detours():
     triangle = (0, 1, "delay_ms 10"), (1, 2, "delay_ms 10"), (0, 2, "delay_ms 100")
-    inline = "network:\n  {}\n  graph:\n    inline: |\n      " + gml([""] * 3, *triangle)
+    inline = "network:\n  {}\n  graph:\n    inline: |\n" + indent(gml([""] * 3, *triangle), 6 * " ")
     direct = inline.format("use_shortest_path: false")
     assert delay_ms(underlay(direct), "node-0", "node-2") == 100
     assert delay_ms(underlay(direct, paths="fastest"), "node-0", "node-2") == 20
@@ -321,7 +328,7 @@ def test_nodes_without_coordinates_need_a_decision():
         ("a,b,delay_ms,km\nW,M,3,9\nM,E,,400", {}, "3:1: .* add one, or `derive: length`"),
         ("from,to,weight\nW,E,3", {}, "other attributes of edges: weight"),
         (SNDLIB_XML.replace("geographical", "pixel"), {}, "no `latitude` and `longitude`"),
-        (SNDLIB.replace("54.00", "354"), {}, "4:13: .* is beyond 90 degrees"),
+        (SNDLIB.replace("54.00", "354"), {}, "row 2, .* is beyond 90 degrees"),
         ("W E 3ms", {"detour_micro": 2 * 10**6}, "`detour` has no effect"),
         ("W E 3ms", {"unlocated": "drop"}, "`unlocated` has no effect"),
         ("W E 3ms", {"columns": {"name": "x"}}, "has no node attributes"),

@@ -68,6 +68,7 @@ SAVED = {
     "german": "Bericht, Q3;\n;\nCITY ;Stake (SUI)\nSão Paulo;1.234,5\n;\na, b;7\nSumme;1.241,5\n",
     "french": "sep=;\ncity;stake\nSa\u0303o\u00a0Paulo;1\u202f234,5\na, b;7\n",
     "typed": '# Exported: 2024\nstake, city,\n"1,234.5", São Paulo ,\n7e0, "a, b" ,\n',
+    "coloured": CLEAN.replace("São Paulo", "\x1b[32mSão Paulo\x1b[0m"),
     "two headers": "Place,Values\ncity,stake\n,-\n" + CLEAN.partition("\n")[2],
     "markdown": "```\n| city | stake |\n|---|--:|\n| São Paulo | 1234.5 |\n| a, b | 7 |\n```\n",
     "gzip": gzip.compress(CLEAN.encode()),
@@ -116,7 +117,7 @@ def test_durations_and_bytes_are_read_from_parquet_and_from_frames(unit: Any) ->
 
 @pytest.mark.parametrize("error", ["#DIV/0!", "#N/A", "#SPILL!", "#CALC!", "#FIELD!"])
 @pytest.mark.parametrize("formula", ["", "<f>A1/0</f>", '<f t="shared" si="0"/>'])
-def test_any_error_in_a_workbook_is_an_empty_cell(error: str, formula: str) -> None:
+def test_any_error_in_a_workbook_is_a_missing_value(error: str, formula: str) -> None:
     sound = workbook(A=[["city", "stake"], ["a", 77], ["b", 5]])
     cell = f' t="e" vm="1">{formula}<v>{error}</v>'.encode()
     with (
@@ -126,7 +127,7 @@ def test_any_error_in_a_workbook_is_an_empty_cell(error: str, formula: str) -> N
         for name in old.namelist():
             out.writestr(name, old.read(name).replace(b"><v>77</v>", cell))
     grid = table_formats.grid_of(new.getvalue(), "t", known=len)
-    assert grid.rows == [["city", "stake"], ["a", ""], ["b", "5"]]
+    assert grid.rows == [["city", "stake"], ["a", "#N/A"], ["b", "5"]]
 
 
 def test_only_text_in_a_workbook_can_have_thousands_points() -> None:
@@ -143,10 +144,11 @@ def test_only_text_in_a_workbook_can_have_thousands_points() -> None:
         ("city,tokens\na,5\n", "`columns: {stake: HEADER}`", {"columns": {"stake": "Tokens"}}, 5),
         ("stake (a),stake (b)\n1,2\n", "could be", {"columns": {"stake": "stake (b)"}}, 2),
         ("city,stake\nGenève,3\n".encode("cp1252"), "`encoding", {"encoding": "Windows-1252"}, 3),
+        ("city,stake\nOslo,3\n".encode("utf-16-le"), "`encoding", {"encoding": "UTF-16LE"}, 3),
         (workbook(A=[["stake"], [1]], B=[["stake"], [2]]), "with `sheet`", {"sheet": "B"}, 2),
         ('{"a": [{"stake": 1}], "b": [{"stake": 2}]}', "with `sheet`", {"sheet": "b"}, 2),
     ],
-    ids=["comma", "point", "no column", "two columns", "code page", "sheets", "keys"],
+    ids=["comma", "point", "no column", "two columns", "code page", "no mark", "sheets", "keys"],
 )
 def test_a_doubt_is_refused_with_the_key_that_settles_it(
     content: str | bytes, said: str, keys: dict[str, Any], right: int
@@ -187,7 +189,7 @@ def test_all_bad_cells_are_reported_at_their_lines() -> None:
         (gzip.compress(CLEAN.encode())[:-9], "corrupt"),
         (parquet()[:-20], "cannot read this Parquet file"),
         (workbook(A=[["stake"]])[:-40], "workbook or ZIP archive is corrupt"),
-        (b"%PDF-1.7", "a PDF file"),
+        (b"%PDF-1.7\n%\xe2\xe3", "not UTF-8 text"),
         ("stake" + ",a" * 3000, "more than 2,048 columns"),
     ],
     ids=range(13),

@@ -1,8 +1,7 @@
-"""A sheet means the same in ods as in xlsx, whatever its formats and the names of its parts."""
+"""A sheet means the same in ods as in xlsx, whatever the formats of its numbers."""
 
 import io
 import zipfile
-from decimal import Decimal
 
 import pytest
 import xlsxwriter
@@ -34,85 +33,41 @@ def xlsx(value=45, code="0", header="x", title=""):
     return content.getvalue()
 
 
-def ods(cell, styles="", *, shared="", columns="", row="", more=""):
+def ods(cell, styles="", *, more=""):
     header = "<table-row><c><p>name</p></c><c><p>x</p></c></table-row>"
-    rows = f"{columns}{header}<table-row {row}><c><p>ash</p></c>{cell}</table-row>"
+    rows = f"{header}<table-row><c><p>ash</p></c>{cell}</table-row>"
     body = f'<body><spreadsheet><table a:name="A">{rows}</table>{more}</spreadsheet></body>'
     content = f"<d {SPACES}><automatic-styles>{styles}</automatic-styles>{body}</d>"
-    styles_part = f"<d {SPACES}><styles>{shared}</styles></d>"
-    return zipped({"content.xml": content, "styles.xml": styles_part})
-
-
-def style(name, parts, kind="number"):
-    of_cells = f'<style a:name="c{name}" a:family="table-cell" a:data-style-name="{name}"/>'
-    return f'<{kind}-style a:name="{name}">{parts}</{kind}-style>{of_cells}'
-
-
-def when(condition, name):
-    return f'<map a:condition="value(){condition}" a:apply-style-name="{name}"/>'
+    return zipped({"content.xml": content})
 
 
 def last_cell(content):
     return workbook_grid(content, None).rows[-1][-1]
 
 
-MS = "<number/><text> ms</text>"
-THOUSANDS = '<number a:display-factor="1000"/>'
-STEPS = (
-    style("M", '<number a:display-factor="1000000"/><text>M</text>')
-    + style("K", f"{THOUSANDS}<text>K</text>")
-    + style("N", "<number/>" + when("&gt;=1000000", "M") + when("&gt;=1000", "K"))
-)
-STEPS_CODE = '[>=1000000]0.0,,"M";[>=1000]0.0,"K";0'
-DASH = style("Z", "<text>-</text>") + style("N", MS + when("=0", "Z"))
-SIGNED = style("P", MS) + style("N", f"<text>(</text>{MS}<text>)</text>" + when("&gt;=0", "P"))
-PRICE = "<currency-symbol>$</currency-symbol><number/><text>/h</text>"
-
-
 @pytest.mark.parametrize(
-    ("value", "code", "styles", "text"),
+    ("value", "code", "shown", "text"),
     [
-        (45, '0" ms"', style("N", MS), "45 ms"),
-        (2_500_000, STEPS_CODE, STEPS, "2.5 M"),
-        (2_500, STEPS_CODE, STEPS, "2.5 K"),
-        (25, STEPS_CODE, STEPS, "25"),
-        (45, '[=0]"-";0" ms"', DASH, "45 ms"),
-        (0, '[=0]"-";0" ms"', DASH, "0 ms"),
-        (-3, '0" ms";\\(0" ms"\\)', SIGNED, "-3 ms"),
-        (5, '[>9]0" s";\\(0\\);0" ms"', style("N", MS), "5 ms"),
-        (2_500, "#,##0,", style("N", THOUSANDS), "2.5 thousand"),
-        (2_500, "0,.0", style("N", THOUSANDS), "2.5 thousand"),
-        (2_500, "#,##0", style("N", "<number/>"), "2500"),
-        (0.6, "0 %", style("N", "<number/><text> %</text>", "percentage"), "60%"),
-        (0.6, '0.0" %"', style("N", "<number/><text> %</text>"), "0.6 %"),
-        (1.5, '$0.00"/h"', style("N", PRICE, "currency"), "$1.5 /h"),
-        (0.25, "hh:mm", style("N", "<hours/><text>:</text><minutes/>", "time"), "06:00:00"),
-        (1, '"yes";"no"', style("N", "<text>yes</text>"), "1"),
+        (45.25, '0" ms"', "45 ms", "45.25 ms"),
+        (45, '[=0]"-";0" ms"', "45 ms", "45 ms"),
+        (-3, '0" ms";\\(0" ms"\\)', "(3 ms)", "-3 ms"),
+        (2_500, "#,##0", "2,500", "2500"),
+        (0.6, '0.0" %"', "0,6 %", "0.6 %"),
+        (1.5, '$0.00"/h"', "$1.50/h", "$1.5 /h"),
+        (1, '"yes";"no"', "yes", "1"),
     ],
-    ids=range(16),
+    ids=range(7),
 )
-def test_both_formats_show_a_number_alike(value, code, styles, text):
-    cell = f'<c a:style-name="cN" a:value-type="float" a:value="{value}"/>'
+def test_both_formats_show_a_number_alike(value, code, shown, text):
     assert last_cell(xlsx(value, code)) == text
-    assert last_cell(ods(cell, styles)) == text
-
-
-def test_a_cell_of_ods_inherits_its_format():
-    cell = '<c a:value-type="float" a:value="45"/>'
-    child = '<style a:name="own" a:family="table-cell" a:parent-style-name="cN"/>'
-    shared = style("N", MS)
-    columns = '<table-column/><table-column a:default-cell-style-name="own"/>'
-    assert last_cell(ods(cell, child, shared=shared, columns=columns)) == "45 ms"
-    assert last_cell(ods(cell, shared, row='a:default-cell-style-name="cN"')) == "45 ms"
-    plain = cell.replace("<c", '<c a:style-name="Default"')
-    assert last_cell(ods(plain, child, shared=shared, columns=columns)) == "45"
+    assert last_cell(ods(f'<c a:value-type="float" a:value="{value}"><p>{shown}</p></c>')) == text
 
 
 @pytest.mark.parametrize(
     ("cell", "text"),
     [
         ('<c a:value-type="boolean" a:boolean-value="true"><p>WAHR</p></c>', "true"),
-        ('<c calc:value-type="error" a:value-type="string"><p>#DIV/0!</p></c>', ""),
+        ('<c calc:value-type="error" a:value-type="string"><p>#DIV/0!</p></c>', "#N/A"),
         ('<c a:formula="of:=1+1"/>', "a formula without a stored value"),
         ('<c a:date-value="2025-03-03T08:00:01"><p>3.3.25</p></c>', "2025-03-03 08:00:01"),
         ('<c a:time-value="P1DT2H15M"/>', "26:15:00"),
@@ -125,80 +80,26 @@ def test_other_cells_of_ods_are_read_as_in_xlsx(cell, text):
     assert last_cell(ods(cell)) == text
 
 
-def test_hidden_sheets_and_rows_of_ods_are_treated_as_in_xlsx():
+def test_hidden_sheets_of_ods_are_treated_as_in_xlsx():
     hidden = '<style a:name="t" a:family="table"><table-properties a:display="false"/></style>'
     cells = "<table-row><c><p>old</p></c><c><p>data</p></c></table-row>"
     more = f'<table a:name="B" a:style-name="t">{cells}</table>'
-    content = ods("<c><p>new</p></c>", hidden, row='a:visibility="filter"', more=more)
+    content = ods("<c><p>new</p></c>", hidden, more=more)
     assert last_cell(content) == "new"
-    assert workbook_grid(content, None).remarks == ["1 hidden row included"]
     assert workbook_grid(content, "B").rows == [["old", "data"]]
 
 
-def table_of(content, folder, **keys):
-    (folder / "t.xlsx").write_bytes(content)
-    return read_table(TableFile(file=str(folder / "t.xlsx"), **keys), {"name": ("name",)})
-
-
-@pytest.mark.parametrize(
-    ("header", "code", "units", "how"),
-    [
-        ("tps (thousands)", "#,##0,", None, "as displayed"),
-        ("stake (M)", "0.0,,", None, "as displayed"),
-        ("tps", "#,##0,", None, "as stored"),
-        ("tps", "#,##0,", {"tps": "thousands"}, "as stored"),
-        ("tps (thousands)", '#,##0,"K"', None, ""),
-    ],
-)
-def test_a_number_in_thousands_is_not_multiplied_again(header, code, units, how, tmp_path):
-    table = table_of(xlsx(4_500_000, code, header), tmp_path, units=units)
-    assert table.decimals(header) == [Decimal(4_500_000)]
-    assert [how in remark for remark in table.remarks] == [True] * bool(how)
-
-
-@pytest.mark.parametrize(("header", "title"), [("rtt (ms)", ""), ("Tokyo", "RTT in ms")])
-def test_a_unit_above_scaled_numbers_is_that_of_the_shown_ones(header, title, tmp_path):
-    table = table_of(xlsx(45_000, "0.0,", header, title), tmp_path)
-    assert table.amounts(header, DURATION, default=table.title).tolist() == [45e6]
-
-
-def repacked(rename=lambda name: name, replaced=()):
-    parts = {}
-    with zipfile.ZipFile(io.BytesIO(xlsx(45, '0" ms"'))) as archive:
-        for name in archive.namelist():
-            text = archive.read(name).decode()
-            for old, new in replaced:
-                text = text.replace(old, new)
-            parts[rename(name)] = text
-    return zipped(parts)
-
-
-LAYOUTS = {
-    "at the root": (lambda name: name.removeprefix("xl/"), [('"xl/', '"')]),
-    "another name": (lambda name: name.replace("workbook", "b"), [("workbook.xml", "b.xml")]),
-    "capitals": (lambda name: name.replace("shared", "Shared"), []),
-    "backslashes": (lambda name: name.replace("/", "\\"), []),
-    "absolute": (str, [('"worksheets/', '"/xl/worksheets/')]),
-    "absolute without a slash": (str, [('"worksheets/', '"xl/worksheets/')]),
-    "above": (lambda name: name.replace("xl/worksheets", "a b"), [('"worksheets', '"../a%20b')]),
-    "no root": (lambda name: name.replace("_rels/.rels", "other"), []),
-    "an empty style": (str, [('<c r="A3"', '<c s="" r="A3"'), ('numFmtId="0"', 'numFmtId=""')]),
-}
-
-
-@pytest.mark.parametrize("layout", LAYOUTS)
-def test_parts_are_found_through_their_relationships(layout):
-    assert workbook_grid(repacked(*LAYOUTS[layout]), None).rows == [["name", "x"], ["ash", "45 ms"]]
+@pytest.mark.parametrize("code", ["#,##0,", '[>=1000]0.0,"K";0', '[<1000]0;0.0,"K"'])
+def test_a_number_that_is_shown_in_thousands_is_refused(code):
+    with pytest.raises(TableErrors, match=r"3:2: .* change the format to General"):
+        names_and_rtts(xlsx(45_000, code, "rtt (ms)"))
 
 
 def test_what_is_no_readable_workbook_is_named():
-    root = '<R><R Type="a/officeDocument" Target="word/document.xml"/></R>'
-    manifest = f"<m {SPACES}><entry><encryption-data/></entry></m>"
     causes = {
-        "an Office document": zipped({"_rels/.rels": root, "word/document.xml": "<document/>"}),
-        "an xlsb workbook": zipped({"xl/workbook.bin": ""}),
-        "password-protected": zipped({"content.xml": "?", "META-INF/manifest.xml": manifest}),
-        "`xl/worksheets/sheet1.xml` is missing": repacked(lambda n: n.replace("sheet1", "s")),
+        "ZIP archive .word/document.xml": zipped({"word/document.xml": "<document/>"}),
+        "password-protected": zipped({"content.xml": "?"}),
+        "in thousands or millions": ods("<c/>", '<s><number a:display-factor="1000"/></s>'),
     }
     for cause, content in causes.items():
         with pytest.raises(TextError, match=cause):

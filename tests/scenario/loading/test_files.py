@@ -35,13 +35,12 @@ def saved(tmp_path: Path) -> Callable[[bytes], Path]:
 
 
 @pytest.mark.parametrize("end", ["\n", "\r\n", "\r"], ids=["LF", "CRLF", "CR"])
-@pytest.mark.parametrize("marked", [True, False], ids=["marked", "unmarked"])
 @pytest.mark.parametrize("codec", CODECS)
 def test_encodings_and_line_ends_change_nothing(
-    saved: Callable[[bytes], Path], minimal: str, codec: str, marked: bool, end: str
+    saved: Callable[[bytes], Path], minimal: str, codec: str, end: str
 ) -> None:
     digest = load_scenario(saved(minimal.encode())).digest
-    mark = "\ufeff" if marked else ""
+    mark = "\ufeff"
     text = (mark + minimal).replace("\n", end)
     assert load_scenario(saved(text.encode(codec))).digest == digest
     # Errors stand where an editor shows them.
@@ -66,47 +65,25 @@ def test_ends_of_lines_and_files_change_nothing(
     assert load_scenario(saved(change(minimal).encode())).digest == digest
 
 
-@pytest.mark.parametrize(
-    ("word", "codec", "reading"),
-    [
-        ("Café", "cp1252", "`Café` in Windows-1252"),
-        ("Сеть", "cp1251", "`Сеть` in Windows-1251"),
-        ("カフェ", "cp932", "`カフェ` in Shift-JIS"),
-        ("网络", "gbk", "`网络` in GBK"),
-        ("네트워크", "cp949", "`네트워크` in EUC-KR"),
-    ],
-)
-def test_code_pages_are_named_not_guessed(
-    saved: Callable[[bytes], Path], minimal: str, word: str, codec: str, reading: str
+@pytest.mark.parametrize(("word", "codec"), [("Café", "cp1252"), ("Сеть", "cp1251")])
+def test_code_pages_are_not_guessed(
+    saved: Callable[[bytes], Path], minimal: str, word: str, codec: str
 ) -> None:
-    text = minimal.replace("Four validators", f"Für {word}")
-    assert load_scenario(saved(text.encode())).title == f"Für {word}"
     text = minimal.replace("Four validators", f"Four {word}")
+    assert load_scenario(saved(text.encode())).title == f"Four {word}"
     (error,) = _errors(saved(text.encode(codec)))
     column = 13 + next(rank for rank, letter in enumerate(word) if not letter.isascii())
     assert error.startswith(f"2:{column}: not UTF-8 text: byte ")
-    assert reading in error
-    assert "Save the file as UTF-8" in error
-
-
-def test_each_line_with_a_stray_byte_is_named(saved: Callable[[bytes], Path], minimal: str) -> None:
-    content = minimal.encode() + b"# \xfc\r# \xc3\xbc\r\n# a \xfc \xfc\n"
-    assert [error.split(": ")[0] for error in _errors(saved(content))] == ["9:3", "11:5"]
-    many = _errors(saved(b"# \xfc\n" * 1_000))
-    assert len(many) == 21
-    assert many[-1] == "21:3: not UTF-8 text; further lines are not listed"
+    assert error.endswith("save the file as text in UTF-8")
 
 
 @pytest.mark.parametrize(
     ("content", "message"),
     [
-        (b"PK\x03\x04\x14\x00", "1:1: this is a ZIP archive or an Office file, not a text file"),
-        (b"\x1f\x8b\x08\x00", "1:1: this is a gzip archive, not a text file"),
-        (b"title: a\nb\x00", "2:2: found a null byte, so this is not a text file"),
-        (
-            "a: b\nc".encode("utf-16")[:-1],
-            "2:1: invalid UTF-16-LE text at this position",
-        ),
+        (b"\x1f\x8b\x08\x00", "1:2: not UTF-8 text: byte 8B"),
+        (b"title: a\nb\x00", "2:2: not UTF-8 text: byte 00"),
+        ("a: b".encode("utf-16-le"), "1:2: not UTF-8 text: byte 00"),
+        ("a: b\nc".encode("utf-16")[:-1], "2:1: not UTF-16-LE text: byte 63"),
         (b"", "1:1: the file is empty"),
     ],
 )

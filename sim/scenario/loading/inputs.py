@@ -166,11 +166,12 @@ def _data(text: str, folder: Path, *, typed: bool) -> InputPath:
     here = resolve_latest(written)
     beside = resolve_latest(folder / written)
     is_here = os.path.exists(here)
-    is_typed_here = typed and (is_here or not os.path.exists(beside))
-    if is_typed_here or os.path.realpath(folder / written) == os.path.realpath(written):
+    if is_here and (typed or os.path.realpath(here) == os.path.realpath(beside)):
         return InputPath.read(text, here)
-    found = InputPath.read(os.path.relpath(folder / written), beside)
-    if is_here and not os.path.exists(beside):
+    if os.path.exists(beside):
+        return InputPath.read(os.path.relpath(folder / written), beside)
+    found = InputPath.read(text, beside)
+    if is_here:
         meant = os.path.relpath(written, folder)
         found.problem = f"no such file; a path is relative to its scenario, so write `{meant}`"
     return found

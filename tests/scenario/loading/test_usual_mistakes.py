@@ -29,9 +29,9 @@ def test_a_mistake_gets_its_remedy(line, said):
         sim.load_scenario("s.yaml")
 
 
-def test_an_old_code_page_is_shown_by_the_cell_and_not_by_the_line():
+def test_an_old_code_page_gets_its_place_and_its_key():
     Path("v.csv").write_text("stake;Städte;x\n1;a;b\n", encoding="cp1252")
-    with pytest.raises(sim.ScenarioErrors, match="this word reads as `Städte`"):
+    with pytest.raises(sim.ScenarioErrors, match=r"v\.csv:1:9: .* `encoding: Windows-1252`"):
         sim.load_scenario({"validators": {"file": "v.csv"}})
 
 

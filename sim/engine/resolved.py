@@ -151,8 +151,7 @@ def resolve(
 
 def baseline_schedule(scenario: Scenario, streams: Chance) -> Callable[[int, int], int] | None:
     """Return the scheduled leader by height and view; None without a built-in chained baseline."""
-    without = protocols.Creto | protocols.OwnProtocol | protocols.ProgramSettings
-    if isinstance(scenario.protocol, without):
+    if scenario.protocol.has_epochs or protocols.is_foreign(scenario.protocol):
         return None
     scenario = with_numbered_attackers(scenario, streams)
     genesis = stakes(scenario.validators, streams)

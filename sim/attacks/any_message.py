@@ -119,6 +119,7 @@ class AnyMessage(ValidatorAttack):
         return [Alarm("message", self.every_ns)]
 
     def receive(self, me: int, event: Event, now_ns: int) -> list[Edited] | None:
+        """Remember honest validators' verified messages for later forgeries, and intercept none."""
         if not isinstance(event, MessageReceived | BlocksReceived) or not event.verified:
             return None
         sender, message, _ = event
@@ -127,6 +128,7 @@ class AnyMessage(ValidatorAttack):
         return None
 
     def change(self, me: int, effect: Edited, now_ns: int) -> tuple[Edited]:
+        """Mutate every outgoing sync response, and a random quarter of the other messages."""
         if not isinstance(effect, Broadcast) and not (isinstance(effect, Send) and effect.to != me):
             return (effect,)
         forger = self._new_forger(me)
@@ -135,6 +137,7 @@ class AnyMessage(ValidatorAttack):
         return (effect._replace(message=forger.changed(effect.message)),)
 
     def on_alarm(self, me: int, token: Any, now_ns: int) -> list[Edited]:
+        """Send a forged message or a burst to one peer or to all, and rearm the timer."""
         forger = self._new_forger(me)
         heavy = not forger.below(_HEAVY_ODDS) and now_ns >= self._heavy_ns.get(me, 0)
         messages = forger.heavy() if heavy else [forger.message()]
@@ -151,6 +154,7 @@ class AnyMessage(ValidatorAttack):
         return [*sent, Alarm("message", self.every_ns)]
 
     def _new_forger(self, me: int) -> Forger | WordForger:
+        """Return a fuzzer for the attacker's protocol, with the next random stream."""
         self._made += 1
         forger = Forger(self._seen, self.coalition, me, self._made)
         validator = self.coalition.cores[me]
@@ -182,6 +186,7 @@ class ReceivedParts:
             self._remember_value(name, value)
 
     def _remember_value(self, key: Any, value: Any) -> None:
+        """Add a value under a key, and thin out the key's older values once there are too many."""
         known = self._known.setdefault(key, [])
         known.append(value)
         if len(known) > _KEPT:
@@ -303,6 +308,7 @@ class Forger:
         return self._forge_instance(hint)
 
     def _forge_number(self, name: str) -> int:
+        """Return an integer for field `name`: an attacker's id, near a seen value, or extreme."""
         if name in _SIGNERS.values() and self.below(4):
             return int(self._pick(self._coalition.members or (self._me,)))
         known = self._seen.of(name)
@@ -312,6 +318,7 @@ class Forger:
         return max(0, near + self._pick((0, 0, 0, 1, 1, 2, -1, -2)))
 
     def _forge_instance(self, kind: type) -> Any:
+        """Return an instance of a message class with fuzzed fields, signed where possible."""
         if kind in _MAKERS:
             return _MAKERS[kind](self)
         fields = {name: self._any(hint, name) for name, hint in _fields(kind).items()}
@@ -448,6 +455,7 @@ class Forger:
         return changed
 
     def _response(self) -> BlocksResponse:
+        """Return a sync response with a forged branch, its certificate and sometimes a proof."""
         blocks = self._branch()
         certificate = self._certificate_of(blocks[-1]) if blocks else None
         proof = None if self.below(3) else self._proof()
@@ -468,6 +476,7 @@ class Forger:
         return Chunk(**fields)._replace(filler_bytes=self._pick((0, 0, 1_000, 64_000)))
 
     def _operation(self) -> Operation:
+        """Return a ledger operation with random fields, signed if its validator is an attacker."""
         amount = self._forge_number("amount")
         nonce = self.below(4)
         who = self._forge_number("validator")

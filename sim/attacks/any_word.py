@@ -155,12 +155,14 @@ class WordForger:
         return int(near if self.below(30) else self._pick(_FAR))
 
     def _recent_block(self) -> Block:
+        """Return a random one of the last two or eight blocks that the attacker has stored."""
         block: Block = self._pick(
             [*islice(reversed(self._replica.blocks.held.values()), self._pick((2, 8)))]
         ).block
         return block
 
     def _forge_word(self, slot: tuple[Phase, int, int], by: int) -> Any:
+        """Return a message from `by` for a (phase, view, height), with a fuzzed value and proof."""
         phase, view, height = slot
         value = self._forge_value(phase.holds if self.below(30) else int, slot, by)
         proof = () if self.below(4) else (self._certificate(),)
@@ -177,6 +179,7 @@ class WordForger:
         return honest + [self._sign(who, self._forge_word(slot, who)) for who in self._members]
 
     def _forge_value(self, holds: Any, slot: tuple[Phase, int, int], by: int) -> Any:
+        """Return a fuzzed value of type `holds` for `by`'s message in a (phase, view, height)."""
         _, view, height = slot
         kinds = get_args(holds)
         if holds is bytes:

@@ -190,6 +190,7 @@ class Coalition:
         return [i for i in range(self.identities) if not self.owns(i)]
 
     def _owned_member(self, me: int) -> int:
+        """Return `me` as an int. Raises PermissionError if the attack does not control it."""
         if me not in self.cores:
             raise PermissionError(f"the attack controls only {self._named}, not validator {me}")
         return int(me)
@@ -244,7 +245,7 @@ class ValidatorAttack:
 
     @property
     def has_struck(self) -> bool:
-        """Whether the attack has begun in a running attacker and awaits no condition of its own."""
+        """Whether the attack has started in a running attacker and awaits no further condition."""
         return self.__has_begun
 
     def is_dormant(self, me: int) -> bool:
@@ -280,7 +281,7 @@ class ValidatorAttack:
         self.prepare()
 
     def note_begun(self) -> None:
-        """Record that the attack's time has come in a running attacker."""
+        """Record that the attack has started in a running attacker, which sets `has_struck`."""
         self.__has_begun = True
 
     def prepare(self) -> None:

@@ -28,6 +28,7 @@ class FalseSnapshot(ValidatorAttack):
     the real ones. `silence`: they make valid offers but send no chunks, so the victim waits."""
 
     def change(self, me: int, effect: Edited, now_ns: int) -> Iterable[Edited]:
+        """Falsify the snapshot offers or chunks sent to honest validators, or drop the chunks."""
         if not isinstance(effect, Send) or self.coalition.owns(effect.to):
             return (effect,)
         message = effect.message
@@ -39,6 +40,7 @@ class FalseSnapshot(ValidatorAttack):
 
 
 def _false_offer(true: SnapshotOffer) -> SnapshotOffer:
+    """Return a snapshot offer with wrong hashes, and each checkpoint's height raised by one."""
     checkpoints = tuple(
         each._replace(height=each.height + 1, chunks=tuple(map(_rehash, each.chunks)))
         for each in true.checkpoints

@@ -57,6 +57,7 @@ class InvalidSignatureFlood(ValidatorAttack):
         return [Alarm(_MESSAGE, self.every_ns)]
 
     def on_alarm(self, me: int, token: Any, now_ns: int) -> list[Edited]:
+        """Send forged votes to the next honest victim in turn, and rearm the timer."""
         victims = [victim for victim in self._victims if not self.coalition.owns(victim)]
         self._sent += 1
         again = Alarm(_MESSAGE, self.every_ns)
@@ -105,6 +106,7 @@ class PeerFlood(ValidatorAttack):
         return [Alarm(_MESSAGE, self.every_ns)]
 
     def on_alarm(self, me: int, token: Any, now_ns: int) -> list[Edited]:
+        """Send a flood message to each victim, by default the next leaders; rearm the timer."""
         validator = self.coalition.cores[me]
         message = self._flood_message(me)
         leaders = {validator.leader(validator.view + ahead) for ahead in range(_LEADERS)}
@@ -113,6 +115,7 @@ class PeerFlood(ValidatorAttack):
         return [*sends, Alarm(_MESSAGE, self.every_ns)]
 
     def _flood_message(self, me: int) -> Message:
+        """Return the message that `what` selects: a sync request, a sync response or late votes."""
         if self.what in ("requests", "blocks"):
             validator = self.coalition.cores[me]
             request = BlocksRequest(b"", validator.chain.epoch.root_height, validator.epoch)
@@ -158,6 +161,7 @@ class TimeoutSpam(ValidatorAttack):
         self._last_votes: dict[int, Vote] = {}
 
     def change(self, me: int, effect: Edited, now_ns: int) -> Iterator[Edited]:
+        """Follow each new vote with `repeats` broadcasts of a timeout for `ahead` views later."""
         yield effect
         vote = own_vote(effect, me)
         # Under leader reputation, the same vote is sent to two validators.
@@ -190,6 +194,7 @@ class FloodBlocks(ValidatorAttack):
     """Number of different blocks proposed in each view that an attacker leads."""
 
     def change(self, me: int, effect: Edited, now_ns: int) -> Iterator[Edited]:
+        """Follow each proposal with `blocks` - 1 conflicting proposals for the same view."""
         yield effect
         if isinstance(effect, Broadcast) and isinstance(effect.message, Proposal):
             block = effect.message.block

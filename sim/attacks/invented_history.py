@@ -79,6 +79,7 @@ class ForgeCertificate(ValidatorAttack):
         return _forge_response(self, me, event, _unsigned_qc)
 
     def edit(self, me: int, effects: list[Edited], now_ns: int) -> list[Edited]:
+        """Forge the attacker's proposals, and broadcast a forged TC for each view it votes in."""
         out = with_blocks(effects, me, lambda block: self._forge_block(me, block))
         chain = self.coalition.cores[me].chain
         # Under leader reputation, the same vote is sent to two validators.

@@ -48,6 +48,7 @@ class Equivocate(ValidatorAttack):
     """Share of the non-attackers that receive the second block, rounded down."""
 
     def change(self, me: int, effect: Edited, now_ns: int) -> list[Edited]:
+        """Send a conflicting proposal to a share of the honest peers, and the real to the rest."""
         if not isinstance(effect, Broadcast) or not (block := proposed_block(effect.message)):
             return [effect]
         twin = replace(block, payload=(), attendance=(), operations=(), signature=b"")
@@ -148,6 +149,7 @@ class DelayProposals(ValidatorAttack):
         return [] if self._avoids_timeouts(me) and self._cautious.ignores(event) else None
 
     def change(self, me: int, effect: Edited, now_ns: int) -> list[Edited]:
+        """Delay the attacker's proposals, and adapt the delay to how earlier views ended."""
         if self._avoids_timeouts(me):
             return [self._cautious.changed(self.coalition.cores[me], effect, now_ns)]
         if isinstance(effect, TimeoutCertified):
@@ -161,6 +163,10 @@ class DelayProposals(ValidatorAttack):
         return [effect]
 
     def _proposal_delay_ns(self, me: int, view: tuple[int, int], now_ns: int) -> int:
+        """Return `amount`, or else the delay that ends just before the view's timeout.
+
+        Without `amount`, this also records the (epoch, view) for `_learn`.
+        """
         if self.amount_ns is not None:
             return self.amount_ns
         # The others started their timers on entering the view. Estimate that time by the earliest
@@ -172,6 +178,7 @@ class DelayProposals(ValidatorAttack):
         return max(0, since_ns + timer_ns - self._margin_ns - now_ns)
 
     def _learn(self, view: tuple[int, int], *, lost: bool) -> None:
+        """Double the safety margin if the delayed view timed out (`lost`), or else shrink it."""
         if self._held != view:
             return
         self._held = None
@@ -205,6 +212,10 @@ class StakeGrinding(ValidatorAttack):
         return with_blocks(effects, me, lambda block: self._grind_block(me, block))
 
     def _grind_block(self, me: int, block: Block) -> Block:
+        """Add to an epoch's last block the no-op whose beacon best favours attackers as leaders.
+
+        Return the block unchanged if it is not the last, is full, or no attempt scores better.
+        """
         validator = self.coalition.cores[me]
         ledger = validator.ledger
         length = validator.ledger.parameters.epoch_blocks
@@ -231,7 +242,7 @@ class StakeGrinding(ValidatorAttack):
         return replace(chosen, operations=(*block.operations, signed))
 
     def _score(self, epoch: EpochParameters, beacon: bytes, kind: str) -> int:
-        """Count the views that attackers would lead, plus one epoch if they lead the last."""
+        """Count the views that attackers would lead; add the epoch length for its last view."""
         trial = replace(epoch, beacon=beacon, memo={})
         length = next(iter(self.coalition.cores.values())).ledger.parameters.epoch_blocks
         led = [self.coalition.owns(leader(trial, view, kind)) for view in range(1, length + 1)]
@@ -255,6 +266,7 @@ class Forking(ValidatorAttack):
     decides = ("proposals",)
 
     def edit(self, me: int, effects: list[Edited], now_ns: int) -> list[Edited]:
+        """Replace the attacker's proposal with an empty one that extends its locked block."""
         # The cast is safe: a scenario that uses this attack with another protocol is rejected.
         rules: hotstuff.HotStuff = cast("Any", self.coalition.cores[me]).rules
         honest = next((m for m in map(message_of, effects) if type(m) is hotstuff.Proposal), None)
@@ -291,6 +303,10 @@ class HideCertificate(ValidatorAttack):
         return with_blocks(effects, me, lambda block: self._with_older_qc(me, block))
 
     def _with_older_qc(self, me: int, block: Block) -> Block:
+        """Return an empty sibling of a post-timeout block's parent, hiding the parent's QC.
+
+        Return the block unchanged if that is not possible.
+        """
         hidden = self.coalition.cores[me].chain.tree.get(block.parent)
         if block.tc is None or hidden is None or hidden.epoch != block.epoch:
             return block

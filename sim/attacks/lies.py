@@ -87,6 +87,7 @@ def _forge_chain(validator: Any, view: int) -> BlocksResponse:
 
 
 def _falsify_proposal(lie: str, validator: Any, proposal: Proposal) -> Proposal:
+    """Return a main-protocol proposal that equivocates, forges its QC or has an old parent."""
     block = proposal.block
     epoch = validator.chain.epoch
     if lie == "two_faced":
@@ -102,6 +103,7 @@ def _falsify_proposal(lie: str, validator: Any, proposal: Proposal) -> Proposal:
 
 
 def _falsify_rules_proposal(lie: str, validator: Any, message: BlockWord) -> BlockWord:
+    """Return a `Rules` proposal that equivocates or has an old parent; `forge` keeps it."""
     block = message.value
     rules = validator.rules
     if lie == "two_faced":

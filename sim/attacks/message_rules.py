@@ -81,17 +81,17 @@ class Surroundings(Protocol):
 def _select_rules(
     rules: Sequence[MessageRule], is_sent: bool, names: tuple[str | None, ...]
 ) -> list[MessageRule]:
-    """Return those of some rules that are for traffic in one direction that has some names."""
+    """Return the rules for sent (or else received) traffic whose `message` is in `names`."""
     return [rule for rule in rules if rule.message in names and (rule.source is None) == is_sent]
 
 
 def _is_plain(rule: MessageRule) -> bool:
-    """Return whether a rule can apply to what the engine carries, which is never copied."""
+    """Return whether a rule neither copies nor is `once`, as engine-carried traffic requires."""
     return rule.action not in _COPYING and not rule.once
 
 
 def _at_hops(rules: Sequence[MessageRule]) -> list[MessageRule]:
-    """Return the rules as they apply to hops. One that replays what it receives lets it pass."""
+    """Return the rules that can apply to relay hops, with `replay` of received ones as `pass`."""
     kept = [rule for rule in rules if rule.source is not None or _is_plain(rule)]
     return [replace(rule, action="pass") if rule.action == "replay" else rule for rule in kept]
 
@@ -118,7 +118,7 @@ class RuleAttack(ValidatorAttack):
     """An attack whose behaviour is a list of rules. The first rule that applies decides."""
 
     def stated_rules(self) -> Sequence[MessageRule]:
-        """Return the rules."""
+        """Return the attack's message rules, in order of precedence."""
         raise NotImplementedError
 
     def spared(self) -> Spared:
@@ -144,7 +144,7 @@ class RuleAttack(ValidatorAttack):
         """The kinds of traffic that attackers have met so far, each after whether it was sent."""
 
     def _rules_named(self, is_sent: bool, names: tuple[str | None, ...]) -> list[MessageRule]:
-        """Return the rules for traffic in one direction that has some names."""
+        """Return the rules for one direction and any of `names`, and record the kind as seen."""
         self.seen[is_sent, str(names[0])] = None
         return _select_rules(self._rules, is_sent, names)
 
@@ -157,7 +157,7 @@ class RuleAttack(ValidatorAttack):
         return self._by_class[key]
 
     def _due(self, rules: list[MessageRule], me: int, view: View) -> _Due:
-        """Return those of some rules whose phase and role hold, with their peers."""
+        """Return (rule, peers) for each rule whose phase and role hold; None means all peers."""
         validator = self.coalition.cores[me]
         due: _Due = []
         for rule in rules:
@@ -169,7 +169,7 @@ class RuleAttack(ValidatorAttack):
         return due
 
     def _first(self, due: _Due, me: int, peer: int, bits: int | None = None) -> MessageRule | None:
-        """Return the rule that decides about one peer's message, or None if it is left alone."""
+        """Return the first matching rule, or None to pass the message; use up a `once` rule."""
         if self._is_spared(me, peer):
             return None
         for rank, (rule, peers) in enumerate(due):
@@ -186,18 +186,20 @@ class RuleAttack(ValidatorAttack):
         return None
 
     def _note_effect(self, rule: MessageRule | None) -> MessageRule | None:
-        """Note that a rule is carried out now, and return it."""
+        """Mark a rule as applied and effective if it changes traffic, and return the rule."""
         if rule is not None and rule.changes_traffic:
             self.applied.add(rule)
             self.effective.add(rule)
         return rule
 
     def _is_spared(self, me: int, peer: int) -> bool:
+        """Return whether the traffic between attacker `me` and `peer` is exempt from all rules."""
         if self._spared == "attackers":
             return self.coalition.owns(peer)
         return peer == me and self._spared == "itself"
 
     def _is_sampled(self, rule: MessageRule, rank: int, bits: int | None) -> bool:
+        """Draw whether a rule applies under its `probability`, seeded by `bits` or by a counter."""
         if rule.probability_ppm is None:
             return True
         if bits is None:
@@ -205,6 +207,7 @@ class RuleAttack(ValidatorAttack):
         return mix(self.coalition.key, bits, rank) % PPM < rule.probability_ppm
 
     def change(self, me: int, effect: Edited, now_ns: int) -> Sequence[Edited]:
+        """Apply the rules to an outgoing message, broadcast or request for blocks."""
         if type(effect) is RequestBlocks:
             return self._edit_send(me, effect, effect.peer, BlocksRequest(*effect[1:]))
         if type(effect) is Send:
@@ -214,6 +217,7 @@ class RuleAttack(ValidatorAttack):
         return (effect,)
 
     def _rule_for_send(self, me: int, to: int, message: Any) -> MessageRule | None:
+        """Return the rule that applies to a message from attacker `me` to peer `to`, or None."""
         if not (rules := self._rules_of(SENT, message)):
             return None
         view = view_of(Send(to, message), self.coalition.cores[me])
@@ -353,11 +357,13 @@ class MessageRules(RuleAttack):
         """The rules before the first that tells relayed messages apart, and lets some through."""
 
     def _track_stall_phase(self, now_ns: int) -> None:
+        """Update whether the chain counts as stalled, and count each change as a new phase."""
         is_stalled = now_ns - self._commit_ns >= self._stall_ns
         self._phase_number += is_stalled != self._is_stalled
         self._is_stalled = is_stalled
 
     def on_alarm(self, me: int, token: Replay, now_ns: int) -> list[Edited]:
+        """Send a replay's next copy and schedule the rest, unless its rule's phase has ended."""
         self._track_stall_phase(now_ns)
         if token.rule.phase is not None and token.phase_number != self._phase_number:
             return []
@@ -369,6 +375,7 @@ class MessageRules(RuleAttack):
         return [*token.sends, Alarm(following, token.rule.amount_ns or 0)]
 
     def edit(self, me: int, effects: list[Edited], now_ns: int) -> list[Edited]:
+        """Track commits and payload requests, then apply the rules to the outgoing messages."""
         for effect in effects:
             if type(effect) is Committed:
                 self._commit_ns = now_ns
@@ -379,6 +386,7 @@ class MessageRules(RuleAttack):
         return super().edit(me, effects, now_ns)
 
     def receive(self, me: int, event: Event, now_ns: int) -> list[Edited] | None:
+        """Drop, delay or replay an incoming message, or filter a payload; None lets it pass."""
         self._track_stall_phase(now_ns)
         if type(event) is PayloadReady:
             return self._filter_payload(me, event, now_ns)

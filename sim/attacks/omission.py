@@ -57,12 +57,14 @@ class Censor(ValidatorAttack):
         self._agents = frozenset(self.agents.ids if self.agents else ())
 
     def edit(self, me: int, effects: list[Edited], now_ns: int) -> list[Edited]:
+        """Censor the attacker's proposals and, with `refuse_votes`, its votes for victims' data."""
         effects = with_blocks(effects, me, self._censor_block)
         if self.refuse_votes:
             effects = [effect for effect in effects if not self._is_vote_for_victim(me, effect)]
         return effects
 
     def _censor_block(self, block: Block) -> Block:
+        """Return a block without the victims' batches and operations; the same object if none."""
         payload = tuple(self._permitted_batches(block.payload))
         operations = tuple(o for o in block.operations if o.validator not in self._validators)
         if len(payload) == len(block.payload) and len(operations) == len(block.operations):
@@ -81,6 +83,7 @@ class Censor(ValidatorAttack):
                 yield batch
 
     def _is_vote_for_victim(self, me: int, effect: Edited) -> bool:
+        """Return whether an effect sends `me`'s vote for a block with content to be censored."""
         vote = own_vote(effect, me)
         block = None if vote is None else self.coalition.cores[me].chain.tree.get(vote.block)
         return block is not None and self._censor_block(block) is not block
@@ -115,6 +118,7 @@ class EvidenceSuppression(ValidatorAttack):
         return effect.message.evidence.offender in self._protected
 
     def _strip_evidence(self, block: Block) -> Block:
+        """Return a block without the evidence against protected validators."""
         kept = tuple(e for e in block.evidence if e.offender not in self._protected)
         if len(kept) == len(block.evidence):
             return block
@@ -145,6 +149,7 @@ class AttendanceTheft(ValidatorAttack):
         self._votes: dict[tuple[int, int, int], Vote] = {}
 
     def receive(self, me: int, event: Event, now_ns: int) -> list[Edited] | None:
+        """Discard the victims' late votes, and their votes if a quorum is possible without them."""
         if not isinstance(event, MessageReceived) or not event.verified:
             return None
         message = event.message
@@ -159,6 +164,7 @@ class AttendanceTheft(ValidatorAttack):
         return None
 
     def edit(self, me: int, effects: list[Edited], now_ns: int) -> list[Edited]:
+        """Record the attacker's votes, and omit the victims' from its late votes and blocks."""
         kept: list[Edited] = []
         for effect in effects:
             vote = own_vote(effect, me)
@@ -178,6 +184,7 @@ class AttendanceTheft(ValidatorAttack):
         return tuple(vote for vote in votes if vote.voter not in self._victims)
 
     def _remember_vote(self, vote: Vote) -> None:
+        """Store an attacker's vote for later blocks, and evict the oldest beyond 16 per member."""
         self._votes[vote.epoch, vote.view, vote.voter] = vote
         while len(self._votes) > 16 * len(self.coalition.members):
             del self._votes[next(iter(self._votes))]

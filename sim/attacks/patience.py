@@ -92,6 +92,7 @@ class Sleeper(ValidatorAttack):
         return self._then.on_alarm(me, token, now_ns)
 
     def _has_waited_enough(self, me: int) -> bool:
+        """Return whether the attack is awake; wake it at the target reputation or height."""
         if not self.awake:
             validator = self.coalition.cores[me]
             self.awake = (
@@ -136,6 +137,7 @@ class LevelThenSilence(ValidatorAttack):
         return "everything" if self.silent and not is_provoker else None
 
     def edit(self, me: int, effects: list[Edited], now_ns: int) -> list[Edited]:
+        """Have the provokers double-vote until the quorum `level`; then silence the others."""
         if self.coalition.cores[me].chain.epoch.level >= self.level:
             self.silent = True
         if me in self.coalition.actors[: self.provokers]:
@@ -210,6 +212,7 @@ class AdaptiveCorruption(ValidatorAttack):
         return "everything" if me in self._corrupted and not self.mobile else None
 
     def edit(self, me: int, effects: list[Edited], now_ns: int) -> list[Edited]:
+        """Update the targets, and drop the messages of `me` while it is corrupted."""
         self._now_ns = now_ns
         validator = self.coalition.cores[me]
         if (validator.epoch, validator.view) > self._front and self.is_dormant(me):
@@ -242,7 +245,7 @@ class AdaptiveCorruption(ValidatorAttack):
             self._ambush(_likely_leaders(validator, self.coalition))
 
     def _is_hit(self, turn: Turn, at_ns: int) -> bool:
-        """Return whether the target of a leader's turn is corrupted by `at_ns`."""
+        """Return whether the leader targeted for a turn is corrupted by `at_ns`."""
         return any(target.turn == turn and target.owned_ns <= at_ns for target in self._targets)
 
     def _pace_ns(self) -> int | None:
@@ -273,7 +276,7 @@ class AdaptiveCorruption(ValidatorAttack):
         return has_schedule
 
     def _chase(self, validator: Validator) -> None:
-        """Choose a validator that has just learnt that it is a secret leader."""
+        """Target a validator if it is the secret leader of its current or next view."""
         for view in (validator.view, validator.view + 1):
             if validator.leads(view):
                 self._retarget_turn(validator.me, (validator.epoch, view))
@@ -283,14 +286,14 @@ class AdaptiveCorruption(ValidatorAttack):
         self._take(who, turn)
 
     def _ambush(self, by_chance: list[int]) -> None:
-        """Hold the first of some validators, which are ordered by their chance to be elected."""
+        """Target the likeliest leaders within the budget; if mobile, release earlier guesses."""
         wanted = by_chance[: self.budget]
         self._release_targets(lambda target: target.turn is None and target.node not in wanted)
         for who in wanted:
             self._take(who, None)
 
     def _take(self, who: int, turn: Turn | None) -> bool:
-        """Start to corrupt a validator, and return whether that was possible."""
+        """Start to corrupt a validator; return False if it is unavailable or over budget."""
         is_free = self.coalition.owns(who) and all(each.node != who for each in self._targets)
         if not is_free or len(self._targets) >= self.budget:
             return False
@@ -298,6 +301,7 @@ class AdaptiveCorruption(ValidatorAttack):
         return True
 
     def _release_targets(self, is_spent: Callable[[Target], bool]) -> None:
+        """Release the targets for which `is_spent` holds, if the adversary is `mobile`."""
         if self.mobile:
             kept = [target for target in self._targets if not is_spent(target)]
             self.has_acted |= len(kept) < len(self._targets)

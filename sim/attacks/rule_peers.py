@@ -57,6 +57,7 @@ class PeerSets:
         return self._fixed[me, peers]
 
     def _peers_by_weight(self, peers: PeersByWeight, me: int) -> list[int]:
+        """Return a run of honest peers within a weight share or, with `others`, all the rest."""
         coalition = self._coalition
         everybody = range(coalition.identities)
         # Under a rollout, every validator may become an attacker.

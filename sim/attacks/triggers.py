@@ -102,6 +102,7 @@ class ByPhase:
     its last three blocks (`epoch_end`), or a view that follows a timeout (`view_change`)."""
 
     def holds(self, key: int, validator: Validator, epoch: int, view: int) -> bool:
+        """Return whether a view is in the phase: a view change, or an epoch's start or end."""
         if self.phase == "view_change":
             return validator.chain.high_qc.view + 1 < view
         done = next_height(validator) - validator.chain.epoch.root_height - 1

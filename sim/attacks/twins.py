@@ -97,6 +97,7 @@ class DoubledValidators(ValidatorAttack):
         raise NotImplementedError
 
     def begin(self, me: int, now_ns: int) -> list[Edited]:
+        """Start the attacker's second copy from genesis or as a clone, or restart it from disk."""
         self._timers[me] = {}
         if me not in self._second:
             if self.starts_at_genesis or not now_ns:
@@ -106,6 +107,7 @@ class DoubledValidators(ValidatorAttack):
         return self._run_second_copy(me, events.Restarted(self._disk.get(me)), now_ns)
 
     def receive(self, me: int, event: Event, now_ns: int) -> list[Edited] | None:
+        """Route an event to the attacker's first copy (return None), its second, or neither."""
         if isinstance(event, events.MessageReceived | events.BlocksReceived):
             message = event.response if isinstance(event, events.BlocksReceived) else event.message
             number = self._receiver(me, event.sender, message, now_ns)
@@ -121,6 +123,7 @@ class DoubledValidators(ValidatorAttack):
         return self._route(me, effects, 0, now_ns)
 
     def on_alarm(self, me: int, token: Any, now_ns: int) -> list[Edited]:
+        """Fire a timer of the attacker's second copy, unless it has been cancelled or reset."""
         timer_id, due_ns = token
         if self._timers[me].get(timer_id[2]) != (timer_id, due_ns):
             return []
@@ -176,7 +179,7 @@ class DoubledValidators(ValidatorAttack):
             self._sent.setdefault((me, to), deque(maxlen=_SENT_KEPT)).append(content)
 
     def _isolate_second(self, me: int, effect: Edited, now_ns: int) -> list[Edited]:
-        """Keep the timers, disk and requests of an attacker's second copy from the first's."""
+        """Translate a second copy's effect, keeping its timers, disk and requests separate."""
         if isinstance(effect, SetTimer):
             armed = (effect.timer_id, now_ns + effect.delay_ns)
             self._timers[me][effect.timer_id[2]] = armed
@@ -245,7 +248,7 @@ class Twins(DoubledValidators):
 
     @property
     def chooses_sides(self) -> bool:
-        """Whether the entry states anything about its sides."""
+        """Whether the attack sets `sides`, `balanced` or `turn`."""
         return self.sides is not None or bool(self.balanced) or self.turn_ns is not None
 
     def prepare(self) -> None:
@@ -335,12 +338,14 @@ class LongRange(DoubledValidators):
         self._victims = self.coalition.select(self.victims)
 
     def sides_at(self, now_ns: int) -> Sides:
+        """Return the validators without a second copy as (non-victims, victims)."""
         doubled = set(filter(self.coalition.owns, self._same_kind.scheduled_at(now_ns)))
         others = [who for who in range(self.coalition.identities) if who not in doubled]
         rest = tuple(other for other in others if other not in self._victims)
         return rest, tuple(victim for victim in self._victims if victim in others)
 
     def receive(self, me: int, event: Event, now_ns: int) -> list[Edited] | None:
+        """Drop victims' messages, except requests for blocks or certificates; route the rest."""
         if (
             isinstance(event, events.BlocksReceived | events.MessageReceived)
             and event.sender in self._victims
@@ -354,6 +359,7 @@ class LongRange(DoubledValidators):
         return super().receive(me, event, now_ns)
 
     def _isolate_second(self, me: int, effect: Edited, now_ns: int) -> list[Edited]:
+        """Isolate the second copy's effect, and send the victims its proof of each ended epoch."""
         out = super()._isolate_second(me, effect, now_ns)
         if isinstance(effect, EpochChanged) and effect.epoch > 1:
             # Send the strongest possible claim: a proof that a quorum closed that epoch with

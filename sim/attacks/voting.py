@@ -38,6 +38,7 @@ class DoubleVote(ValidatorAttack):
         self._seen: dict[tuple[int, int], BlockId] = {}
 
     def change(self, me: int, effect: Edited, now_ns: int) -> Iterator[Edited]:
+        """Follow each of the attacker's votes with a conflicting vote for the same view."""
         yield effect
         if isinstance(effect, Send) and isinstance(ballot := effect.message, Ballot):
             yield Broadcast(ballot._replace(value=digest(self.coalition.key, ballot.view)))
@@ -77,6 +78,7 @@ class LazyVote(RuleAttack):
         return [MessageRule(action="delay", message=BALLOTS, amount_ns=self.amount_ns)]
 
     def change(self, me: int, effect: Edited, now_ns: int) -> Sequence[Edited]:
+        """Answer requests for batches at once if `blind`, and apply the rules to other effects."""
         if self.blind and isinstance(effect, RequestPayload) and effect.refs:
             return [Alarm(PayloadReady(effect.refs, effect.request_id), 0)]
         return super().change(me, effect, now_ns)

@@ -211,6 +211,7 @@ class TimedFault(Fault):
             at_ns += lasts_ns + self.every.draw_ns(stream)
 
     def _span_within_fault(self, at_ns: int, lasts_ns: int | None) -> Span:
+        """Return the span of one occurrence, ending no later than the fault's `until`."""
         if lasts_ns is None:
             return Span(at_ns, self.until_ns)
         end_ns = at_ns + lasts_ns

@@ -93,7 +93,7 @@ class FaultEffects:
         return tuple(sorted(n for n, own in self.by_node.items() if own.intersection(effects)))
 
     def has(self, *effects: FaultEffect) -> bool:
-        """Return whether the fault has one of some effects on any validator."""
+        """Return whether the fault has any of `effects` on at least one validator."""
         return bool(self.nodes_with(*effects))
 
 
@@ -164,6 +164,7 @@ class _NotingSystem:
         return found
 
     def _note_effect(self, node: int, effect: FaultEffect, on: bool) -> None:
+        """Add an effect to a validator's active ones if `on` is True, or else remove it."""
         if on:
             self._noted[node] |= {effect}
         else:

@@ -69,6 +69,7 @@ class MassDisconnect(TimedFault):
     def agent_change(
         self, agents: AgentTargets, injection: Injection, *, on: bool
     ) -> changes.Change | None:
+        """Return the disconnection, which includes the reconnection time; None at the end."""
         if not on:
             return None
         assert injection.until_ns is not None, "validation requires an end time"
@@ -104,6 +105,7 @@ class OverloadBurst(TimedFault):
     def agent_change(
         self, agents: AgentTargets, injection: Injection, *, on: bool
     ) -> changes.Change | None:
+        """Return the change that multiplies the traffic at the start, or resets it at the end."""
         return changes.Surge(
             factor_ppm=self.factor_micro if on else PPM,
             place=agents.rank,
@@ -142,6 +144,7 @@ class ShardLoss(Fault):
     def agent_change(
         self, agents: AgentTargets, injection: Injection, *, on: bool
     ) -> changes.Change | None:
+        """Return the loss of the selected shards on the selected hosts, by default all of them."""
         everyone = range(agents.validators)
         all_shards = range(agents.shards)
         return changes.CopiesLost(

@@ -239,6 +239,7 @@ class KmsThrottle(ValidatorFault):
             yield "`burst` and `per` need a `quota`: set it, or remove them"
 
     def switch(self, system: System, injection: Injection, *, on: bool) -> None:
+        """Start or end the signing quota and delay, for each validator or shared per region."""
         accounts: list[tuple[int, ...]] = [(node,) for node in injection.nodes]
         if self.per == "region":
             accounts = system.by_region(injection.nodes)

@@ -28,6 +28,7 @@ class Outage(TimedFault):
         return partition_rules([NodeGroup(nodes=injection.nodes)], injection)
 
     def switch(self, system: System, injection: Injection, *, on: bool) -> None:
+        """Crash or restart the validators, unless the outage only cuts their links."""
         if self.cut_off:
             return
         for node in injection.nodes:

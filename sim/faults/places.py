@@ -22,7 +22,7 @@ PLACES: dict[str, Callable[[str], Place]] = {
 
 
 def names_of(end: Any) -> tuple[str, tuple[Any, ...]]:
-    """Return how a scenario selects validators, such as by `ids`, and the values that it gives."""
+    """Return a selection's key, such as `ids` or `label`, and the values listed under it."""
     if isinstance(end, WithLabel):
         return "label", (labels_text(end.label),)
     key = next(key for key in ("ids", *PLACES) if hasattr(end, key))

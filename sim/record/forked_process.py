@@ -36,6 +36,7 @@ def refuse_broken_fork() -> None:
 
 
 def _is_forked() -> bool:
+    """Return whether this process was forked without a subsequent `exec`."""
     try:
         fields = Path("/proc/self/stat").read_bytes().rpartition(b")")[2].split()
     except OSError:
@@ -44,6 +45,8 @@ def _is_forked() -> bool:
 
 
 def _polars_answers() -> bool:
+    """Return whether a small Polars query finishes within `_PROBE_S` instead of hanging."""
+
     def query() -> None:
         rows = pl.LazyFrame().select(n=pl.int_range(4)).group_by("n").len().sort("n").collect()
         rows.write_parquet(io.BytesIO())

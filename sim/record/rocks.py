@@ -110,6 +110,7 @@ class RocksStore:
         self._database.put(b"head" + _PLACE.pack(size), root)
 
     def _write(self, family: str, rows: list[tuple[bytes, bytes]]) -> None:
+        """Write (key, value) pairs to a column family in one atomic batch."""
         batch = self._batches(raw_mode=True)
         handle = self._database.get_column_family_handle(family)
         for key, value in rows:
@@ -159,6 +160,7 @@ class RocksStore:
 
 
 def _library() -> Any:
+    """Import and return `rocksdict`, or raise an error that names the settings needing it."""
     try:
         import rocksdict
     except ModuleNotFoundError as error:

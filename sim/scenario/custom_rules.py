@@ -84,6 +84,7 @@ class _CheckedWeights(WeightRule):
         self._method = _UserMethod(stated, WeightRule, "weigh")
 
     def weigh(self, members: Sequence[Member]) -> list[int]:
+        """Call the user's rule, and scale its weights proportionally to integers."""
         values = self._method.result(members, lambda found: self._checked(found, members))
         if all(map(_is_exact, values)):
             ratios = [Fraction(int(each.numerator), int(each.denominator)) for each in values]
@@ -93,6 +94,7 @@ class _CheckedWeights(WeightRule):
         return [round(math.ldexp(each, shift)) for each in values]
 
     def _checked(self, found: Any, members: Sequence[Member]) -> list[Any]:
+        """Return the user's weights as a list; raise unless each is valid and one is positive."""
         values = found.tolist() if hasattr(found, "tolist") else found
         if not isinstance(values, list | tuple) or len(values) != len(members):
             raise self._method.error(
@@ -118,6 +120,7 @@ class _CheckedQuorum(QuorumRule):
         return self._method.result(signals, lambda found: self._checked(found, signals))
 
     def _checked(self, found: Any, signals: QuorumSignals) -> int | tuple[int, str]:
+        """Return the user's quorum level, with its reason if any; raise if it is not a level."""
         has_reason = isinstance(found, tuple) and len(found) == 2 and isinstance(found[1], str)
         level = found[0] if has_reason else found
         if not isinstance(level, Integral) or not 0 <= int(level) < len(signals.levels_ppm):
@@ -136,6 +139,7 @@ class _CheckedFork(ForkRule):
         return self._method.result(branch, self._checked)
 
     def _checked(self, found: Any) -> tuple[Any, ...]:
+        """Return the user's fork score as a tuple; raise unless all parts are finite numbers."""
         parts = tuple(found) if isinstance(found, tuple | list) else (found,)
         if not all(map(_is_number, parts)):
             raise self._method.error(

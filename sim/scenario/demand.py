@@ -194,6 +194,7 @@ def rates_as_in(scenario: Scenario, region: str) -> dict[str, float]:
 
 
 def _highest_nhz(arrivals: Varying) -> float:
+    """Return the peak rate of a load table, of bursts or of a diurnal cycle."""
     if isinstance(arrivals, LoadTable):
         return max(read_load(arrivals).rates_nhz)
     if isinstance(arrivals, Bursts):
@@ -202,7 +203,7 @@ def _highest_nhz(arrivals: Varying) -> float:
 
 
 def _hold_arrivals(scenario: Scenario, hold: Callable[[Varying], float | Diurnal]) -> Scenario:
-    """Replace all varying arrivals. `hold` gives nanohertz, of all senders for a table."""
+    """Replace each varying rate by `hold(arrivals)`: nanohertz, of all senders for a table."""
     if not (changing := varying(scenario)):
         return scenario
     if (agents := scenario.agents) is None:
@@ -304,6 +305,8 @@ def _peak_angles(scenario: Scenario, agents: Agents, amplitude: float) -> dict[f
 
 
 def _at_peak(scenario: Scenario, angle: float) -> Scenario:
+    """Return the scenario with its rates held at their peak; local time at longitude `angle`."""
+
     def peak(arrivals: Varying) -> float | Diurnal:
         if not isinstance(arrivals, Diurnal) or arrivals.clock is None:
             return _highest_nhz(arrivals)
@@ -315,6 +318,7 @@ def _at_peak(scenario: Scenario, angle: float) -> Scenario:
 
 
 def _when(arrivals: Varying, angle: float) -> str:
+    """Return a phrase for when the arrivals peak, such as `at 14:00 UTC`."""
     if isinstance(arrivals, Bursts):
         return "during a burst"
     if isinstance(arrivals, LoadTable):

@@ -191,6 +191,7 @@ class _Links:
 
 @remembered
 def _paths(links: _Links) -> PlaceMatrix:
+    """Return the RTTs between regions from built-in data, an underlay graph or a user's table."""
     if isinstance(links.delays, Regional):
         return built_in([region_at(links, name) for name in links.names], links.delays.edition)
     if isinstance(links.delays, Underlay):
@@ -201,6 +202,7 @@ def _paths(links: _Links) -> PlaceMatrix:
 
 
 def _table_places(network: NetworkSettings) -> tuple[str, ...]:
+    """Return the place names in the latency table; none if it is absent or unreadable."""
     if isinstance(network.delays, LatencyTable):
         with suppress(TableErrors):
             return read_latencies(network.delays).names

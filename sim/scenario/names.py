@@ -69,6 +69,7 @@ class Names:
         return {node: f"{name} #{node}" if uses[name] > 1 else name for node, name in given.items()}
 
     def _given_names(self) -> Sequence[str]:
+        """Return the validators' names by id, from the `name` label or else the peer graph."""
         validators = self._scenario.validators
         how = self._scenario.consensus.dissemination
         if "name" in validators.labels or not isinstance(peer_source(how), GraphFile):

@@ -246,7 +246,7 @@ def stated_tunnels(scenario: Scenario) -> Tunnels | None:
 
 
 def has_largest_vpn(scenario: Scenario) -> bool:
-    """Return whether the providers' limits are the capacity between the clouds."""
+    """Return whether traffic between clouds is limited by the largest VPN that is on sale."""
     return scenario.network.between_clouds == "limited" and stated_tunnels(scenario) is None
 
 

@@ -34,7 +34,7 @@ _NEGLIGIBLE = 1e-3
 
 
 def spikes_of(scenario: Scenario) -> list[OverloadBurst]:
-    """Return the spikes of a scenario."""
+    """Return the scenario's `overload_burst` faults."""
     return [fault for fault in scenario.faults if isinstance(fault, OverloadBurst)]
 
 
@@ -108,7 +108,7 @@ def run_factor(scenario: Scenario, kind: str, region: str | None = None) -> floa
 
 
 def _flatten(scenario: Scenario, extra_of: Callable[[list[OverloadBurst]], float]) -> Scenario:
-    """Replace the spikes by lasting ones. `extra_of` gives what some spikes add to a load of 1."""
+    """Replace the spikes by permanent ones that multiply the load by 1 + `extra_of(spikes)`."""
     if scenario.agents is None or not spikes_of(scenario):
         return scenario
     everywhere = tuple(scenario.agents.placement.regions)

@@ -36,6 +36,7 @@ class Metric:
 
 
 def _metric(row: Mapping[str, Any]) -> Metric:
+    """Return the alert metric that a row of the metric table describes."""
     counter = row["kind"] == "counter"
     dimension: Any = "count" if counter else row["kind"]
     return Metric(row["name"], counter, dimension, row["meaning"], row["label"], row["part"])

@@ -196,6 +196,7 @@ def _is_left_out(event: Any) -> bool:
 def _read(
     text: str, file: str, line: int, offset: int, errors: list[ScenarioError], scale: int = 1
 ) -> YamlNode | None:
+    """Parse YAML, retrying with plain spaces and quotes if needed, and append to `errors`."""
     found: list[ScenarioError] = []
     root = _YamlReader(file, line, offset, found).read(text, scale)
     if found or (root is not None and _has_ragged_keys(root)):
@@ -297,6 +298,10 @@ class _YamlReader:
         self.anchors: dict[str, YamlNode] = {}
 
     def read(self, text: str, scale: int) -> YamlNode | None:
+        """Parse a document into a tree, or record a fatal error and return None.
+
+        `scale` multiplies the limits on the numbers of nodes and characters.
+        """
         from ruamel.yaml import YAML
         from ruamel.yaml.error import MarkedYAMLError, YAMLError
 
@@ -316,6 +321,7 @@ class _YamlReader:
         return None
 
     def _document(self, events: Iterator[Any]) -> YamlNode | None:
+        """Return the root of the only document. Record an error if there is none or a second."""
         root: YamlNode | None = None
         for event in events:
             name = type(event).__name__
@@ -336,6 +342,7 @@ class _YamlReader:
         return root
 
     def _node(self, event: Any, events: Iterator[Any], depth: int) -> YamlNode:
+        """Build the node that starts at `event`, consuming its events and resolving aliases."""
         place = self._place(event.start_mark)
         name = type(event).__name__
         if name == "AliasEvent":
@@ -386,12 +393,14 @@ class _YamlReader:
         return YamlNode(node.place, content, dict(node.keys))
 
     def _items(self, events: Iterator[Any], depth: int) -> Iterator[YamlNode]:
+        """Yield the items of a YAML sequence, consuming the events up to its end."""
         for event in events:
             if type(event).__name__ == "SequenceEndEvent":
                 return
             yield self._node(event, events, depth + 1)
 
     def _mapping(self, place: SourcePlace, events: Iterator[Any], depth: int) -> YamlNode:
+        """Consume a YAML map's events and return its node, applying `<<` and recording bad keys."""
         content: dict[str, YamlNode] = {}
         keys: dict[str, SourcePlace] = {}
         merged: list[YamlNode] = []
@@ -434,6 +443,7 @@ class _YamlReader:
         return YamlNode(place, inherited | content, keys)
 
     def _scalar(self, event: Any, place: SourcePlace) -> Scalar | RefusedValue:
+        """Convert a scalar to its typed value, marking null, ambiguous and overlong ones."""
         text: str = event.value
         if len(text) > MAX_SCALAR:
             self.errors.append(place.error(f"this value is longer than {MAX_SCALAR} characters"))
@@ -456,6 +466,7 @@ class _YamlReader:
         return Decimal(text) if _DECIMAL.fullmatch(text) else text
 
     def _place(self, mark: Any) -> SourcePlace:
+        """Convert a parser's mark to a line and column in the original source."""
         if mark is None:
             return SourcePlace(self.file, self.line, self.offset + 1)
         column = mark.column

@@ -114,6 +114,7 @@ class Quantity(Marker):
     maximum: int
 
     def spelled(self, value: Scalar) -> Scalar:
+        """Return a quantity in its canonical spelling, without floating-point noise."""
         if not isinstance(value, str):
             return value
         try:
@@ -180,6 +181,7 @@ class Count(Marker):
     maximum: int
 
     def spelled(self, value: Scalar) -> Scalar:
+        """Return a spelling such as `100k` as an integer. Raises QuantityError if ambiguous."""
         if isinstance(value, str) and (short := spellings.short_count(value)) is not None:
             return short
         number = spellings.number(value) if isinstance(value, str) else value
@@ -209,6 +211,7 @@ class FixedPoint(Marker):
     scale: int = 10**6
 
     def spelled(self, value: Scalar) -> Scalar:
+        """Return a number as a plain decimal without floating-point noise; other values as is."""
         number = spellings.number(value) if isinstance(value, str) else value
         if not isinstance(number, Decimal):
             return value
@@ -269,6 +272,7 @@ class Text(Marker):
     """Whether the text names a region, a zone or a provider."""
 
     def spelled(self, value: Scalar) -> Scalar:
+        """Accept an ambiguous scalar that is text, and unquote text that misses the pattern."""
         if isinstance(value, AmbiguousScalar):
             return str(value) if value.is_text else value
         if not isinstance(value, str) or not self.pattern or re.fullmatch(self.pattern, value):
@@ -276,6 +280,7 @@ class Text(Marker):
         return unquote(value)
 
     def parse(self, value: object) -> str:
+        """Return non-blank text within the length limit and pattern. Raises QuantityError."""
         if not isinstance(value, str):
             raise QuantityError(f"expected {self.what}; quote the value if it is text")
         if not value.strip():
@@ -364,6 +369,7 @@ class Placed(Marker):
     limit: int = 1000
 
     def parse(self, value: object) -> Placement:
+        """Parse amounts by region or, if `even`, a list of regions. Raises QuantityError."""
         if self.even and isinstance(value, list) and value:
             return Placement(self._regions(value))
         if not isinstance(value, dict) or not value:
@@ -385,6 +391,7 @@ class Placed(Marker):
         return Placement(tuple(value), tuple(amounts))
 
     def _regions(self, value: list[object]) -> tuple[str, ...]:
+        """Validate a list of distinct region names within the limit. Raises QuantityError."""
         if len(value) > self.limit:
             raise QuantityError(f"{len(value)} regions exceed the limit of {self.limit}")
         bad: list[tuple[str | int, str]] = []
@@ -447,6 +454,7 @@ def whole_adapter(kind: Any) -> Any:
 
 @cache
 def _member_adapter(kind: Any) -> Any:
+    """Return the cached pydantic adapter for one member class of a union."""
     from pydantic import TypeAdapter
 
     return TypeAdapter(kind)
@@ -468,6 +476,7 @@ class Choice:
         raise NotImplementedError
 
     def _schema(self, source: Any, handler: Any, error: str, message: str, names: str = "") -> Any:
+        """Return pydantic's tagged-union schema, which reports `error` for an unknown tag."""
         from pydantic_core import core_schema
 
         def member(kind: Any) -> Any:
@@ -504,12 +513,14 @@ class ByKey(Choice):
     """Whether the word `all` may stand for the map `{share: 100 %}`."""
 
     def kinds_of(self, union: Any) -> Mapping[str, Any]:
+        """Return the union's classes by their first YAML key or, with `choose`, by class name."""
         kinds = typing.get_args(union)
         if self.choose is not None:
             return {kind.__name__: kind for kind in kinds}
         return {yaml_key(fields(kind)[0].name): kind for kind in kinds}
 
     def tag(self, value: Mapping[str, Any], kinds: Iterable[str]) -> Any:
+        """Return the name of the class that `choose` picks, or the first tag among the keys."""
         if self.choose is not None:
             return getattr(self.choose(value), "__name__", None)
         return next((key for key in kinds if key in value), None)

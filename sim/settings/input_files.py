@@ -100,6 +100,7 @@ def printable_columns(frame: Any) -> Any:
 
 
 def _as_text(value: Any) -> str:
+    """Return a data frame's cell as text, including structs, durations, bytes and lists."""
     if isinstance(value, dict):
         return _as_text(next((value[key] for key in NAMING_KEYS if key in value), str(value)))
     if isinstance(value, timedelta):
@@ -112,6 +113,7 @@ def _as_text(value: Any) -> str:
 
 
 def _bytes_as_text(content: bytes) -> str:
+    """Decode bytes that are printable UTF-8, and return any others as `0x` and hex digits."""
     text = content.decode(errors="replace")
     is_text = text.encode() == content and "".join(text.split()).isprintable()
     return text if is_text else f"0x{content.hex()}"
@@ -158,6 +160,7 @@ def graph_input(graph: Any) -> InputPath | None:
 
 
 def _generated_input(name: str, content: bytes) -> InputPath:
+    """Return in-memory content as an input file; a short digest fills the `{}` in `name`."""
     path = InputPath(name.format(hashlib.sha256(content).hexdigest()[:12]))
     path.origin = Path(path).absolute()
     if len(content) > MAX_BYTES:

@@ -27,6 +27,7 @@ class LabelValues(Marker):
     """Marks `{label: value}` or `{label: [value, ...]}`. Numbers and flags count as text."""
 
     def parse(self, value: object) -> Wanted:
+        """Parse a map from labels to one value or a list of values. Raises QuantityError."""
         if not isinstance(value, dict) or not value:
             raise QuantityError("expected labels with their values, such as `{hoster: OVH}`")
         given = {name: each if isinstance(each, list) else [each] for name, each in value.items()}

@@ -112,6 +112,7 @@ class Dimension:
         return " to ".join(dict.fromkeys(self._rounded_text(each, digits) for each in ends))
 
     def _rounded_text(self, value: int, digits: int) -> str:
+        """Format a value to `digits` significant digits, in the largest fitting decimal unit."""
         rounded = round(value, min(0, digits - len(str(abs(value)))))
         scales = [
             (scale, unit) for unit, scale in self.units.items() if set(str(scale)) <= set("01/")
@@ -132,6 +133,7 @@ class Dimension:
         return rf"^[0-9]{{1,18}}(\.[0-9]{{1,18}})? ?({units})$"
 
     def _integer(self, value: Fraction, text: str) -> int:
+        """Return a value in whole base units. Raises QuantityError if too precise or too large."""
         if value.denominator != 1:
             if not self.rounded:
                 raise QuantityError(
@@ -143,6 +145,7 @@ class Dimension:
         return int(value)
 
     def _bad_unit(self, unit: str) -> str:
+        """Return the end of the error message for an unknown or ambiguous unit."""
         if unit in self.unclear:
             return f"is ambiguous: {self.unclear[unit]}"
         for known in self.units:
@@ -313,7 +316,7 @@ class Between(AtLeast):
 
 
 def share_at_best(share_ppm: int) -> int:
-    """Return a share of requests, counting those as served that may yet be in time."""
+    """Return the upper end of a share's range, as if undecided requests were served in time."""
     return share_ppm.most if isinstance(share_ppm, Between) else share_ppm
 
 
@@ -366,7 +369,7 @@ def range_of(value: float) -> tuple[float, float]:
 
 
 def highest(values: Sequence[int]) -> int:
-    """Return the highest of some metrics, with the range that their own ranges leave it."""
+    """Return the maximum of some metrics, with the uncertainty range that theirs imply."""
     least, most = (max(ends) for ends in zip(*map(range_of, values), strict=True))
     if most == float("inf"):
         return AtLeast(least)

@@ -97,6 +97,7 @@ def _inner_settings(kind: Any) -> dict[str, tuple[Any, dict[str, Any]]]:
 
 
 def _error_findings(kind: Any, location: tuple[str | int, ...], error: Any) -> list[Finding]:
+    """Translate one pydantic validation error into (path, message) pairs for the user."""
     path = tuple(step for step in location if not _is_tag(step))
     given = error["input"]
     context = error.get("ctx", {})
@@ -137,6 +138,7 @@ def _is_tag(step: str | int) -> bool:
 
 
 def _unknown_key(kind: Any, location: tuple[str | int, ...]) -> Finding:
+    """Return the path and the error message for an unknown key, with a suggestion."""
     *outer, key = location
     for step in outer:
         kind = kinds_of(kind)[str(step)[len(TAG) :]] if _is_tag(step) else item_of(kind, step)

@@ -184,6 +184,7 @@ def count(value: int | str) -> int:
 
 
 def _parse_unsigned(text: str) -> Decimal | None:
+    """Parse a plain, scientific or digit-grouped number, or return None. Raises if ambiguous."""
     if _PLAIN.fullmatch(text):
         # A leading zero means octal in YAML 1.1.
         return None if re.match(r"0[0-9]", text) else Decimal(text)

@@ -85,6 +85,7 @@ def _rows(run: Run, point: int, replicate: int, name: str) -> Iterator[dict[str,
 def _first_difference(
     left: Run, right: Run, point: int, replicate: int, name: str
 ) -> tuple[int, Any, Any] | tuple[None, None, None]:
+    """Return the index of the first differing row and each run's row, or three Nones."""
     pairs = zip_longest(_rows(left, point, replicate, name), _rows(right, point, replicate, name))
     with suppress(RunError):  # `check_digests` reports a file that is gone
         for number, (a, b) in enumerate(pairs):

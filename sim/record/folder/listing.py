@@ -47,6 +47,7 @@ def stored_runs(folder: Path) -> list[ListedRun]:
 
 
 def _runs_below(folder: Path, levels: int) -> Iterator[ListedRun]:
+    """Yield the runs in a folder, searching at most `levels` levels deep."""
     for entry in _entries(str(folder)):
         if entry.name == LATEST or entry.name.startswith(".") or not os.path.isdir(entry):
             continue
@@ -61,12 +62,13 @@ def _runs_below(folder: Path, levels: int) -> Iterator[ListedRun]:
 
 
 def _time_text(stamp: str) -> str:
-    """Return the time in a folder's name or in a manifest in one form, or else an empty text."""
+    """Return a folder's or manifest's timestamp as `YYYY-MM-DD HH:MM:SS`, or "" if invalid."""
     parts = re.match(r"(\d{4})-?(\d\d)-?(\d\d)T(\d\d):?(\d\d):?(\d\d)", stamp)
     return "" if parts is None else "{}-{}-{} {}:{}:{}".format(*parts.groups())
 
 
 def _size_bytes(folder: str) -> int:
+    """Return the total size of the readable files below a folder, without following links."""
     total = 0
     for entry in _entries(folder):
         # A run that is still running removes its temporary files.

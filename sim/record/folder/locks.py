@@ -80,6 +80,7 @@ class RunLock:
         return self._owner._replace(heartbeat_s=time.time()).record()
 
     def _acquire(self, path: Path) -> None:
+        """Create the lock file, or take it over from a dead owner. Raises LockHeld otherwise."""
         while not _create(path, self._fresh_record().ljust(_BALLAST_BYTES)):
             dead = _dead_owner(path)
             if dead is None:
@@ -95,6 +96,7 @@ class RunLock:
             successor.unlink()
 
     def _renew_heartbeat(self) -> None:
+        """Rewrite the lock's heartbeat periodically, until the lock is released or lost."""
         while not self._released.wait(HEARTBEAT_S):
             # After an error, such as a full disk or an absent server, the next beat tries again.
             with suppress(OSError):
@@ -207,7 +209,7 @@ def _is_alive(owner: _Owner, path: Path) -> bool | None:
 
 
 def _process(pid: int, path: Path) -> str | None:
-    """Return `_Owner.process` for a process of this machine, or None if it has ended."""
+    """Hash a local process's start time and the lock's folder; None if it ended, or `hidden`."""
     try:
         fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
         return None if fields[0] == b"Z" else _digest(fields[19], path.parent.resolve())
@@ -235,7 +237,7 @@ def _exists_unseen(pid: int) -> bool:
 
 @cache
 def _machine() -> str:
-    """Return `_Owner.machine` for this process."""
+    """Return a hash of this machine's host name, boot id and PID namespace."""
     facts = [platform.node()]
     with suppress(OSError):
         facts.append(Path("/proc/sys/kernel/random/boot_id").read_text(encoding="ascii"))

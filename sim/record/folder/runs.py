@@ -199,6 +199,7 @@ def read_result(folder: Path, migrate: _Migration = dict) -> StoredResult | None
 
 
 def _read_json(file: Path) -> Any:
+    """Parse a run's JSON file. Raises DamagedRun if it is not valid JSON."""
     try:
         return json.loads(file.read_bytes())
     except ValueError as error:
@@ -280,7 +281,7 @@ class Run:
 
     @property
     def declines_causes(self) -> bool:
-        """Whether the run may be repeated to test its causes only if somebody asks for that."""
+        """Whether the run has `--no-causes`, and so is rerun to test causes only on request."""
         return bool(self.manifest.get("no_causes"))
 
     @property
@@ -320,6 +321,7 @@ class Run:
         return value | {"replicates": [self._migrate_result(each) for each in value["replicates"]]}
 
     def _migrate_result(self, result: dict[str, Any]) -> dict[str, Any]:
+        """Return a replicate's stored result with the share ranges that older versions lacked."""
         from sim.record.migrations.shares import with_share_ranges  # It reads this run's tables.
 
         return with_share_ranges(self, result)
@@ -363,6 +365,7 @@ class Run:
         return self._result(point, replicate, self._migrate_result)
 
     def _result(self, point: int, replicate: int, migrate: _Migration) -> StoredResult | None:
+        """Read a replicate's result, or None; raise DamagedRun if it contradicts the manifest."""
         file = self.folder(point, replicate) / RESULT
         stored = read_result(file.parent, migrate)
         listed = self._listed.get((point, replicate))
@@ -448,6 +451,7 @@ class Run:
         return stored_service_table(self, name, point, replicate).lazy()
 
     def _scan_runs_table(self, point: int | None, replicate: int | None) -> pl.LazyFrame:
+        """Return the `runs` table lazily, filtered by point and replicate unless they are None."""
         count = len(self._listed) if self.state == "complete" else None
         rows = scan_table(self._final_file("runs.parquet"), TABLES["runs"].names, count)
         if point is not None:

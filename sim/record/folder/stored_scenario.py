@@ -66,6 +66,7 @@ def _load(file: Path, _folder: Path, _content: bytes) -> Scenario:
 
 
 def _check_digest(run: Run, scenario: Scenario | None) -> None:
+    """Raise DamagedRun unless the stored scenario has the digest that the manifest states."""
     stated = run.manifest["scenario"]["digest"]
     is_same = scenario is not None and scenario.digest == stated
     if not is_same and digest_as_written(run.path / "scenario.yaml") != stated:

@@ -77,6 +77,7 @@ def _part_files(folder: Path) -> list[Path]:
 
 
 def _row_count(file: Path, columns: Sequence[str]) -> int:
+    """Return a Parquet file's row count. Raises DamagedRun if it is bad or lacks `columns`."""
     try:
         status = file.stat()
         rows, names = _footer(os.path.abspath(file), status.st_size, status.st_ctime_ns)

@@ -232,6 +232,7 @@ class RunWriter:
         return total
 
     def _write_ending(self, state: str, total: str, summary: Mapping[str, Any]) -> None:
+        """Write the results, the manifest and DONE. On OSError, mark the run failed and raise."""
         try:
             self._write_results(summary)
             write_json(self.path / "manifest.json", self._manifest)
@@ -243,6 +244,7 @@ class RunWriter:
             raise
 
     def _write_failure(self, total: str, summary: Mapping[str, Any]) -> None:
+        """Free the reserved disk space, write the manifest, and try to write results and DONE."""
         # The disk may be full: free the space of RUNNING, write the error, then what still fits.
         self._lock.free_ballast()
         write_json(self.path / "manifest.json", self._manifest)
@@ -251,6 +253,7 @@ class RunWriter:
             write_text(self.path / "DONE", f"failed {total}\n")
 
     def _write_results(self, summary: Mapping[str, Any]) -> None:
+        """Write `runs.parquet` and `summary.json` from the replicates' results."""
         table = TABLES["runs"]
         seed = self._manifest["seed"]
         columns = {name: [getattr(r, name, seed) for r in self._results] for name in table.names}

@@ -71,7 +71,7 @@ def by_region(
 
 
 def _of_requests(regions: Collection[RegionService]) -> Availability:
-    """Summarise the service of some regions. Its numbers of agents are estimates."""
+    """Return the joint availability of some regions. Its numbers of agents are estimates."""
     lost_ns = sum(each.lost_ns for each in regions)
     most_lost_ns = lost_ns + sum(each.doubtful_ns for each in regions)
     if not most_lost_ns:
@@ -108,7 +108,7 @@ def _longest_outage_ns(regions: Collection[RegionService]) -> int:
 
 
 def _served_ppm(lost_ns: float, online_ns: float) -> int:
-    """Return the share of the online time that was not lost, which is whole only without a loss."""
+    """Return the share of the online time that was served, below 100 % after any loss."""
     return min(PPM - 1, round(PPM * (1 - lost_ns / online_ns))) if lost_ns else PPM
 
 
@@ -117,6 +117,7 @@ def _whole_minutes(time_ns: float) -> int:
 
 
 def _counted_by_region(tables: Tables, table: str) -> list[tuple[str, Availability]]:
+    """Return (region, availability) for each region in `service` or `availability`."""
     regions = _rows(tables, table).partition_by("source_region", as_dict=True)
     waits = _waits(tables, table)
     found = []
@@ -127,14 +128,14 @@ def _counted_by_region(tables: Tables, table: str) -> list[tuple[str, Availabili
 
 
 def _rows(tables: Tables, table: str) -> pl.DataFrame:
-    """Return a table with the columns of `availability`, which stands in for `service`."""
+    """Return `service` under the column names of `availability`, or else `availability`."""
     if table == "service" and len(rows := few(known_rows(tables, "service"))):
         return rows.rename({"unserved": "cut_off"})
     return few(tables("availability"))
 
 
 def _waits(tables: Tables, table: str) -> pl.DataFrame | None:
-    """Return the waits that belong to `service`, or None for another table or no waits."""
+    """Return the `service_waits` rows if `table` is `service` and there are any, else None."""
     if table == "service" and len(waits := few(known_rows(tables, "service_waits"))):
         return waits
     return None
@@ -208,7 +209,7 @@ def _of_gateways(field: str, tables: Tables) -> int:
 
 
 def _of_service(field: str, shared: SharedMetricData) -> int | None:
-    """Return a figure of all agents' service, or None if they sent no request to judge it by."""
+    """Return a field of all agents' `Availability`, or None if no request can be judged."""
     regions = shared.service
     if regions == {}:
         return None
@@ -218,6 +219,7 @@ def _of_service(field: str, shared: SharedMetricData) -> int | None:
 
 
 def _worst_region_ppm(shared: SharedMetricData) -> int | None:
+    """Return the lowest availability of any region; None if no request can be judged."""
     if shared.service is None:
         return min((each.share_ppm for each in by_region(shared.tables).values()), default=PPM)
     ranges = [range_of(_of_requests([each]).share_ppm) for each in shared.service.values()]

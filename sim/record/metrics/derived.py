@@ -125,7 +125,7 @@ def _basis(name: str) -> str:
 def _from_tables(
     path: Path, point: int, replicate: int, _digest: str, name: str, halted_since_ns: int | None
 ) -> float | None:
-    """Measure a metric. One table or figure asks several times, so the values are cached."""
+    """Compute a mean or a percentile from a replicate's stored tables. The value is cached."""
     tables: Tables = partial(open_run(path).table, point=point, replicate=replicate)
     if name == _HOPS:
         sums = tables("lookups").filter(outcome="found").select(pl.sum("depth", "lookups"))

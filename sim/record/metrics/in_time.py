@@ -53,7 +53,7 @@ class SetbackSums(NamedTuple):
 
     @property
     def set_apart(self) -> int:
-        """The requests that are not judged by their latencies."""
+        """The number of excused and offline-related requests, which are not judged by latency."""
         on_return = self.served_on_return + self.missed_on_return + self.waiting_on_return
         return self.excused + on_return + self.late_at_departure
 
@@ -319,5 +319,5 @@ def in_time_ppm(groups: Iterable[Timeliness]) -> int | None:
 
 
 def share_between(least_ppm: int, most_ppm: int) -> int:
-    """Return a share that the requests which still wait leave open between two ends."""
+    """Return a share as a `Between` range, or as a plain integer if both ends are equal."""
     return least_ppm if least_ppm == most_ppm else Between(least_ppm, most_ppm)

@@ -98,7 +98,7 @@ class SharedMetricData:
 
     @cached_property
     def prospects(self) -> Prospects:
-        """What becomes of the agents' honest requests of each kind that wait at the end."""
+        """The expected outcome, by kind, of the agents' honest requests that wait at the end."""
         if self._setbacks is None:
             return {}
         of_groups = {kinds: self.honest.timeliness(kinds).prospect for kinds in GROUPS.values()}
@@ -173,11 +173,13 @@ class SharedMetricData:
 
     @cached_property
     def _blame(self) -> pl.DataFrame:
+        """The `BlameSums` columns of the `blame` table, summed by kind of request."""
         return few(
             known_rows(self.tables, "blame").group_by("kind").agg(pl.col(BlameSums._fields).sum())
         )
 
     def _waits_of(self, kinds: tuple[str, ...]) -> Waits:
+        """Return the outcomes and latencies of the requests of some kinds. The result is cached."""
         if kinds not in self._waits:
             requests = self.outcomes.of(*kinds)
             served = Counter[int]()

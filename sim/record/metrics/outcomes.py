@@ -340,6 +340,7 @@ class Outcomes:
         return self._requests[kinds]
 
     def _count_requests(self, kinds: tuple[str, ...]) -> RequestCounts:
+        """Sum the requests of some kinds into counts per second, by outcome and by drop reason."""
         none = np.zeros(self._seconds, np.int64)
         events = dict.fromkeys(("offered", "delivered", "stored", "released"), none)
         dropped: dict[str, I64] = {}

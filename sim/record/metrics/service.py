@@ -96,6 +96,7 @@ class RegionService:
         return [part for outage in self.outages for part in self._observed_parts(outage)]
 
     def _observed_parts(self, outage: ServiceOutage) -> Iterator[ServiceOutage]:
+        """Yield the parts of an outage that remain once the region's offline periods are cut."""
         first, after = self.time_ns.searchsorted([outage.begin_ns, outage.end_ns]).tolist()
         is_last_before_absence = self.offline_ns[first:after] >= _SHORTEST_BREAK_NS
         begin_ns = outage.begin_ns
@@ -216,7 +217,7 @@ class RegionService:
         return ServiceOutage(begin_ns, end_ns, is_open)
 
     def _was_served(self, step: int) -> bool:
-        """Return whether the requests since the last span before a step show a good service."""
+        """Return whether enough requests were decided since the last failing span before `step`."""
         earlier = max((last for _, last in self._failing_spans if last < step), default=-1)
         _, requests = self._counts(earlier + 1, step - 1)
         return requests >= _CONVINCING_REQUESTS
@@ -230,7 +231,7 @@ class RegionService:
 
 
 def _may_be_noise(failed: int, decided: int) -> bool:
-    """Return whether failures are a handful that the tolerated share would often give as well."""
+    """Return whether a few failures are statistically consistent with the tolerated rate."""
     if failed > TOLERATED * _CONVINCING_REQUESTS:
         return False
     fewer = sum(
@@ -264,7 +265,7 @@ def service_by_region(
 
 
 def _setbacks(tables: Tables) -> pl.DataFrame:
-    """Return the setbacks, with the millions that are left out summed by time step."""
+    """Return the `setbacks` table, with the many rows of excluded outcomes summed by step."""
     is_left_out = pl.col("outcome").cast(pl.String).is_in(_LEFT_OUT)
     steps = (
         tables("setbacks").filter(is_left_out).group_by("source_region", "offered_ns", "outcome")
@@ -286,6 +287,7 @@ def recorded_service(
 def _region_service(
     demand: pl.DataFrame, setbacks: pl.DataFrame, end_ns: int, prospects: Prospects
 ) -> RegionService:
+    """Count one region's requests per time step as unserved or undecided, from `setbacks`."""
     time_ns = demand["time_ns"].to_numpy()
     steps = time_ns.searchsorted(setbacks["offered_ns"].to_numpy())
     counts = setbacks["count"].to_numpy()

@@ -83,7 +83,7 @@ def stored_service_table(run: Run, name: str, point: int, replicate: int) -> pl.
 def _held(
     time_ns: I64, from_ns: I64 | pl.Series, values: NDArray[np.float64] | I64 | pl.Series
 ) -> NDArray[np.float64]:
-    """Return at each time the value that was last set, or 0 before the first."""
+    """Sample at `time_ns` a step function that takes `values` at `from_ns`, and starts at 0."""
     places = np.asarray(from_ns).searchsorted(time_ns, side="right")
     return np.concatenate(([0.0], np.asarray(values)))[places]
 

@@ -83,7 +83,7 @@ def first_commit_after_ns(tables: Tables, from_ns: int) -> int | None:
 
 
 def longest_of(ended_ns: int | None, open_ns: int | None) -> int | None:
-    """Return the longer of a wait that ended and one that goes on, which is a lower bound."""
+    """Return the longer of an ended wait and an open one, the latter as an `AtLeast` bound."""
     return AtLeast(open_ns) if open_ns is not None and open_ns > (ended_ns or 0) else ended_ns
 
 

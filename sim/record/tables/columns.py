@@ -74,6 +74,7 @@ def frame_of(
 
 
 def _join_pieces(column: Column, pieces: Sequence[CheckedColumn]) -> pl.Series:
+    """Concatenate a column's validated pieces into one series, decoding dictionary codes."""
     values = np.concatenate([piece.values for piece in pieces])
     if column.dtype in ("int", "uint"):
         return pl.Series(column.name, values)
@@ -89,6 +90,7 @@ def _join_pieces(column: Column, pieces: Sequence[CheckedColumn]) -> pl.Series:
 def _check_column(
     table: TableDefinition, column: Column, values: Any, vocabularies: Vocabularies
 ) -> CheckedColumn:
+    """Validate a column's values and encode them for its type. Raises RecordError."""
     if column.dtype in ("int", "uint"):
         return CheckedColumn(_check_integers(table, column, values))
     if column.dtype == "id":
@@ -112,6 +114,7 @@ def _error_in(table: TableDefinition, column: Column, problem: str) -> RecordErr
 
 
 def _check_integers(table: TableDefinition, column: Column, values: Any) -> NDArray[Any]:
+    """Return the values as a new 64-bit array. Raises RecordError if one does not fit it."""
     wanted = np.int64 if column.dtype == "int" else np.uint64
     if isinstance(values, np.ndarray):
         array = values
@@ -135,6 +138,7 @@ def _check_integers(table: TableDefinition, column: Column, values: Any) -> NDAr
 
 
 def _check_id(table: TableDefinition, column: Column, value: Any) -> str:
+    """Return a 32-byte id as hex text. Raises RecordError for another type or length."""
     text = value.hex() if isinstance(value, bytes) else value
     if not isinstance(text, str) or len(text) != 64:
         raise _error_in(table, column, f"expected 32 bytes or 64 hex digits, not {value!r}")
@@ -144,6 +148,7 @@ def _check_id(table: TableDefinition, column: Column, value: Any) -> str:
 def _check_texts(
     table: TableDefinition, column: Column, values: Any, vocabularies: Vocabularies
 ) -> CheckedColumn:
+    """Validate strings or vocabulary codes, and dictionary-encode them. Raises RecordError."""
     words: Sequence[str] = column.values or vocabularies.get(column.vocabulary, ())
     if isinstance(values, np.ndarray) and values.dtype.kind in "iu":
         if not words:

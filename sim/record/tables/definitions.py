@@ -109,6 +109,7 @@ def _column(name: str, stated: list[str]) -> Column:
 
 
 def _read_definitions() -> dict[str, TableDefinition]:
+    """Parse `tables.toml` into the table definitions, by table name."""
     text = Path(__file__).with_name("tables.toml").read_text(encoding="utf-8")
     stated = tomllib.loads(text)
     common = stated.pop("common")

@@ -179,6 +179,7 @@ def _encode_repeated_word(word: str, length: int) -> bytes:
 
 
 def _encode_column(column: Column, values: pl.Series) -> bytes | memoryview:
+    """Return the bytes to hash for a column: hex ids, or 64-bit little-endian integers."""
     if column.dtype == "id":
         return "".join(values.to_list()).encode()  # 64 digits each
     words = "<u8" if column.dtype == "uint" else "<i8"

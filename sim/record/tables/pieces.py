@@ -44,6 +44,7 @@ class TablePart(NamedTuple):
 
     @classmethod
     def of(cls, table: TableDefinition, frame: pl.DataFrame, path: Path | None = None) -> TablePart:
+        """Return a part with the range of its first sort column; `path` replaces the frame."""
         lead: Any = frame.get_column(_lead(table).name)
         low, high = (lead.min(), lead.max()) if lead.dtype.is_integer() else (0, 0)
         return cls(low, high, frame.height, path or frame)
@@ -61,6 +62,7 @@ class SortRange(NamedTuple):
     parts: list[TablePart]
 
     def rows(self, table: TableDefinition) -> pl.LazyFrame:
+        """Return the parts' rows whose first sort column is in [begin, end), unsorted."""
         lead = _lead(table)
         rows = pl.concat([part.rows() for part in self.parts])
         if self.begin != _BELOW_ALL:
@@ -133,6 +135,7 @@ class TableWriter:
         self._start_over()
 
     def _start_over(self) -> None:
+        """Reset the hash and the write position, as if no row had been written."""
         self._hash = TableHash(self._table)
         self._pieces = 0
         self._written = _BELOW_ALL
@@ -170,6 +173,7 @@ class TableWriter:
                 self._write_due_rows(due)
 
     def _write_due_rows(self, due: SortRange) -> None:
+        """Sort, hash and stage a range of rows. On an error, discard all staged output."""
         self._staging.mkdir(exist_ok=True)
         try:
             for piece in canonical_pieces(self._table, due.rows(self._table), self._piece_rows):

@@ -356,6 +356,7 @@ class Recorder:
         self._add_rows(buffer, [row])
 
     def _add_rows(self, buffer: _Buffer, rows: Sequence[Sequence[Any]]) -> None:
+        """Buffer the rows that the recording window admits, and make room if a limit is reached."""
         if buffer.window is not None:
             first, last = buffer.span
             rows = [row for row in rows if buffer.window.meets(row[first], row[last])]
@@ -418,6 +419,7 @@ class Recorder:
             self._held_bytes += buffer.bytes
 
     def _check_writable(self, table: str) -> None:
+        """Raise RecordError if the recorder is closed, or if the table is `runs`."""
         if self._closed:
             raise RecordError("the recorder is closed")
         if table_of(table).name == "runs":
@@ -433,6 +435,10 @@ class Recorder:
             self._begin_part(fullest, merge_only=fullest.merges)
 
     def _begin_part(self, buffer: _Buffer, *, merge_only: bool) -> None:
+        """Hand a buffer's rows to the background writer.
+
+        With `merge_only`, merge them first, and keep them if they then fill at most half a buffer.
+        """
         size = buffer.bytes
         self._held_bytes -= size
         taken = buffer.take()
@@ -452,6 +458,7 @@ class Recorder:
         self._writing.append((self._writer.submit(self._write_part, buffer, taken, merges), size))
 
     def _write_part(self, buffer: _Buffer, taken: _Taken, merges: bool) -> None:
+        """Store rows as a part file, merged first if `merges`, and write any final sorted range."""
         frame = taken.frame()
         if merges:
             frame = canonical(buffer.table, frame.lazy())
@@ -592,6 +599,7 @@ class MemoryRecorder(Recorder):
         """Do nothing: this recorder keeps all rows in its buffers until the end."""
 
     def _write_tables(self, buffers: list[_Buffer]) -> dict[str, TableDigest]:
+        """Keep the sorted tables in memory as `tables`, and return their digests by name."""
         frames = {buffer.table.name: buffer.whole() for buffer in buffers}
         self.tables = ClosedTables(frames, {})
         return {name: digest_sorted(TABLES[name], rows) for name, rows in frames.items()}

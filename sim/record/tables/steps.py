@@ -41,6 +41,7 @@ class _CodedSums:
         self._sums = {name: np.zeros(1, np.int64) for name in self._merges}
 
     def add(self, columns: Mapping[str, Any]) -> None:
+        """Merge rows into the running sums or maxima of their keys."""
         keys = np.ravel_multi_index([columns[name] for name in self._names], self._shape)
         places = self._keys.searchsorted(keys)
         new = np.unique(keys[self._keys[places] != keys])
@@ -55,6 +56,7 @@ class _CodedSums:
             merge.at(self._sums[name], places, columns[name])
 
     def columns(self, second: int) -> dict[str, Any]:
+        """Return the aggregated rows as columns by name, all dated `second`."""
         keys = zip(self._names, np.unravel_index(self._keys[:-1], self._shape), strict=True)
         sums = {name: each[:-1] for name, each in self._sums.items()}
         return {"second": np.full(len(self._keys) - 1, second), **self._texts, **dict(keys), **sums}
@@ -91,6 +93,7 @@ class SteppedRecorder:
             self._add_to_step(table, second, rows)
 
     def _add_to_step(self, table: str, second: int, columns: Mapping[str, Any]) -> None:
+        """Aggregate one second's rows into their step, flushing first if that step is a new one."""
         if self._step_start_s(second) != self._first:
             self.flush()
             self._first = self._step_start_s(second)
@@ -104,6 +107,7 @@ class SteppedRecorder:
             self._flows.setdefault(_PER_SECOND[table], []).append(flows.columns(second))
 
     def append_row(self, table: str, **values: Any) -> None:
+        """Record a row under its step's first second, and agents' traffic also in `flows`."""
         if table == "traffic" and values["lane"] == "agents":
             self._recorder.append_row("flows", **{n: values[n] for n in table_of("flows").names})
         if table in STEPPED:

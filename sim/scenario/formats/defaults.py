@@ -76,6 +76,7 @@ def _reconnect(sections: Sections) -> Reconnect | None:
 
 
 def _store_blocks(sections: Sections) -> int:
+    """Return the default of `consensus.store_blocks`, which differs for DAG protocols."""
     exempt = MysticetiSettings | BullsharkSettings | TuskSettings
     if isinstance(sections["protocol"], exempt):
         return ConsensusParameters().store_blocks
@@ -110,12 +111,14 @@ def _batches(sections: Sections) -> ClientBatches | None:
 
 
 def _writes(sections: Sections) -> str:
+    """Return the directory's default write mode: `quorum` with enough replicas and no lag."""
     directory = sections["agents"].directory
     outlives_a_loss = directory.replicas >= DEFAULT_DIRECTORY.replicas
     return "quorum" if outlives_a_loss and not directory.replication_lag_ns else "one"
 
 
 def _routing(sections: Sections) -> Routing:
+    """Return the directory's default routing; `one_hop` with shards or a single gateway."""
     names_shards = (
         sections["agents"].directory.shards is not None
         or any(isinstance(fault, ShardLoss) for fault in sections["faults"])

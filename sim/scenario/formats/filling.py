@@ -117,6 +117,7 @@ def _put(sections: dict[str, Any], steps: Sequence[str], value: Any) -> None:
 
 
 def _replace_at(holder: Any, steps: Sequence[str], value: Any) -> Any:
+    """Return a copy of nested settings with `value` at the path of YAML keys `steps`."""
     if not steps:
         return value
     name = _names(holder.__class__)[steps[0]]

@@ -156,6 +156,7 @@ def _stakes_after_joining(
 
 
 def _stake_notes(scenario: Scenario, group: Sybils, stakes: list[int], own: range) -> Iterator[str]:
+    """Warn if rounding or later staking gives a Sybil group (`own`) another share of stake."""
     stated = SHARE.format(group.stake_ppm)
     held_ppm = _share_ppm(stakes, own)
     if differs(group.stake_ppm, held_ppm):
@@ -173,6 +174,7 @@ def _stake_notes(scenario: Scenario, group: Sybils, stakes: list[int], own: rang
 
 
 def _min_stake_warnings(scenario: Scenario, stakes: list[int], own: range) -> Iterator[str]:
+    """Warn if Sybil identities, at positions `own` in `stakes`, are below the minimum stake."""
     least = scenario.ledger.min_stake
     if small := [stakes[who] for who in own if stakes[who] < least]:
         affordable = sum(stakes[who] for who in own) // least
@@ -184,6 +186,7 @@ def _min_stake_warnings(scenario: Scenario, stakes: list[int], own: range) -> It
 
 
 def _of_weight(scenario: Scenario, group: Sybils, stakes: list[int], own: range) -> Iterator[str]:
+    """Warn if seat limits, the weight cap or the join limit hold back a Sybil group's weight."""
     if not knows_weights(scenario):
         return
     joined = replace(scenario, validators=replace(scenario.validators, count=len(stakes)))

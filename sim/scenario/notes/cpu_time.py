@@ -135,6 +135,7 @@ def machine_factor() -> float:
 
 
 def _timed_loop_s() -> float:
+    """Return the wall-clock time of a fixed Python loop, as a benchmark of this machine."""
     started_s = time.perf_counter()
     counts: dict[int, int] = {}
     for number in range(15_000):
@@ -184,11 +185,12 @@ def cpu_cost(scenario: Scenario, pace: ChainPace) -> CpuCost:
 
 
 def _messages_per_view(scenario: Scenario) -> float:
-    """With leader reputation, the main protocol also sends each vote to the block's proposer."""
+    """Return the messages per validator and view; backup leaders add a vote to the proposer."""
     return _MESSAGES_PER_VIEW + (1 if scenario.uses_backup_leaders else 0)
 
 
 def _consensus_work(scenario: Scenario, pace: ChainPace) -> _Work:
+    """Yield (count, CPU cost each) for the views, messages, votes and real signatures."""
     n = scenario.validators.count
     messages = (pace.views + 1) * _messages_per_view(scenario) * n
     votes = voting_rounds(scenario, pace)
@@ -214,6 +216,7 @@ def _consensus_work(scenario: Scenario, pace: ChainPace) -> _Work:
 
 
 def _dissemination_work(scenario: Scenario, pace: ChainPace) -> _Work:
+    """Yield (count, CPU cost each) for coded chunks and for messages over peer-graph edges."""
     n = scenario.validators.count
     proposals = pace.views * (n if is_dag(scenario) else 1)
     if isinstance(spread := scenario.consensus.dissemination, Coded):
@@ -223,6 +226,7 @@ def _dissemination_work(scenario: Scenario, pace: ChainPace) -> _Work:
 
 
 def _client_work(scenario: Scenario, pace: ChainPace) -> _Work:
+    """Yield (count, CPU cost each) for the clients' batches and Autobahn's copies of cars."""
     if scenario.clients is None:
         return
     n = scenario.validators.count
@@ -237,6 +241,7 @@ def _client_work(scenario: Scenario, pace: ChainPace) -> _Work:
 
 
 def _agent_work(scenario: Scenario) -> _Work:
+    """Yield (count, CPU cost each) for the agent model's seconds, agents and requests."""
     if (agents := scenario.agents) is None:
         return
     yield scenario.duration_ns / _NS, _AGENTS_SECOND
@@ -246,6 +251,7 @@ def _agent_work(scenario: Scenario) -> _Work:
 
 
 def _compliance_work(scenario: Scenario) -> _Work:
+    """Yield (count, CPU cost each) for audited actions and data subject requests."""
     if (compliance := scenario.compliance) is None:
         return
     acts_nhz = sum(each.rate_nhz for each in compliance.people or ())
@@ -257,6 +263,7 @@ def _compliance_work(scenario: Scenario) -> _Work:
 
 
 def _flood_work(scenario: Scenario, pace: ChainPace) -> _Work:
+    """Yield (count, CPU cost each) for the messages of each flooding or fuzzing attack."""
     n = scenario.validators.count
     for attack in scenario.adversaries:
         cost = _FLOODED

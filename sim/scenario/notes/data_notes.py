@@ -125,6 +125,7 @@ def parts_text(peers: LinkGraph, parts: list[list[int]]) -> str:
 
 
 def _underlay_notes(scenario: Scenario, source: Underlay) -> Iterator[str]:
+    """Yield notes on how many underlay nodes host validators, and how the file was read."""
     graph = read_graph(source)
     used = len(set(scenario.validators.regions()))
     yield f"validators are placed at {used:,} of {plural(len(graph), 'node')}"
@@ -132,6 +133,7 @@ def _underlay_notes(scenario: Scenario, source: Underlay) -> Iterator[str]:
 
 
 def _peer_graph_notes(scenario: Scenario) -> Iterator[str]:
+    """Yield notes on the peer graph's size, connectivity and source, if there is one."""
     validators = scenario.validators
     how = scenario.consensus.dissemination
     if (peers := peers_of(how, validators)) is None:
@@ -158,12 +160,14 @@ def _peer_graph_notes(scenario: Scenario) -> Iterator[str]:
 
 
 def _paths_in_use(scenario: Scenario) -> PlaceMatrix:
+    """Return the RTTs between the regions that have validators or agents."""
     agents = scenario.agents
     names = [*homes(scenario.validators), *(agents.placement.regions if agents else ())]
     return paths_between(scenario.network, list(dict.fromkeys(names)))
 
 
 def _incident_notes(scenario: Scenario, source: Incidents) -> tuple[str, ...]:
+    """Return notes on how an incident table was read, and which incidents the run includes."""
     found = read_incidents(IncidentSetting(source, scenario.network, scenario.validators))
     within = [each for each in found.injections if each.at_ns < scenario.duration_ns]
     struck = plural(len({node for each in within for node in each.nodes}), "validator")
@@ -182,6 +186,7 @@ def _incident_notes(scenario: Scenario, source: Incidents) -> tuple[str, ...]:
 
 
 def _fitted_link_notes(scenario: Scenario) -> Iterator[str]:
+    """Yield a note if a notable share of the links' latencies is estimated from distance."""
     shares = links_by_kind(scenario.network, homes(scenario.validators))
     if shares.get("fitted", 0) < _NOTABLY_FITTED:
         return
@@ -192,6 +197,7 @@ def _fitted_link_notes(scenario: Scenario) -> Iterator[str]:
 
 
 def _latency_table_notes(scenario: Scenario, source: LatencyTable) -> Iterator[str]:
+    """Yield notes on which pairs a latency table covers, and how the others were filled in."""
     table = read_latencies(source)
     pairs = len(table.names) * (len(table.names) - 1)
     has = int((~np.isnan(table.p50_ns)).sum() - (~np.isnan(table.p50_ns.diagonal())).sum())
@@ -215,6 +221,7 @@ def _latency_table_notes(scenario: Scenario, source: LatencyTable) -> Iterator[s
 
 
 def _percent(share: float) -> str:
+    """Format a fraction of 1 as a percentage, such as `12.5 %` or `under 0.1 %`."""
     if 0 < share < 0.001:
         return "under 0.1 %"
     return f"{share * 100:.1f}".removesuffix(".0") + " %"

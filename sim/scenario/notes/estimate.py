@@ -136,7 +136,7 @@ class Estimate(typing.NamedTuple):
 
     @property
     def cpu_s(self) -> float:
-        """The CPU time with the validators that this process has."""
+        """The CPU time with this process's validator code, whether interpreted or compiled."""
         return self.interpreted_s if core() == "interpreted" else self.compiled_s
 
 
@@ -235,6 +235,7 @@ def estimate(scenario: Scenario) -> Estimate:
 
 
 def _memory_bytes(scenario: Scenario, pace: ChainPace) -> float:
+    """Estimate the peak memory of simulating one replicate."""
     n = scenario.validators.count
     kept_blocks = scenario.consensus.store_blocks
     seconds = scenario.duration_ns / _NS

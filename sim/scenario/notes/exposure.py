@@ -110,7 +110,7 @@ def byzantine_ppm(
 
 
 def _struck_by(fault: Any, *effects: FaultEffect) -> list[Any]:
-    """Return selections of the validators on which a fault has one of some effects."""
+    """Return selections of the validators on which a fault has any of `effects`."""
     nodes = stated_effects(fault).nodes_with(*effects)
     if not nodes:
         return []

@@ -133,6 +133,7 @@ def _start_ns(instant: Any) -> int:
 
 
 def _stated_faults(scenario: Scenario) -> Iterator[_StatedFault]:
+    """Yield each fault with its key and effects; an incident table yields each incident."""
     for index, fault in enumerate(with_own_classes(scenario.faults)):
         key = f"faults.{index} ({fault.kind})"
         if isinstance(fault, Incidents):
@@ -167,6 +168,7 @@ def _spares_honest(scenario: Scenario, *ends: Any) -> bool:
 
 
 def _late_in_network(scenario: Scenario, bound_ns: int) -> Iterator[UntoleratedFault]:
+    """Yield each delay, link rule, fault or partition that breaks the synchrony bound."""
     homes = sorted(set(scenario.validators.regions()))
     usual_ns = int(network_tables(scenario.network, homes).median_ns.max())
     if usual_ns > bound_ns:
@@ -212,6 +214,7 @@ def _on_validators(effects: FaultEffects) -> str:
 
 
 def _late_in_lockstep(scenario: Scenario, bound_ns: int) -> Iterator[UntoleratedFault]:
+    """Yield each `lockstep` setting, action or script rule that breaks the synchrony bound."""
     if (lockstep := scenario.lockstep) is None:
         return
     round_ns = lockstep.round_ns

@@ -79,6 +79,7 @@ def outline(scenario: Scenario) -> dict[str, list[str]]:
 
 
 def _shorten_lines(lines: list[str]) -> list[str]:
+    """Truncate lines to 200 characters, and replace the end of a long list with `and N more`."""
     kept = [line if len(line) <= 200 else f"{line[:197]}..." for line in lines]
     if len(kept) <= _MOST_LINES + 1:
         return kept
@@ -86,6 +87,7 @@ def _shorten_lines(lines: list[str]) -> list[str]:
 
 
 def _validators(scenario: Scenario) -> str:
+    """Return a phrase such as `150 validators in 5 regions`."""
     count = scenario.validators.count
     placement = scenario.validators.placement
     regions = sum(amount > 0 for amount in placement.counts(count))
@@ -93,6 +95,7 @@ def _validators(scenario: Scenario) -> str:
 
 
 def _runs(scenario: Scenario) -> str:
+    """Return the simulated duration, the sweep points, the replicates and the seed as text."""
     parts = [f"{DURATION.format(scenario.duration_ns)} simulated"]
     if scenario.sweep is not None and scenario.sweep.size > 1:
         parts.append(f"{scenario.sweep.size} points")
@@ -117,6 +120,7 @@ def _event(item: Any) -> str:
 
 
 def _expectation_text(check: Any) -> str:
+    """Return an expectation in words, such as `safety holds`."""
     if isinstance(check, Safety):
         return "safety holds" if check.safety == "held" else "safety is violated"
     plain = to_plain(check)

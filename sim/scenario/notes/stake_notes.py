@@ -102,6 +102,7 @@ def _listed_by_region(validators: Validators) -> Iterator[str]:
 def _unplaced_warnings(
     validators: Validators, placement: RosterPlacement, stakes: Sequence[int]
 ) -> Iterator[str]:
+    """Warn if the file has no location for a notable part of the validators or their stake."""
     if not placement.unplaced or validators.unplaced:
         return
     if not _matter([stakes[index] for index in placement.unplaced], stakes):
@@ -120,6 +121,7 @@ def _unplaced_warnings(
 
 
 def _roster_doubts(roster: Roster) -> Iterator[str]:
+    """Warn of doubtful readings, empty stakes and duplicate names in `validators.file`."""
     yield from (f"validators.file: {doubt}" for doubt in roster.doubts)
     if roster.unknown_stake:
         yield f"validators.file: an empty stake counts as 0 in {some(roster.unknown_stake)}"

@@ -67,7 +67,10 @@ def _look_alikes(key: str, text: str) -> list[str]:
 
 
 def _effective_cap(scenario: Scenario) -> list[str]:
-    """Warn of a cap that cannot hold, if it is the author's own or levels unequal stakes."""
+    """Warn if the weight cap is infeasible or distorts a custom rule.
+
+    The default cap is reported as infeasible only if it levels unequal stakes.
+    """
     weights = scenario.weights
     least = scenario.ledger.min_stake
     stakes = [stake for stake in genesis_stakes(scenario.validators) if stake >= least]
@@ -103,6 +106,7 @@ def _cap_on_rule(scenario: Scenario) -> list[str]:
 
 
 def _unsafe_quorum_warnings(scenario: Scenario) -> list[str]:
+    """Warn if two quorums of the lowest level may overlap in a third of the weight or less."""
     model = scenario.quorum.fault_model()
     if 3 * (limit_ppm := model.safety_limit() + 1) > PPM or model.levels_ppm is None:
         return []
@@ -138,7 +142,7 @@ def _beyond_tolerance(scenario: Scenario) -> Iterator[str]:
 
 
 def _unstable(scenario: Scenario) -> list[str]:
-    """Warn if the links are too slow for the bounds that `stable_from` has checked."""
+    """Warn if the mean link delay exceeds the bound that `stable_from` assumes."""
     consensus = scenario.consensus
     if consensus.stable_from_ns is None:
         return []

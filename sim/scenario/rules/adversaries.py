@@ -118,6 +118,7 @@ def _contradictions(
 
 
 def _shared_aspect(first: tuple[str, ...], second: tuple[str, ...]) -> str | None:
+    """Return a phrase for a behaviour that two attacks both control, or None."""
     if EVERYTHING in (first, second):
         return "everything that it sends"
     return next((f"its {aspect}" for aspect in first if aspect in second), None)
@@ -131,7 +132,7 @@ def _members(nodes: Any, validators: Validators, weight_rules: WeightRules) -> l
 
 
 def _both(one: Any, other: Any, validators: Validators, weight_rules: WeightRules) -> str | None:
-    """Return the subject of a message about a validator in two selections, or None."""
+    """Return a phrase such as `validator 3 is` if two selections may overlap, else None."""
     groups = [nodes for nodes in (one, other) if isinstance(nodes, Sybils)]
     if len(groups) == 2:
         return "the attacker's identities are" if one == other else None
@@ -171,6 +172,7 @@ def _listed_validators(chosen: Any, validators: Validators) -> Sequence[int] | N
 def _selections_choose_somebody(
     validators: Validators, weight_rules: WeightRules, *selecting: Any
 ) -> Iterator[Finding]:
+    """Refuse a selection by share that is too small to include any validator."""
     sections = dict(zip(_SELECTING, selecting, strict=True))
     for path, nodes in (found for key, part in sections.items() for found in inside((key,), part)):
         if not isinstance(nodes, selection.Heaviest | selection.Lightest | selection.DrawnShare):
@@ -190,6 +192,7 @@ def _selections_choose_somebody(
 
 @needs("adversaries", "consensus")
 def _there_are_chunks(adversaries: Any, consensus: Consensus) -> Iterator[Finding]:
+    """Refuse the `bad_chunks` attack unless dissemination is erasure-coded."""
     for path, adversary in each("adversaries", adversaries):
         if adversary.kind == "bad_chunks" and consensus.dissemination.kind != "coded":
             yield (*path, "kind"), "needs `consensus.dissemination: {kind: coded}`"
@@ -197,6 +200,7 @@ def _there_are_chunks(adversaries: Any, consensus: Consensus) -> Iterator[Findin
 
 @needs("adversaries")
 def _triggers_can_fire(adversaries: Any) -> Iterator[Finding]:
+    """Refuse an attack trigger whose range is empty."""
     for path, adversary in each("adversaries", adversaries):
         when = adversary.when
         if isinstance(when, ByLevel) and when.level.at_least > when.level.at_most:
@@ -212,6 +216,7 @@ def _triggers_can_fire(adversaries: Any) -> Iterator[Finding]:
 def _attacks_can_be(
     adversaries: Any, validators: Validators, weight_rules: WeightRules, ledger: LedgerSettings
 ) -> Iterator[Finding]:
+    """Refuse invalid attack settings, an unreachable reputation, and too many provokers."""
     for path, attack in each("adversaries", adversaries, ValidatorAttack):
         for within, message in attack.findings():
             yield (*path, *within), message
@@ -255,6 +260,7 @@ def _sides_are_apart(
 def _identities_can_join(
     adversaries: Any, validators: Validators, ledger: LedgerSettings, protocol: Any, start_from: Any
 ) -> Iterator[Finding]:
+    """Refuse Sybil groups that break the limits on seats, validator count or stake."""
     stated = [getattr(attack, "nodes", None) for attack in adversaries]
     paths = {
         group: ("adversaries", stated.index(group), "nodes") for group in groups_of(adversaries)
@@ -310,6 +316,7 @@ def _identities_can_join(
 def _group_findings(
     path: Path, group: Sybils, homes: list[str], protocol: Any, start_from: Any
 ) -> Iterator[Finding]:
+    """Yield errors for a Sybil group that cannot join this run, or has invalid regions."""
     if start_from is not None:
         yield path, "not supported with `start_from`: select validators, or use `operations`"
     if not group.seated and not protocol.has_registration:
@@ -342,6 +349,7 @@ def _there_are_agents(agents: Any, adversaries: Any, faults: Any) -> Iterator[Fi
 
 @needs("adversaries", "agents", "validators")
 def _censored_agents_exist(adversaries: Any, agents: Any, validators: Any) -> Iterator[Finding]:
+    """Refuse censorship of agents that do not exist or send no transactions."""
     for path, attack in each("adversaries", adversaries, Censor):
         where = (*path, "agents")
         if attack.agents is None:
@@ -356,6 +364,7 @@ def _censored_agents_exist(adversaries: Any, agents: Any, validators: Any) -> It
 def _somebody_is_chosen(
     agents: Any, validators: Any, adversaries: Any, faults: Any
 ) -> Iterator[Finding]:
+    """Refuse attacks and faults with an invalid selection of agents, DHT nodes or regions."""
     for path, item in _struck(adversaries, faults):
         for key, name in (("agents", "agents"), ("to", "target"), ("victims", "victims")):
             who = getattr(item, name, None)
@@ -401,6 +410,7 @@ def _check_pick(
 
 
 def _nodes(path: Path, who: Any, agents: Any, validators: Any) -> Iterator[Finding]:
+    """Yield errors for an attack's selection of DHT nodes, or if the directory has no DHT."""
     routing = agents.directory.routing
     if isinstance(routing, OneHop):
         yield (
@@ -425,6 +435,7 @@ def _nodes(path: Path, who: Any, agents: Any, validators: Any) -> Iterator[Findi
 
 
 def _check_region(path: Path, region: str, agents: Any) -> Iterator[Finding]:
+    """Yield an error if no agents are placed in a region."""
     placement = agents.placement
     amounts = placement.amounts or (1,) * len(placement.regions)
     homes = [name for name, amount in zip(placement.regions, amounts, strict=True) if amount]
@@ -436,6 +447,7 @@ def _check_region(path: Path, region: str, agents: Any) -> Iterator[Finding]:
 def _there_is_an_aim(
     agents: Any, validators: Any, adversaries: Any, faults: Any
 ) -> Iterator[Finding]:
+    """Refuse attacks and faults on agents whose target, such as a shard, is absent or invalid."""
     directory = agents.directory
     versions = directory.replicas > 1 or directory.replicas_per_region or directory.re_home
     for path, item in _struck(adversaries, faults):
@@ -471,6 +483,7 @@ def _there_is_an_aim(
 
 
 def _shards(path: Path, shards: tuple[int, ...], agents: Any, validators: Any) -> Iterator[Finding]:
+    """Yield errors for shard numbers that the directory does not have."""
     if not isinstance(agents.directory.routing, OneHop):
         yield (
             path,
@@ -486,6 +499,7 @@ def _shards(path: Path, shards: tuple[int, ...], agents: Any, validators: Any) -
 
 
 def _bursts(path: Path, fault: OverloadBurst, load: Any) -> Iterator[Finding]:
+    """Yield errors if an overload burst multiplies traffic that is absent or closed-loop."""
     flows = {"_".join(keys): flow for keys, flow in flows_of(load).items()}
     for rank, kind in enumerate(fault.kinds):
         where = (*path, "kinds", rank)

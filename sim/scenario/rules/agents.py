@@ -25,6 +25,7 @@ _WHERE = ("agents", "directory")
 
 @needs("agents!")
 def _shares_add_up(agents: Any) -> Iterator[Finding]:
+    """Refuse placement or access shares that do not sum to 100 %, and over 255 access classes."""
     amounts = agents.placement.amounts
     if amounts is not None and sum(amounts) != _WHOLE:
         message = f"the shares add up to {SHARE.format(sum(amounts))}, not 100 %"
@@ -39,6 +40,7 @@ def _shares_add_up(agents: Any) -> Iterator[Finding]:
 
 @needs("agents!", "validators")
 def _fits_the_validators(agents: Any, validators: Any) -> Iterator[Finding]:
+    """Refuse shards or a fanout too large for the validators, and a fanout with a relay tree."""
     shards = agents.directory.shards
     fanout = agents.transaction_fanout
     if shards is not None and shards > validators.count:
@@ -54,6 +56,7 @@ def _fits_the_validators(agents: Any, validators: Any) -> Iterator[Finding]:
 
 @needs("agents!", "validators")
 def _edge_gateways(agents: Any, validators: Any) -> Iterator[Finding]:
+    """Refuse edge gateways in a region without validators."""
     for region in agents.edge_gateways.regions if agents.edge_gateways else ():
         if region not in validators.placement.each(validators.count):
             yield ("agents", "edge_gateways", region), f"there is no validator in {region}"
@@ -61,6 +64,7 @@ def _edge_gateways(agents: Any, validators: Any) -> Iterator[Finding]:
 
 @needs("agents!", "validators")
 def _next_hop(agents: Any, validators: Any) -> Iterator[Finding]:
+    """Refuse forwarding through an entry gateway where no message would be forwarded."""
     if not isinstance(agents.next_hop, EntryGateway):
         return
     where = ("agents", "next_hop")
@@ -79,6 +83,7 @@ def _next_hop(agents: Any, validators: Any) -> Iterator[Finding]:
 
 @needs("agents!", "validators")
 def _failover(agents: Any, validators: Any) -> Iterator[Finding]:
+    """Refuse a failover `max` below its `timeout`, and failover regions without gateways."""
     rules = agents.failover
     where = ("agents", "failover")
     if rules is None:
@@ -95,6 +100,7 @@ def _failover(agents: Any, validators: Any) -> Iterator[Finding]:
 
 @needs("agents")
 def _sessions(agents: Any) -> Iterator[Finding]:
+    """Refuse Weibull session lengths whose tails are too long for the sampling tables."""
     if agents is None or not isinstance(agents.sessions, WeibullSessions):
         return
     for side in ("on", "off"):
@@ -128,6 +134,7 @@ def flows_of(load: Any) -> Mapping[tuple[str, ...], Any]:
 
 @needs("agents!")
 def _arrivals(agents: Any) -> Iterator[Finding]:
+    """Refuse an empty workload, and inconsistent burst rates, peak times or signature sizes."""
     flows = flows_of(agents.workload)
     if all(flow is None for flow in flows.values()):
         yield ("agents", "workload"), "the agents are idle: add a workload, or remove `agents`"
@@ -148,6 +155,7 @@ def _arrivals(agents: Any) -> Iterator[Finding]:
 
 @needs("agents!")
 def _waits(agents: Any) -> Iterator[Finding]:
+    """Refuse a retry `max` below `timeout`, unrenewed leases and agents that never register."""
     if agents.retries.max_ns < agents.retries.timeout_ns:
         yield ("agents", "retries", "max"), "must be at least `timeout`"
     renewals = agents.workload.renewals is not None
@@ -193,6 +201,7 @@ def _gateway_places(agents: Any, validators: Any) -> tuple[int, list[str]]:
 
 @needs("agents!")
 def _replicas(agents: Any) -> Iterator[Finding]:
+    """Refuse too many replicas per shard, and replication settings with a single replica."""
     directory: Directory = agents.directory
     has_dht = not isinstance(directory.routing, OneHop)
     if not has_dht and directory.replicas > _SHARD_REPLICAS:
@@ -214,6 +223,7 @@ def _replicas(agents: Any) -> Iterator[Finding]:
 
 @needs("agents!", maybe=("faults",))
 def _limits(agents: Any, faults: Any) -> Iterator[Finding]:
+    """Refuse registration rate limits that are incomplete or would never apply."""
     limits = agents.directory.registration_limits
     where = (*_WHERE, "registration_limits")
     if limits is None:
@@ -230,6 +240,7 @@ def _limits(agents: Any, faults: Any) -> Iterator[Finding]:
 
 @needs("agents!", "validators")
 def _routing(agents: Any, validators: Any) -> Iterator[Finding]:
+    """Refuse DHT settings that contradict each other, or ids too short for the node count."""
     routing = agents.directory.routing
     where = (*_WHERE, "routing")
     if isinstance(routing, OneHop):

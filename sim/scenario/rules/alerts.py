@@ -18,6 +18,7 @@ from sim.settings.quantities import DURATION
 def _rules_can_be_evaluated(
     alerts: Any, agents: Any, compliance: Any, clouds: Any
 ) -> Iterator[Finding]:
+    """Refuse alert rules with duplicate names, invalid conditions or unavailable metrics."""
     there = {"": True, "agents": agents, "compliance": compliance, "clouds": clouds}
     names = list(shipped_rules()) if alerts.rules else []
     shipped = len(names)
@@ -35,6 +36,7 @@ def _rules_can_be_evaluated(
 
 
 def _condition(path: Path, rule: Any) -> Iterator[Finding]:
+    """Yield errors for an alert condition that misuses its metric or has fractional seconds."""
     metric = METRIC[rule.metric]
     if metric.counter and rule.over != "increase":
         yield (*path, "over"), f"`{metric.name}` is a counter: use `increase`"
@@ -52,6 +54,7 @@ def _condition(path: Path, rule: Any) -> Iterator[Finding]:
 
 
 def _whole(path: Path, span_ns: int | None) -> Iterator[Finding]:
+    """Yield an error if a duration is not a whole number of seconds."""
     if span_ns is not None and span_ns % SECOND_NS:
         yield (
             path,
@@ -62,6 +65,7 @@ def _whole(path: Path, span_ns: int | None) -> Iterator[Finding]:
 
 @needs("alerts!")
 def _changes_change_something(alerts: Any) -> Iterator[Finding]:
+    """Refuse overrides of built-in alert rules that are ineffective, repeated or invalid."""
     if not alerts.enabled and (alerts.changes or alerts.rules):
         yield ("alerts", "enabled"), "alerting is off, so `rules` and `changes` have no effect"
     changed = [change.rule for change in alerts.changes]

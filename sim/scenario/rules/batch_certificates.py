@@ -25,6 +25,7 @@ def certificate_keys(clients: Any, agents: Any) -> Iterator[Path]:
 def _certificates_are_carried(
     protocol: Protocol, consensus: Consensus, clients: Any, agents: Any
 ) -> Iterator[Finding]:
+    """Refuse batch certificates outside the main protocol, or over a peer graph."""
     for path in certificate_keys(clients, agents):
         advice = f"set `{'.'.join(map(str, path))}` to null"
         if not isinstance(protocol, Creto):
@@ -35,6 +36,7 @@ def _certificates_are_carried(
 
 @needs("signatures", "clients", "agents")
 def _votes_can_certify(signatures: Any, clients: Any, agents: Any) -> Iterator[Finding]:
+    """Refuse `in_votes` for clients' batches, with own signatures, or with aggregated votes."""
     for path in certificate_keys(clients, agents):
         stated = agents.batch_certificates if path[0] == "agents" else clients.batches.certificates
         if not stated.in_votes:
@@ -51,6 +53,7 @@ def _votes_can_certify(signatures: Any, clients: Any, agents: Any) -> Iterator[F
 
 @needs("clients!")
 def _batches_are_acknowledged_once(clients: Any) -> Iterator[Finding]:
+    """Refuse `acknowledged` batches together with certificates, which include that."""
     batches = clients.batches
     if batches and batches.acknowledged and batches.certificates is not None:
         message = "`certificates` already include acknowledgements: remove `acknowledged`"

@@ -31,6 +31,7 @@ def _of_scripts(consensus: Consensus, lockstep: Any) -> Iterator[Finding]:
 
 @needs("consensus", "agents!", maybe=("adversaries",))
 def _of_agents(consensus: Consensus, agents: Any, adversaries: Any) -> Iterator[Finding]:
+    """Refuse a block size limit below a full agent batch plus the largest transaction."""
     sizes = list(_transaction_sizes(agents, adversaries))
     if consensus.max_block_size_bytes is None or not sizes:
         return

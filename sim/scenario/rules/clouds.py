@@ -52,6 +52,7 @@ def refers_to_nobody(name: str, regions: dict[str, int]) -> str | None:
 
 @needs("clouds", "validators")
 def _providers(clouds: Any, validators: Any) -> Iterator[Finding]:
+    """Refuse `clouds` if validators run at a provider that deployment plans do not support."""
     if clouds is None:
         return
     for region in placed_regions(validators):
@@ -65,6 +66,7 @@ def _providers(clouds: Any, validators: Any) -> Iterator[Finding]:
 
 @needs("clouds", "validators")
 def _networks(clouds: Any, validators: Any) -> Iterator[Finding]:
+    """Refuse CIDR blocks that name no region in use, are too small, or overlap."""
     if clouds is None:
         return
     regions = placed_regions(validators)
@@ -96,6 +98,10 @@ def _networks(clouds: Any, validators: Any) -> Iterator[Finding]:
 
 @needs("clouds", "validators")
 def _allowances(clouds: Any, validators: Any) -> Iterator[Finding]:
+    """Refuse firewall rules with unknown places, public admin ports or no consensus traffic.
+
+    Also refuse two services on the same port.
+    """
     if clouds is None:
         return
     regions = placed_regions(validators)
@@ -129,6 +135,7 @@ def _allowances(clouds: Any, validators: Any) -> Iterator[Finding]:
 
 @needs("clouds", "validators")
 def _tunnels_are_used(clouds: Clouds | None, validators: Validators) -> Iterator[Finding]:
+    """Refuse `clouds.tunnels` if no traffic between validators crosses clouds."""
     if clouds is None or clouds.tunnels is None:
         return
     if not links_between(clouds.tunnels, regions := validators.regions()):
@@ -141,6 +148,7 @@ def _tunnels_are_used(clouds: Clouds | None, validators: Validators) -> Iterator
 
 @needs("clouds", "validators")
 def _replicas(clouds: Any, validators: Any) -> Iterator[Finding]:
+    """Refuse storage replication between regions that are unknown, equal or not supported."""
     if clouds is None:
         return
     regions = placed_regions(validators)
@@ -163,6 +171,7 @@ def _replicas(clouds: Any, validators: Any) -> Iterator[Finding]:
 
 @needs("clouds", "validators")
 def _history_has_a_place(clouds: Clouds | None, validators: Validators) -> Iterator[Finding]:
+    """Refuse `clouds.history` with unknown regions, no store, or more copies than regions."""
     if clouds is None or (history := clouds.history) is None:
         return
     where = ("clouds", "history")
@@ -182,6 +191,7 @@ def _history_has_a_place(clouds: Clouds | None, validators: Validators) -> Itera
 def _trails_have_records(
     clouds: Any, validators: Any, faults: Any, compliance: Any
 ) -> Iterator[Finding]:
+    """Refuse audit delivery with unknown places or distributions, or no records to deliver."""
     if clouds is None or not clouds.audit.delivery:
         return
     regions = placed_regions(validators)
@@ -203,6 +213,7 @@ def _trails_have_records(
 
 @needs("clouds", "expect")
 def _trails_are_measured(clouds: Any, expect: Any) -> Iterator[Finding]:
+    """Refuse expectations about cloud audit trails if no delivery is simulated."""
     if clouds is None or not clouds.audit.delivery:
         for path, metric in expecting(expect, needing("trails")):
             yield (
@@ -217,6 +228,7 @@ def _trails_are_measured(clouds: Any, expect: Any) -> Iterator[Finding]:
 
 @needs("clouds", "validators")
 def _services_are_used(clouds: Clouds | None, validators: Validators) -> Iterator[Finding]:
+    """Refuse key custody in places without validators, or a p99 latency below the median."""
     if clouds is None:
         return
     regions = placed_regions(validators)
@@ -319,6 +331,7 @@ def _sites(clouds: Any) -> Mapping[str, str]:
 
 @needs("clouds")
 def _nothing_to_copy_to(clouds: Any) -> Iterator[Finding]:
+    """Refuse recovery settings that lack their standby or sites, and unordered `records`."""
     if clouds is None:
         return
     recovery = clouds.recovery
@@ -343,6 +356,7 @@ def _nothing_to_copy_to(clouds: Any) -> Iterator[Finding]:
 
 @needs("clouds", "validators")
 def _sites_are_elsewhere(clouds: Any, validators: Validators) -> Iterator[Finding]:
+    """Refuse recovery sites in unknown regions, or in the failure domain that they protect."""
     regions = list(dict.fromkeys(_regions(validators)))
     for region, site in _sites(clouds).items():
         where = (*_RECOVERY, "sites", region)
@@ -399,6 +413,7 @@ def _copies_outlast_what_they_are_for(
 
 @needs("clouds")
 def _keys_move(clouds: Any) -> Iterator[Finding]:
+    """Refuse a recovery site for a region whose keys are in its regional key service."""
     for region, site in _sites(clouds).items():
         if isinstance(entry_at(clouds.custody, region), ServiceKeys):
             yield (
@@ -412,6 +427,7 @@ def _keys_move(clouds: Any) -> Iterator[Finding]:
 def _only_validators_move(
     clouds: Any, agents: Any, adversaries: Any, compliance: Any
 ) -> Iterator[Finding]:
+    """Refuse recovery sites together with agents, adversaries or compliance."""
     if not _sites(clouds):
         return
     where = (*_RECOVERY, "sites")
@@ -431,6 +447,7 @@ def _only_validators_move(
 def _copies_are_whole(
     clouds: Any, validators: Validators, consensus: Any, duration: int
 ) -> Iterator[Finding]:
+    """Refuse recovery sites unless validators retain every block of the run."""
     if not _sites(clouds):
         return
     if validators.disk and (validators.disk.retention_ns or duration) < duration:

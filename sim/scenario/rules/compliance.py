@@ -25,6 +25,7 @@ MOST_BACKUPS = 1_000
 
 @needs("compliance", "validators")
 def _audit(compliance: Compliance | None, validators: Any) -> Iterator[Finding]:
+    """Refuse an audit log with an unknown keeper, too many witnesses or invalid archiving."""
     if compliance is None:
         return
     audit = compliance.audit
@@ -53,6 +54,7 @@ def _audit(compliance: Compliance | None, validators: Any) -> Iterator[Finding]:
 
 @needs("compliance", "protocol")
 def _epochs_there(compliance: Compliance | None, protocol: Any) -> Iterator[Finding]:
+    """Refuse `compliance` for a protocol without epochs."""
     if compliance is not None and not protocol.has_epochs:
         yield (
             (_WHERE,),
@@ -65,6 +67,7 @@ def _epochs_there(compliance: Compliance | None, protocol: Any) -> Iterator[Find
 def _stores(
     storage: str | None, start_from: str | None, protocol: Any, validators: Any
 ) -> Iterator[Finding]:
+    """Refuse `storage` or `start_from` without a ledger, and an unusable `start_from`."""
     if not protocol.has_ledger:
         for key, value in (("storage", storage), ("start_from", start_from)):
             if value not in (None, "memory"):
@@ -88,6 +91,7 @@ def _stores(
 
 @needs("compliance")
 def _policies_fit(compliance: Compliance | None) -> Iterator[Finding]:
+    """Refuse Cedar policies or a schema that cannot be read, loaded or validated."""
     if compliance is None:
         return
     access = compliance.access
@@ -114,6 +118,7 @@ def _policies_fit(compliance: Compliance | None) -> Iterator[Finding]:
 
 @needs("compliance")
 def _people(compliance: Compliance | None) -> Iterator[Finding]:
+    """Refuse duplicate names, conflicting or missing roles, and inapplicable routine rates."""
     if compliance is None:
         return
     from sim.world.compliance.access_controller import CONFLICTS
@@ -150,6 +155,7 @@ def _people(compliance: Compliance | None) -> Iterator[Finding]:
 
 
 def _required_roles(compliance: Compliance) -> Iterator[tuple[str, str]]:
+    """Yield each role that someone must hold, with its duty as a phrase for error messages."""
     yield "auditor", "inspects the log"
     kinds = [event.kind for event in compliance.events]
     if compliance.data is not None:
@@ -166,6 +172,7 @@ def _required_roles(compliance: Compliance) -> Iterator[tuple[str, str]]:
 
 @needs("compliance", "validators")
 def _data(compliance: Compliance | None, validators: Any) -> Iterator[Finding]:
+    """Refuse invalid purposes, regions or backups of personal data, and services without it."""
     if compliance is None:
         return
     data = compliance.data
@@ -207,6 +214,7 @@ def _unknown(what: str, value: str, known: tuple[str, ...]) -> str:
 
 @needs("compliance", "duration")
 def _events(compliance: Compliance | None, duration: int) -> Iterator[Finding]:
+    """Refuse compliance events and insiders with invalid times or references."""
     if compliance is None:
         return
     for key, items in (("events", compliance.events), ("insiders", compliance.insiders)):
@@ -227,6 +235,7 @@ def _events(compliance: Compliance | None, duration: int) -> Iterator[Finding]:
 
 
 def _event(path: tuple[Any, ...], event: Any, compliance: Compliance) -> Iterator[Finding]:
+    """Yield errors for a compliance event's service, data subjects, purpose or notification."""
     if isinstance(event, events.Revocation):
         names = tuple(service.name for service in compliance.services)
         if event.service not in names:
@@ -251,6 +260,7 @@ def _event(path: tuple[Any, ...], event: Any, compliance: Compliance) -> Iterato
 
 
 def _subjects(path: tuple[Any, ...], event: Any, data: Data) -> Iterator[Finding]:
+    """Yield an error if an event refers to a data subject that does not exist."""
     first = event.subject if isinstance(event, events.Hold) else getattr(event, "first", 0)
     count = getattr(event, "subjects", 1)
     if first + count > data.subjects:
@@ -260,6 +270,7 @@ def _subjects(path: tuple[Any, ...], event: Any, data: Data) -> Iterator[Finding
 
 
 def _insider(path: tuple[Any, ...], insider: Any, compliance: Compliance) -> Iterator[Finding]:
+    """Yield errors for an insider that names an unknown person or data replica."""
     names = tuple(person.name for person in compliance.people)
     if isinstance(insider, events.PrivilegeEscalation):
         for key, name in (("person", insider.person), ("stolen", insider.stolen)):

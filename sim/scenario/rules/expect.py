@@ -34,6 +34,7 @@ from sim.settings.quantities import DURATION, SHARE
 def _is_stable_in_time(
     consensus: Any, faults: Any, network: Any, duration: int
 ) -> Iterator[Finding]:
+    """Refuse a `stable_from` that is not before the run's end, or while a fault is active."""
     stable_ns = consensus.stable_from_ns
     if stable_ns is None:
         return
@@ -51,6 +52,7 @@ def _is_stable_in_time(
 
 @needs("expect", "consensus", "partial_synchrony")
 def _gst_is_there(expect: Any, consensus: Any, partial_synchrony: Any) -> Iterator[Finding]:
+    """Refuse expectations about GST if the scenario sets no global stabilisation time."""
     if partial_synchrony is None and consensus.stable_from_ns is None:
         for path, metric in expecting(expect, needing("gst")):
             yield path, f"`{metric}` requires `partial_synchrony` or `consensus.stable_from`"
@@ -58,6 +60,7 @@ def _gst_is_there(expect: Any, consensus: Any, partial_synchrony: Any) -> Iterat
 
 @needs("expect", "compliance")
 def _compliance_is_there(expect: Any, compliance: Any) -> Iterator[Finding]:
+    """Refuse expectations about compliance without a `compliance` section."""
     if compliance is None:
         for path, metric in expecting(expect, needing("compliance")):
             yield path, f"`{metric}` requires a `compliance` section"
@@ -65,6 +68,7 @@ def _compliance_is_there(expect: Any, compliance: Any) -> Iterator[Finding]:
 
 @needs("expect", "clouds")
 def _sites_are_there(expect: Any, clouds: Any) -> Iterator[Finding]:
+    """Refuse expectations about recovery sites if the scenario has none."""
     if clouds is None or not clouds.recovery.sites:
         for path, metric in expecting(expect, needing("sites")):
             yield path, f"`{metric}` requires `sites` in `clouds.recovery`"
@@ -72,6 +76,7 @@ def _sites_are_there(expect: Any, clouds: Any) -> Iterator[Finding]:
 
 @needs("expect", "faults")
 def _rollouts_are_there(expect: Any, faults: Any) -> Iterator[Finding]:
+    """Refuse expectations about rollouts if the scenario has none."""
     if not any(isinstance(fault, Rollout) for fault in faults):
         for path, metric in expecting(expect, needing("rollout")):
             yield path, f"`{metric}` requires a rollout in `faults`"
@@ -92,6 +97,7 @@ def _check_metric(
 def _pilot(
     until: Until, replicates: int, agents: Any, clients: Any, record: Any
 ) -> Iterator[Finding]:
+    """Refuse `until` with too few pilot or maximum replicates, or an unmeasured metric."""
     if replicates < LEAST_PILOT:
         yield (
             ("until",),
@@ -106,6 +112,7 @@ def _pilot(
 def _can_be_met(
     expect: Any, duration: int, agents: Any, clients: Any, record: Any, lockstep: Any
 ) -> Iterator[Finding]:
+    """Refuse expectations with missing or impossible bounds, or with an unmeasured metric."""
     has_batches = lockstep is not None and bool(lockstep.batches)
     for path, check in each("expect", expect):
         if isinstance(check, Level):
@@ -127,6 +134,7 @@ def _can_be_met(
 def _regions_are_measured(
     expect: Any, validators: Any, agents: Any, record: Any
 ) -> Iterator[Finding]:
+    """Refuse an expectation's `region` if it is empty or the metric is not measured there."""
     for path, check in each("expect", expect, MetricCheck):
         metric = check.metric
         region = check.region
@@ -156,6 +164,7 @@ def _regions_are_measured(
 
 @needs("expect", "duration", "record")
 def _periods_are_measured(expect: Any, duration: int, record: Any) -> Iterator[Finding]:
+    """Refuse an expectation's `after` if its metric cannot be measured from that time."""
     for path, check in each("expect", expect, DurationCheck | ShareCheck):
         if check.after_ns is None:
             continue
@@ -173,6 +182,7 @@ def _periods_are_measured(expect: Any, duration: int, record: Any) -> Iterator[F
 
 @needs("expect", "validators")
 def _labels_are_there(expect: Any, validators: Any) -> Iterator[Finding]:
+    """Refuse an expectation's `label` if unknown, beside `region`, or not on a utilisation."""
     for path, check in each("expect", expect, ShareCheck):
         if check.label is None:
             continue
@@ -186,6 +196,7 @@ def _labels_are_there(expect: Any, validators: Any) -> Iterator[Finding]:
 
 
 def _liveness(path: Path, check: LivenessCheck, duration: int) -> Iterator[Finding]:
+    """Yield an error if a liveness check's `after` or `commit_within` does not fit the run."""
     within = check.liveness.commit_within_ns
     after = check.liveness.after_ns or 0
     if after >= duration:

@@ -36,6 +36,7 @@ def _with_effect(faults: Any, *effects: FaultEffect) -> Iterator[Path]:
 
 @needs("faults", "protocol")
 def _programs_have_sound_disks(faults: Any, protocol: Protocol) -> Iterator[Finding]:
+    """Refuse disk faults for an external program."""
     if not isinstance(protocol, ProgramSettings):
         return
     message = (
@@ -48,6 +49,7 @@ def _programs_have_sound_disks(faults: Any, protocol: Protocol) -> Iterator[Find
 
 @needs("faults", "protocol", "lockstep!")
 def _scripts_keep_their_data(faults: Any, protocol: Protocol, lockstep: Any) -> Iterator[Finding]:
+    """Refuse data loss in a `lockstep` run of any protocol but the main one."""
     if isinstance(protocol, Creto):
         return
     message = "a `lockstep` script cannot erase validators' data for this protocol: use `crash`"
@@ -59,6 +61,7 @@ def _scripts_keep_their_data(faults: Any, protocol: Protocol, lockstep: Any) -> 
 def _whole_machines_freeze(
     faults: Any, agents: Any, compliance: Any, clouds: Any, lockstep: Any
 ) -> Iterator[Finding]:
+    """Refuse freezing machines together with agents, compliance, standby sites or `lockstep`."""
     has_standby = clouds is not None and clouds.recovery.standby != "none"
     stated = {
         "agents": agents is not None,
@@ -73,6 +76,7 @@ def _whole_machines_freeze(
 
 @needs("faults", "protocol", "alerts")
 def _aborting_monitors_watch(faults: Any, protocol: Protocol, alerts: Any) -> Iterator[Finding]:
+    """Refuse rollout aborts on alerts or monitors that only the main protocol can trigger."""
     if protocol.has_ledger:
         return
     blind = {rule.name for rule in rules_in_force(alerts) if rule.metric in OF_THE_LEDGER}

@@ -38,6 +38,7 @@ _OF_AGENTS = ("no_lost_message", "no_lost_registration")
 
 @needs("faults", "validators")
 def _groups_are_apart(faults: Any, validators: Validators) -> Iterator[Finding]:
+    """Refuse a partition with no groups, or with overlapping ones."""
     regions = homes(validators)
     for path, fault in each("faults", faults, Partition):
         if not fault.groups:
@@ -91,6 +92,7 @@ def empty_place(path: Path, place: Any, regions: list[str]) -> Iterator[Finding]
 
 @needs("faults", "validators")
 def _outages_strike_somebody(faults: Any, validators: Validators) -> Iterator[Finding]:
+    """Refuse an outage with no location, a repeated one, or one without validators."""
     regions = homes(validators)
     for path, fault in each("faults", faults, Outage):
         key = names_of(fault)[0]
@@ -108,6 +110,7 @@ def _outages_strike_somebody(faults: Any, validators: Validators) -> Iterator[Fi
 
 @needs("faults", "duration")
 def _faults_end(faults: Any, duration: int) -> Iterator[Finding]:
+    """Refuse faults that need an end or a restart but lack it, and a one-off with `strikes`."""
     for path, fault in each("faults", faults, TimedFault):
         if fault.every is not None and fault.lasting is None:
             yield path, "recurs at random but never ends: add `lasting`"
@@ -130,6 +133,7 @@ def _faults_end(faults: Any, duration: int) -> Iterator[Finding]:
 
 @needs("faults")
 def _triggers_and_restart_rules_apply(faults: Any) -> Iterator[Finding]:
+    """Refuse `at_height` and `resume_at` on faults that cannot support them."""
     for path, fault in each("faults", faults, ValidatorFault):
         if not fault.depends_on_run:
             continue
@@ -151,6 +155,7 @@ def _triggers_and_restart_rules_apply(faults: Any) -> Iterator[Finding]:
 def _rates_are_bounded(
     faults: Any, duration: int, validators: Validators, weight_rules: WeightRules
 ) -> Iterator[Finding]:
+    """Refuse unknown distributions, and recurring faults that would occur too often."""
     for path, fault in each("faults", faults, TimedFault):
         wrong = [
             *unknown_figure((*path, "every"), fault.every),
@@ -196,6 +201,7 @@ def _how_many(selection: Any, validators: Validators, weight_rules: WeightRules)
 
 @needs("faults")
 def _names_differ(faults: Any) -> Iterator[Finding]:
+    """Refuse two faults with the same name, which would share a random stream."""
     names = [fault.name for fault in faults]
     for index, name in enumerate(names):
         if name is not None and name in names[:index]:
@@ -247,6 +253,7 @@ def _only_crashes(fault: Any) -> bool:
 
 @needs("faults")
 def _faults_do_something(faults: Any) -> Iterator[Finding]:
+    """Refuse faults with invalid link ends or an invalid combination of fields."""
     for path, fault in each("faults", faults):
         if isinstance(fault, LinkFault):
             yield from which_links(path, fault)
@@ -269,6 +276,7 @@ def which_links(path: Path, rule: Any) -> Iterator[Finding]:
 def _rollouts_can_be(
     faults: Any, duration: int, validators: Validators, weight_rules: WeightRules
 ) -> Iterator[Finding]:
+    """Refuse a rollout that outlasts the run, or whose waves do not fit its validators."""
     for path, fault in each("faults", faults, Rollout):
         nodes = _how_many(fault.nodes, validators, weight_rules)
         waves = fault.waves(range(nodes))
@@ -293,6 +301,7 @@ def _rollouts_can_be(
 def _aborts_can_come(
     faults: Any, alerts: Any, agents: Any, compliance: Any, clouds: Any
 ) -> Iterator[Finding]:
+    """Refuse an `abort_on` that is empty, repeats a name, or names what cannot fire."""
     there = {"": True, "agents": agents, "compliance": compliance, "clouds": clouds}
     for place, fault in each("faults", faults, Rollout):
         if fault.abort_on is None:

@@ -15,6 +15,7 @@ _KEY = ("validators", "machine")
 
 @needs("validators")
 def _machines(validators: Validators) -> Iterator[Finding]:
+    """Refuse an unreadable table of types, unknown types, and places without validators."""
     table = validators.machine_types
     if table is not None:
         broken = list(table_findings(("validators", "machine_types"), own_types, table))

@@ -25,6 +25,7 @@ def _rules(adversaries: Any) -> Iterator[tuple[Path, MessageRule]]:
 
 @needs("adversaries", "protocol", "consensus")
 def _kinds_exist(adversaries: Any, protocol: Protocol, consensus: Consensus) -> Iterator[Finding]:
+    """Refuse rules that name a kind of message which the protocol does not send."""
     rules = list(_rules(adversaries))
     if not rules or isinstance(protocol, ProgramSettings):
         return
@@ -51,6 +52,7 @@ def _of_coding(path: Path, rule: MessageRule, consensus: Consensus) -> Iterator[
 
 @needs("adversaries", "protocol")
 def _programs_are_opaque(adversaries: Any, protocol: Protocol) -> Iterator[Finding]:
+    """Refuse rules on an external program that need leaders or have a label with capitals."""
     for path, rule in _rules(adversaries) if isinstance(protocol, ProgramSettings) else ():
         if rule.needs_leaders:
             yield path, "a program does not report its leaders: select its messages by label"
@@ -62,6 +64,7 @@ def _programs_are_opaque(adversaries: Any, protocol: Protocol) -> Iterator[Findi
 def _traffic_exists(
     adversaries: Any, protocol: Protocol, consensus: Consensus, clients: Any, agents: Any
 ) -> Iterator[Finding]:
+    """Refuse rules about batches, transactions or relays that the scenario does not have."""
     if isinstance(protocol, ProgramSettings):
         return  # A program may give its messages any label.
     batches = None if clients is None else clients.batches
@@ -97,6 +100,7 @@ def _traffic_exists(
 def _waits_are_measured(
     expect: Any, adversaries: Any, clients: Any, agents: Any
 ) -> Iterator[Finding]:
+    """Refuse expectations on `mean_honest_wait` without both message rules and a workload."""
     for path, metric in expecting(expect, ["mean_honest_wait"]):
         if not any(_rules(adversaries)) or (clients is None and agents is None):
             yield path, f"`{metric}` requires a `message_rules` attack, and `clients` or `agents`"

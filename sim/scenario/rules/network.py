@@ -39,6 +39,7 @@ _MESH = ("consensus", "dissemination")
 
 
 def _table_errors(network: NetworkSettings) -> Iterator[Finding]:
+    """Yield the errors from reading the latency table, its places, or the underlay graph."""
     if isinstance(delays := network.delays, LatencyTable):
         yield from table_findings(_DELAYS, read_latencies, delays)
         if delays.places is not None:
@@ -54,6 +55,7 @@ needs("network")(_table_errors)
 def _pairs_have_delays(
     network: NetworkSettings, validators: Validators, agents: Any
 ) -> Iterator[Finding]:
+    """Refuse a table or graph that lacks a node, a delay or coordinates that the run needs."""
     if not isinstance(network.delays, LatencyTable | Underlay) or any(_table_errors(network)):
         return
     names = list(dict.fromkeys([*homes(validators), *(agents.placement.regions if agents else ())]))
@@ -97,6 +99,7 @@ def _unmatched_names(graph: LinkGraph, names: Sequence[str]) -> Iterator[Finding
 
 @needs("consensus", "validators")
 def _graph_of_peers(consensus: Consensus, validators: Validators) -> Iterator[Finding]:
+    """Refuse a peer graph that does not fit the validators or the dissemination settings."""
     how = consensus.dissemination
     graph = peer_source(how)
     place = (*_MESH, "graph")

@@ -19,7 +19,7 @@ _WITH_OWN_COSTS = ("agents", "clouds", "lockstep", *_OF_MACHINES)
 
 
 def _other_keys(valid: Mapping[str, Any]) -> Iterator[Finding]:
-    """Reject the keys whose values differ from those of the model."""
+    """Refuse keys that contradict the values which `partial_synchrony` fixes."""
     model: PartialSynchrony | None = valid.get("partial_synchrony")
     if model is None:
         return
@@ -42,6 +42,7 @@ def _links_stay_timely(_: PartialSynchrony, faults: Any) -> Iterator[Finding]:
 
 @needs("partial_synchrony!", "validators")
 def _links_are_equal(_: PartialSynchrony, validators: Validators) -> Iterator[Finding]:
+    """Refuse bandwidths or machine types in the validator file under `partial_synchrony`."""
     entries = validators.roster.entries if validators.roster else ()
     if any(entry.bandwidth_bits_per_s or entry.machine for entry in entries):
         message = "`partial_synchrony` sets the bandwidth: set that column and `machine` to `none`"
@@ -50,6 +51,7 @@ def _links_are_equal(_: PartialSynchrony, validators: Validators) -> Iterator[Fi
 
 @needs("partial_synchrony!", "duration")
 def _stabilises_in_time(model: PartialSynchrony, duration: int) -> Iterator[Finding]:
+    """Refuse a GST that is not before the end of the run."""
     if model.gst_ns >= duration:
         end = DURATION.format(duration)
         yield ("partial_synchrony", "gst"), f"must be before the end of the run ({end})"

@@ -36,6 +36,7 @@ def _without_effect(
 
 @needs("weights")
 def _weights_add_up(weights: Weights) -> Iterator[Finding]:
+    """Refuse formula shares that do not sum to 100 %, or that a custom rule would ignore."""
     total = weights.stake_ppm + weights.reputation_ppm + weights.uptime_ppm
     if weights.rule is not None:
         yield from _without_effect("weights", weights, _OF_THE_FORMULA, "rule")
@@ -46,6 +47,7 @@ def _weights_add_up(weights: Weights) -> Iterator[Finding]:
 
 @needs("quorum")
 def _thresholds_rise(quorum: Quorum) -> Iterator[Finding]:
+    """Refuse quorum thresholds that are unordered, zero, ignored, or not one per level."""
     if quorum.rule is not None:
         yield from _without_effect("quorum", quorum, _OF_THE_POLICY, "rule")
         return
@@ -74,6 +76,7 @@ def _thresholds_rise(quorum: Quorum) -> Iterator[Finding]:
 
 @needs("quorum")
 def _levels_rise(quorum: Quorum) -> Iterator[Finding]:
+    """Refuse quorum levels that do not strictly increase, or are too few or too many."""
     if quorum.levels is not None and not 1 <= len(quorum.levels) <= MOST_LEVELS:
         yield ("quorum", "levels"), f"expected 1 to {MOST_LEVELS} shares, such as `[70 %, 80 %]`"
     elif any(low >= high for low, high in pairwise(quorum.levels_ppm)):
@@ -82,6 +85,7 @@ def _levels_rise(quorum: Quorum) -> Iterator[Finding]:
 
 @needs("quorum", "expect", maybe=("adversaries",))
 def _levels_exist(quorum: Quorum, expect: Any, adversaries: Any) -> Iterator[Finding]:
+    """Refuse references to a quorum level above the highest."""
     named: dict[Path, int | None] = {("quorum", "initial_level"): quorum.initial_level}
     for path, check in each("expect", expect, Level):
         named |= {(*path, "level", k): getattr(check.level, k) for k in ("reached", "returned")}
@@ -97,6 +101,7 @@ def _levels_exist(quorum: Quorum, expect: Any, adversaries: Any) -> Iterator[Fin
 
 @needs("consensus")
 def _fork_choice_is_used(consensus: Consensus) -> Iterator[Finding]:
+    """Refuse fork choice settings without `on_safety_violation: reconcile`."""
     for key in ("fork_margin_ppm", "fork_choice"):
         if getattr(consensus, key) is not None and consensus.on_safety_violation != "reconcile":
             message = "has no effect without `on_safety_violation: reconcile`"

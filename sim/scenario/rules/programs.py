@@ -26,6 +26,7 @@ UNMEASURED = (
 
 @needs("protocol")
 def _files(protocol: Protocol) -> Iterator[Finding]:
+    """Refuse missing or same-named program files, and empty commands or unlisted files in one."""
     if not isinstance(protocol, ProgramSettings):
         return
     names: list[str] = []
@@ -54,6 +55,7 @@ def _files(protocol: Protocol) -> Iterator[Finding]:
 
 @needs("protocol", "consensus", "validators")
 def _its_own(protocol: Protocol, consensus: Consensus, validators: Any) -> Iterator[Finding]:
+    """Refuse consensus settings and process costs, which an external program controls itself."""
     if not isinstance(protocol, ProgramSettings):
         return
     usual = Consensus(timer_base_ns=consensus.timer_base_ns, store_blocks=consensus.store_blocks)
@@ -67,6 +69,7 @@ def _its_own(protocol: Protocol, consensus: Consensus, validators: Any) -> Itera
 
 @needs("protocol", "clients", "lockstep", maybe=("agents",))
 def _loads(protocol: Protocol, clients: Any, lockstep: Any, agents: Any) -> Iterator[Finding]:
+    """Refuse agents, `lockstep`, and client batches, costs or mempools with a program."""
     if not isinstance(protocol, ProgramSettings):
         return
     if agents is not None:
@@ -80,6 +83,7 @@ def _loads(protocol: Protocol, clients: Any, lockstep: Any, agents: Any) -> Iter
 
 @needs("protocol", "expect", maybe=("adversaries",))
 def _opaque(protocol: Protocol, expect: Any, adversaries: Any) -> Iterator[Finding]:
+    """Refuse attacks and metrics that need to read an external program's messages or state."""
     if not isinstance(protocol, ProgramSettings):
         return
     for path, attack in each("adversaries", adversaries, ValidatorAttack):

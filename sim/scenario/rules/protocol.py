@@ -104,6 +104,7 @@ def _only(kind: str, has: str) -> str:
 
 @needs("protocol", "consensus")
 def _consensus(protocol: Protocol, consensus: Consensus) -> Iterator[Finding]:
+    """Refuse `consensus` settings that the chosen protocol does not support."""
     if isinstance(protocol, Creto | ProgramSettings):
         return
     has = dict(_CONSENSUS)
@@ -122,6 +123,7 @@ def _consensus(protocol: Protocol, consensus: Consensus) -> Iterator[Finding]:
 
 @needs("consensus")
 def _secret_leaders(consensus: Consensus) -> Iterator[Finding]:
+    """Refuse `leader_seed: hash_chain` unless leader election is `weighted`."""
     if consensus.leader_seed == "hash_chain" and consensus.leader != "weighted":
         message = f"`{consensus.leader}` is a public rotation: use `weighted` with `hash_chain`"
         yield ("consensus", "leader"), message
@@ -135,6 +137,7 @@ def _connections_in_rounds(network: NetworkSettings, lockstep: Any) -> Iterator[
 
 @needs("protocol", "consensus", "lockstep")
 def _first_leader(protocol: Protocol, consensus: Consensus, lockstep: Any) -> Iterator[Finding]:
+    """Refuse `first_leader` and initially suspended leaders where they are not supported."""
     reputation = consensus.leader_reputation
     if reputation and reputation.suspended and not protocol.has_backup_leaders:
         yield ("consensus", "leader_reputation", "suspended"), "only the main protocol supports it"
@@ -156,6 +159,7 @@ def _no_ledger(
     ledger: LedgerSettings,
     operations: Any,
 ) -> Iterator[Finding]:
+    """Refuse weight, quorum, ledger and operation settings for a protocol without a ledger."""
     if protocol.has_ledger:
         return
     kind = protocol.kind
@@ -173,6 +177,7 @@ def _no_ledger(
 
 @needs("protocol", "validators", "consensus")
 def _changes(protocol: Protocol, validators: Validators, consensus: Consensus) -> Iterator[Finding]:
+    """Refuse validator set changes that are unsupported, invalid or leave under four members."""
     if not validators.changes:
         return
     path = ("validators", "changes")
@@ -200,6 +205,7 @@ def _changes(protocol: Protocol, validators: Validators, consensus: Consensus) -
 
 
 def _is_reconfigurable(protocol: Protocol) -> bool:
+    """Return whether a protocol supports validator set changes; True if it fails to load."""
     try:
         return protocol.kind != "program" and rules_of(protocol)[0].reconfigurable
     except (Exception, SystemExit):
@@ -208,6 +214,7 @@ def _is_reconfigurable(protocol: Protocol) -> bool:
 
 @needs("protocol", maybe=("adversaries",))
 def _foes(protocol: Protocol, adversaries: Any) -> Iterator[Finding]:
+    """Refuse attacks and triggers that the chosen protocol does not support."""
     for index, adversary in enumerate(adversaries):
         path = ("adversaries", index)
         kind = adversary.kind
@@ -248,6 +255,7 @@ def _one_load(clients: Any, agents: Any) -> Iterator[Finding]:
 
 @needs("signatures!", "crypto")
 def _real_signatures(signatures: Any, crypto: Any) -> Iterator[Finding]:
+    """Refuse real signatures with any scheme but ML-DSA-87."""
     if crypto.signatures == "real" and figures_of(signatures) is not None:
         message = "real signatures are available only for ML-DSA-87: remove `crypto.signatures`"
         yield ("signatures",), message
@@ -255,6 +263,7 @@ def _real_signatures(signatures: Any, crypto: Any) -> Iterator[Finding]:
 
 @needs("protocol", "clouds", "alerts", "storage", "start_from", "compliance")
 def _surroundings(protocol: Protocol, *sections: Any) -> Iterator[Finding]:
+    """Refuse the sections that only the main protocol supports, such as `clouds`."""
     if isinstance(protocol, Creto):
         return
     for (name, has), section in zip(_SURROUNDINGS.items(), sections, strict=True):
@@ -264,6 +273,7 @@ def _surroundings(protocol: Protocol, *sections: Any) -> Iterator[Finding]:
 
 @needs("protocol", "expect")
 def _promises(protocol: Protocol, expect: Any) -> Iterator[Finding]:
+    """Refuse expectations about quorum levels for a protocol with a fixed quorum."""
     for index, check in enumerate(expect):
         if isinstance(check, Level) and not protocol.has_quorum_levels:
             yield ("expect", index, "level"), _only(protocol.kind, "a fixed quorum of n - f")
@@ -271,6 +281,7 @@ def _promises(protocol: Protocol, expect: Any) -> Iterator[Finding]:
 
 @needs("network")
 def _delays(network: Any) -> Iterator[Finding]:
+    """Refuse normally distributed delays whose deviation exceeds a fifth of the mean."""
     delays = network.delays
     if isinstance(delays, Normal) and delays.deviation_ns * 5 > delays.mean_ns:
         yield (

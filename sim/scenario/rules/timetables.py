@@ -20,6 +20,7 @@ _MOST_PER_AGENT_NHZ = 1000 * 10**9
 
 @needs("clients!")
 def _clients_have_one_load(clients: Any) -> Iterator[Finding]:
+    """Refuse clients without exactly one of `rate` and `arrivals`, or with a bad load table."""
     if clients.arrivals is None and clients.rate_nhz is None:
         yield ("clients",), "`rate` is missing"
     elif clients.arrivals is not None and clients.rate_nhz is not None:
@@ -30,6 +31,7 @@ def _clients_have_one_load(clients: Any) -> Iterator[Finding]:
 
 @needs("agents!")
 def _agents_can_send_the_load(agents: Any) -> Iterator[Finding]:
+    """Refuse a load table that is unreadable or exceeds the rate limit per agent."""
     for path, source in inside(("agents", "workload"), agents.workload):
         if isinstance(source, LoadTable):
             yield from (errors := list(table_findings(path, read_load, source)))
@@ -43,6 +45,7 @@ def _agents_can_send_the_load(agents: Any) -> Iterator[Finding]:
 def _incidents_happen(
     faults: Any, network: NetworkSettings, validators: Validators, duration: int
 ) -> Iterator[Finding]:
+    """Refuse an incident table that is invalid, or has no or too many incidents in the run."""
     for path, source in each("faults", faults, Incidents):
         if source.names is not None and len(source.names) > len(validators.regions()):
             message = f"lists more names than the {plural(len(validators.regions()), 'validator')}"

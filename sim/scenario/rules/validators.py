@@ -39,6 +39,7 @@ def _fewest(protocol: Any) -> int:
 
 @needs("validators", maybe=("protocol",))
 def _enough_validators(validators: Validators, protocol: Any) -> Iterator[Finding]:
+    """Refuse too few validators, a placement of another total, and a multi-worker `process`."""
     if validators.count < _fewest(protocol):
         yield (
             ("validators", "file" if validators.file else "count"),
@@ -57,6 +58,7 @@ def _enough_validators(validators: Validators, protocol: Any) -> Iterator[Findin
 
 @needs("validators", "ledger", "protocol")
 def _stakes(validators: Validators, ledger: LedgerSettings, protocol: Any) -> Iterator[Finding]:
+    """Refuse a stake list of the wrong length, or too few validators with the minimum stake."""
     rule = validators.stake
     if isinstance(rule, ListedStake) and len(rule.amounts) != validators.count:
         message = f"lists {len(rule.amounts)} amounts for {validators.count} validators"
@@ -76,6 +78,7 @@ def _stakes(validators: Validators, ledger: LedgerSettings, protocol: Any) -> It
 
 @needs("validators", "ledger")
 def _genesis_reputation(validators: Validators, ledger: LedgerSettings) -> Iterator[Finding]:
+    """Refuse a prior or initial reputation outside the ledger's floor and ceiling."""
     scores = ledger.reputation
     if not scores.floor_ppm <= scores.prior_ppm <= scores.ceiling_ppm:
         yield ("ledger", "reputation"), "must satisfy floor <= prior <= ceiling"
@@ -89,6 +92,7 @@ def _genesis_reputation(validators: Validators, ledger: LedgerSettings) -> Itera
 
 @needs("quorum", "ledger")
 def _periods(quorum: sections.Quorum, ledger: LedgerSettings) -> Iterator[Finding]:
+    """Refuse periods given as a time without `ledger.block_time`, or also given in epochs."""
     for path, section in (
         (("quorum", "window"), quorum),
         (("quorum", "cooldown"), quorum),
@@ -108,6 +112,7 @@ def _periods(quorum: sections.Quorum, ledger: LedgerSettings) -> Iterator[Findin
 def _genesis_within_limits(
     validators: Validators, ledger: LedgerSettings, weights: sections.Weights
 ) -> Iterator[Finding]:
+    """Refuse a genesis stake above `max_stake`, or an initial uptime below `min_uptime`."""
     if ledger.max_stake and (largest := max(genesis_stakes(validators))) > ledger.max_stake:
         yield ("ledger", "max_stake"), f"must be at least the largest genesis stake ({largest:,})"
     if validators.initial_uptime_ppm < (weights.min_uptime_ppm or 0):
@@ -116,6 +121,7 @@ def _genesis_within_limits(
 
 @needs("consensus", "validators")
 def _consensus_fits(consensus: Consensus, validators: Validators) -> Iterator[Finding]:
+    """Refuse consensus settings that contradict each other or the `validators` section."""
     if validators.process is not None and consensus.dissemination.kind == "mesh":
         message = "cannot model the CPU cost of relaying in a `mesh`: use `gossip`"
         yield ("validators", "process"), message
@@ -144,7 +150,10 @@ def _consensus_fits(consensus: Consensus, validators: Validators) -> Iterator[Fi
 
 @needs("consensus", "protocol")
 def _interval_fits(consensus: Consensus, protocol: Protocol) -> Iterator[Finding]:
-    """The main protocol adds the interval to its timer, so any interval fits there."""
+    """Refuse a block interval of `timer_base` or more, except in the main protocol.
+
+    The main protocol adds the interval to its timer, so any interval fits there.
+    """
     is_too_long = consensus.min_block_interval_ns >= consensus.timer_base_ns
     if is_too_long and not isinstance(protocol, Creto):
         yield (
@@ -161,6 +170,7 @@ def _interval_fits(consensus: Consensus, protocol: Protocol) -> Iterator[Finding
 def _regions_exist(
     network: NetworkSettings, validators: Validators, agents: Any, faults: Any, adversaries: Any
 ) -> Iterator[Finding]:
+    """Refuse unknown regions, and custom regions with a built-in or invalid name."""
     from sim.world.network.regions import known_regions
 
     for name in network.regions:
@@ -179,6 +189,7 @@ def _regions_exist(
 
 @needs("agents!", "validators")
 def _few_regions(agents: Any, validators: Validators) -> Iterator[Finding]:
+    """Refuse more regions than the agent model supports."""
     count = len({*validators.regions(), *agents.placement.regions})
     if count > MAX_AGENT_REGIONS:
         yield (
@@ -226,6 +237,7 @@ def _identities_exist(
     faults: Any,
     adversaries: Any,
 ) -> Iterator[Finding]:
+    """Refuse operations and selections that name unknown validators, labels or empty places."""
     regions = validators.regions()
     genesis = validators.count
     for path, operation in each("operations", operations):
@@ -244,6 +256,7 @@ def _identities_exist(
 
 @needs("validators", maybe=("consensus", "protocol"))
 def _voters_exist(validators: Validators, consensus: Any, protocol: Any) -> Iterator[Finding]:
+    """Refuse invalid selections of the first leader, suspended leaders or protocol overrides."""
     named: dict[Path, Any] = {("consensus", "first_leader"): consensus and consensus.first_leader}
     if consensus and consensus.leader_reputation:
         named["consensus", "leader_reputation", "suspended"] = consensus.leader_reputation.suspended
@@ -285,6 +298,7 @@ def unknown_labels(path: Path, wanted: Wanted, validators: Validators) -> Iterat
 def _selection(
     path: Path, chosen: selection.Named, genesis: int, regions: list[str]
 ) -> Iterator[Finding]:
+    """Yield errors for a selection with bad ids, an empty place, or too many validators."""
     match chosen:
         case selection.Ids(ids=ids):
             yield from _check_ids((*path, "ids"), ids, genesis, len(regions))
@@ -298,6 +312,7 @@ def _selection(
 
 
 def _check_ids(path: Path, ids: tuple[int, ...], genesis: int, known: int) -> Iterator[Finding]:
+    """Yield errors for a list of validator ids that is empty, or has unknown or repeated ids."""
     if not ids:
         yield path, "must list at least one validator"
     for index, identity in enumerate(ids):
@@ -308,6 +323,7 @@ def _check_ids(path: Path, ids: tuple[int, ...], genesis: int, known: int) -> It
 
 
 def _stranger(identity: int, genesis: int, known: int) -> str:
+    """Return the error message for an unknown validator id; `known` includes candidates."""
     later = f" and {known - genesis} candidates" if known > genesis else ""
     return (
         f"there is no validator {identity}: expected 0 to {known - 1} ({genesis} at genesis{later})"
@@ -321,6 +337,7 @@ def _stranger(identity: int, genesis: int, known: int) -> str:
 def _times(
     duration: int, network: NetworkSettings, operations: Any, faults: Any, adversaries: Any
 ) -> Iterator[Finding]:
+    """Refuse items that start at or after the run's end, or do not end after their start."""
     for section, items, begin, end in (
         (("network", "rules"), network.rules, "start", "end"),
         (("faults",), faults, "at", "until"),
@@ -348,6 +365,7 @@ def _step(record: Record) -> Iterator[Finding]:
 
 @needs("duration", "record")
 def _window(duration: int, record: Record) -> Iterator[Finding]:
+    """Refuse a recording window that is empty or adds no detail."""
     window = record.window
     if window is None:
         return
@@ -370,6 +388,7 @@ def _window(duration: int, record: Record) -> Iterator[Finding]:
 
 @needs("network")
 def _links(network: NetworkSettings) -> Iterator[Finding]:
+    """Refuse link rules with invalid ends, and `within_period` without `end`."""
     for index, rule in enumerate(network.rules):
         path = ("network", "rules", index)
         is_hold = isinstance(rule, DelayRule) and rule.within_period
@@ -382,6 +401,7 @@ def _links(network: NetworkSettings) -> Iterator[Finding]:
 
 @needs("operations", "validators")
 def _operations(operations: Any, validators: Validators) -> Iterator[Finding]:
+    """Refuse operations with a missing or needless `amount`, or that register a validator again."""
     for path, operation in each("operations", operations):
         if operation.kind == "unjail" and operation.amount:
             yield (*path, "amount"), "`unjail` does not accept an amount"
@@ -394,6 +414,7 @@ def _operations(operations: Any, validators: Validators) -> Iterator[Finding]:
 
 @needs("crypto")
 def _costs(crypto: Any) -> Iterator[Finding]:
+    """Refuse a signature cost model that cannot be loaded."""
     from sim.world.crypto.costs import load_costs
 
     try:

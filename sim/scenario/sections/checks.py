@@ -159,6 +159,7 @@ class MetricName(OneOf):
     """One of a list of metrics. The error for any other name says what to use instead."""
 
     def parse(self, value: object) -> str:
+        """Return a known metric's name, or raise QuantityError with a suggestion."""
         if (name := str(value)) in self.names:
             return name
         if name in _DERIVED:
@@ -174,6 +175,7 @@ class _OrPercentile(MetricName):
     """One of a list of metrics, or any percentile of a latency."""
 
     def parse(self, value: object) -> str:
+        """Return a metric's name, also that of any latency percentile. Raises QuantityError."""
         if isinstance(value, str) and percentile_of(value):
             return value
         return MetricName.parse(self, value)

@@ -104,6 +104,7 @@ class Lockstep:
 
 @needs("lockstep!", "validators", "protocol")
 def _of_rules(lockstep: Lockstep, validators: Any, protocol: Protocol) -> Iterator[Finding]:
+    """Refuse scripted batches and actions in the main protocol, and invalid batch gateways."""
     is_main = isinstance(protocol, Creto)
     if is_main and lockstep.batches:
         yield ("lockstep", "batches"), "requires a protocol based on `Rules`"
@@ -120,6 +121,7 @@ def _of_rules(lockstep: Lockstep, validators: Any, protocol: Protocol) -> Iterat
 
 @needs("lockstep!", "validators", "crypto", "adversaries", "agents", "clients", "clouds")
 def _by_itself(lockstep: Lockstep, validators: Any, crypto: Any, *others: Any) -> Iterator[Finding]:
+    """Refuse `lockstep` with incompatible sections, and `deeds` with invalid fields."""
     if any(others) or crypto.signatures == "real":
         message = "cannot be combined with adversaries, agents, clients, clouds or real signatures"
         yield ("lockstep",), message

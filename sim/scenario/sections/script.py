@@ -87,6 +87,7 @@ class SomeNumbers(Marker):
     """`3`, `[3, 5]` or `{from: 3, to: 9, every: 2}`, kept as `Numbers`."""
 
     def parse(self, value: object) -> Numbers:
+        """Parse a number, a list, or a `{from, to, every}` range. Raises QuantityError."""
         if isinstance(value, int | list) and value != []:
             return Numbers(tuple(map(_NUMBER.parse, value if isinstance(value, list) else [value])))
         if not isinstance(value, dict) or not value or set(value) - {"from", "to", "every"}:
@@ -119,6 +120,7 @@ class PhaseNames(Marker):
     """The name of a phase or a list of such names, kept as a tuple."""
 
     def parse(self, value: object) -> tuple[str, ...]:
+        """Parse one phase name or a non-empty list of them. Raises QuantityError."""
         names = value if isinstance(value, list) else [value]
         if not names or not all(isinstance(name, str) for name in names):
             raise QuantityError("expected the name of a phase, such as `Vote`, or a list of them")
@@ -136,6 +138,7 @@ class ScriptedContents(Marker):
     """The contents of a false message: a number, one of `TERMS`, or nested lists of these."""
 
     def parse(self, value: object, depth: int = 0) -> Any:
+        """Parse a script term, an integer, or nested lists of them. Raises QuantityError."""
         if isinstance(value, list) and depth < DEEPEST:
             return tuple(self.parse(item, depth + 1) for item in value)
         if isinstance(value, str) and term(value):
@@ -186,6 +189,7 @@ class ScriptRule:
 
 
 def _texts(contents: Any) -> Iterator[str]:
+    """Yield every string in nested tuples."""
     if isinstance(contents, tuple):
         for item in contents:
             yield from _texts(item)
@@ -195,6 +199,7 @@ def _texts(contents: Any) -> Iterator[str]:
 
 @needs("lockstep!", "validators", "protocol")
 def _fits(lockstep: Any, validators: Any, protocol: Protocol) -> Iterator[Finding]:
+    """Refuse a script with unknown validators or phases, or with unsupported settings."""
     byzantine = lockstep.byzantine or ()
     last = validators.count - 1
     for key in ("byzantine", "leaders"):
@@ -217,6 +222,7 @@ def _fits(lockstep: Any, validators: Any, protocol: Protocol) -> Iterator[Findin
 
 
 def _unknown_phases(rule: ScriptRule, phases: Collection[str]) -> Iterator[tuple[str, str]]:
+    """Yield (key, error message) for each phase that a rule names but the protocol lacks."""
     named = [("phase", name) for name in rule.phase or () if name not in REQUESTS]
     for key, contents in (("value", rule.value), ("proof", rule.proof)):
         parts = (found[1].groupdict() for found in map(term, _texts(contents)) if found)

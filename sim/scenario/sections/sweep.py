@@ -43,6 +43,7 @@ class Axes(Marker):
     """`{a.b.c: [value, ...], ...}`, kept as pairs in the order written."""
 
     def parse(self, value: object) -> tuple[Axis, ...]:
+        """Parse a map from setting paths to lists of values. Raises QuantityError."""
         if not isinstance(value, dict) or not value:
             raise QuantityError("expected a list of values for each setting, as in `{a.b: [1, 2]}`")
         bad: list[tuple[str | int, str]] = []
@@ -85,6 +86,7 @@ class GridDesign:
 
     @property
     def size(self) -> int:
+        """The number of points in the sweep."""
         total = 1
         for _, values in self.grid:
             total *= len(values)
@@ -160,6 +162,7 @@ class Ranges(Marker):
     """`{a.b.c: [low, high], ...}`, kept as pairs in the order written."""
 
     def parse(self, value: object) -> tuple[Range, ...]:
+        """Parse a map from setting paths to `[low, high]` ranges. Raises QuantityError."""
         if not isinstance(value, dict) or not value:
             raise QuantityError("expected a range for each setting, as in `{a.b: [1 ms, 9 ms]}`")
         bad: list[tuple[str | int, str]] = []
@@ -176,6 +179,7 @@ class Ranges(Marker):
         return tuple((path, (ends[0], ends[1])) for path, ends in value.items())
 
     def _check(self, ends: object) -> None:
+        """Raise QuantityError unless `ends` is a list of two comparable values with low < high."""
         if not isinstance(ends, list) or len(ends) != 2:
             raise QuantityError("expected a range, `[low, high]`")
         if not all(isinstance(end, str | int | Decimal) for end in ends):
@@ -230,6 +234,7 @@ class Sobol:
 
 @cache
 def _sobol_axes(ranges: tuple[Range, ...], base: int, draw: int) -> tuple[Axis, ...]:
+    """Return each setting's path with its value at every point of the Sobol design."""
     design = sobol_design(len(ranges), base, draw)
     return tuple(
         (path, tuple(value_at(ends, float(share)) for share in design[:, column]))
@@ -268,6 +273,7 @@ Sweep: TypeAlias = Annotated[GridDesign | Zip | Sobol, ByKey("a sweep")]
 
 @needs("sweep")
 def _check_sobol_base(sweep: Any) -> Iterator[Finding]:
+    """Refuse a Sobol `base` that is not a power of two."""
     if isinstance(sweep, Sobol) and sweep.base & (sweep.base - 1):
         above = 1 << sweep.base.bit_length()
         yield (
@@ -279,6 +285,7 @@ def _check_sobol_base(sweep: Any) -> Iterator[Finding]:
 
 @needs("sweep")
 def _names_fit(sweep: Any) -> Iterator[Finding]:
+    """Refuse `names` for an unswept setting, or without one distinct name per value."""
     lists: list[tuple[Path, tuple[str, ...], int]] = []
     if isinstance(sweep, Zip) and sweep.names is not None:
         lists.append((("sweep", "names"), sweep.names, sweep.size))

@@ -63,6 +63,7 @@ def check_imported(names: list[str], package: str = "") -> None:
 
 @cache
 def _tree(source: bytes) -> ast.Module:
+    """Parse Python source into an AST, which is empty if the source is invalid."""
     with suppress(SyntaxError, ValueError):
         return ast.parse(source)
     return ast.Module([], [])
@@ -160,7 +161,7 @@ def _may_be_edited(module: ModuleType) -> bool:
 
 
 def _executed(module: ModuleType, source: bytes) -> dict[str, object]:
-    """Describe the module that importing a source would give now."""
+    """Execute a source in a scratch module, and describe it. Raises StaleModule on failure."""
     assert module.__spec__ is not None
     scratch = importlib.util.module_from_spec(module.__spec__)
     try:

@@ -229,6 +229,7 @@ def _compiles_to(live: list[CodeType], node: ast.stmt, tree: ast.Module) -> bool
 
 
 def _nested(code: CodeType) -> Iterator[CodeType]:
+    """Yield a code object and all the code objects nested in it."""
     yield code
     for constant in code.co_consts:
         if isinstance(constant, CodeType):
@@ -236,6 +237,7 @@ def _nested(code: CodeType) -> Iterator[CodeType]:
 
 
 def _is_literal(value: object) -> bool:
+    """Return whether a value's `repr` is a Python literal that evaluates to an equal value."""
     if type(value) not in (bool, int, float, str, bytes, tuple, list, dict, set, type(None)):
         return False
     try:

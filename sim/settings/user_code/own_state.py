@@ -75,6 +75,7 @@ class _StatePickler(cloudpickle.Pickler):  # type: ignore[misc]
     """Pickles code as its place in the source, because the probes of `explore` are no state."""
 
     def reducer_override(self, value: Any) -> Any:
+        """Pickle a code object as its file, line and name, and defer to the base for the rest."""
         if isinstance(value, CodeType):
             return str, (f"{value.co_filename}:{value.co_firstlineno}:{value.co_qualname}",)
         return super().reducer_override(value)

@@ -25,6 +25,7 @@ def _secret_file() -> Path:
 
 
 def _secret() -> bytes | None:
+    """Read this user's HMAC key; None if it is missing, unreadable or of the wrong length."""
     with suppress(OSError):
         if len(secret := _secret_file().read_bytes()) == _SECRET_BYTES:
             return secret

@@ -99,6 +99,7 @@ class ByPlace(Marker):
     """One machine type, or a map from regions and providers to machine types."""
 
     def parse(self, value: object) -> MachineChoice:
+        """Parse one machine type, or a map of types by place, into (place, type) pairs."""
         if not isinstance(value, dict) or not value:
             if not isinstance(value, str):
                 raise QuantityError(
@@ -174,6 +175,7 @@ def machine_named(name: str, types: Mapping[str, Machine]) -> Machine | None:
 
 @cache
 def _built_in_types() -> dict[str, Machine]:
+    """Read the shipped table of machine types, by name."""
     with _BUILT_IN.open(encoding="utf-8", newline="") as file:
         return {
             row["name"]: Machine(
@@ -207,7 +209,7 @@ _EXTRACT = ExtractForm("machine types", dict[str, Machine])
 
 
 def types_reading(source: MachineTable) -> Reading:
-    """Return what a result keeps of a table of machine types."""
+    """Return the record of a table of machine types that is stored with a run's result."""
     found = read_types(source)
     return _EXTRACT.reading(source, lambda _: found.types, is_whole=found.is_whole)
 

@@ -41,6 +41,7 @@ class Addresses(Marker):
     """A block of IPv4 addresses, kept as text."""
 
     def parse(self, value: object) -> str:
+        """Return an IPv4 CIDR block in canonical form. Raises QuantityError."""
         if not isinstance(value, str):
             raise QuantityError('expected a CIDR block, such as "10.20.0.0/16"')
         try:

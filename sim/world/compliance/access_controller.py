@@ -155,6 +155,7 @@ class AccessController:
         return "unknown" if principal is None else self._why_session_invalid(principal, now_ns)
 
     def _why_session_invalid(self, principal: Principal, now_ns: int) -> str:
+        """Return `no_session`, `session_expired` or `session_idle`, or "" for a valid session."""
         if principal.session_start_ns < 0:
             return "no_session"
         if now_ns - principal.session_start_ns > self.settings.session_ns:
@@ -239,6 +240,7 @@ class AccessController:
         return known.allowed
 
     def _ask_policies(self, name: str, action: str, gateway: tuple[str, str]) -> Decision:
+        """Evaluate the policies, uncached, for a principal's action on a (region, name) gateway."""
         resource = ("Gateway", gateway[1])
         allowed, policies = self._engine.ask(
             self.principals[name], action, resource, {"region": gateway[0]}, None
@@ -248,6 +250,7 @@ class AccessController:
     # Least privilege
 
     def _record_role_use(self, principal: Principal, action: str, now_ns: int) -> None:
+        """Record `now_ns` as the last use of each role of the principal that permits `action`."""
         for role in self._engine.roles_for(action):
             if role in principal.roles:
                 principal.used[role, action] = now_ns
@@ -302,6 +305,7 @@ class Engine:
         ]
 
     def _insert_policy_names(self, text: str) -> str:
+        """Replace Cedar's positional policy ids in a message with the policies' names."""
         for place, name in self._ids.items():
             text = text.replace(f"[{place}]", f"[{name}]").replace(f"`{place}`", f"`{name}`")
         return text
@@ -351,6 +355,7 @@ def _role_of(policy: dict[str, Any]) -> str:
 
 
 def _actions_of(policy: dict[str, Any]) -> list[str]:
+    """Return the action ids in the scope of a Cedar policy, given in its JSON form."""
     scope = policy["action"]
     entities = scope.get("entities") or [scope["entity"]]
     return [str(entity["id"]) for entity in entities]

@@ -165,6 +165,7 @@ class AuditLogger:
         return sequence
 
     def _encode_leaf(self, sequence: int, row: tuple[int, ...]) -> bytes:
+        """Return a record's Merkle leaf: its packed fields, then the names that it introduces."""
         leaf = _LEAF.pack(sequence, *row)
         for code in self._introduced.get(sequence, ()):
             name = self._names[code].encode()
@@ -172,6 +173,7 @@ class AuditLogger:
         return leaf
 
     def _on_write_failure(self, time_ns: int, reason: str) -> int:
+        """Raise LogUnwritable if the log fails closed; else count a lost record and return -1."""
         if self.fail_closed:
             raise LogUnwritable(reason)
         if not self.missing:
@@ -228,6 +230,7 @@ class AuditLogger:
         return self._record_at(sequence - self.first)
 
     def _record_at(self, place: int) -> AuditRecord:
+        """Decode the record at an index among those retained, which is not its sequence number."""
         names = self._names
         time_ns, actor, action, object_, outcome, acts, policy, detail = (
             column[place] for column in self._columns.values()
@@ -257,6 +260,7 @@ class AuditLogger:
         return int(_as_numpy(self._columns["acts"])[self._matching_rows(wanted)].sum())
 
     def _matching_rows(self, wanted: Mapping[str, Any]) -> NDArray[np.int64]:
+        """Return the indices, among the retained records, of those that match all filters."""
         times = _as_numpy(self._columns["time_ns"])
         start, end = (
             int(np.searchsorted(times, wanted[key])) if key in wanted else otherwise
@@ -309,6 +313,7 @@ class AuditLogger:
         return self._drop_oldest(min(size, len(self)) - self.first)
 
     def _drop_oldest(self, end: int) -> int:
+        """Drop the contents of the `end` oldest retained records, and return how many that was."""
         if end <= 0:
             return 0
         for sequence in range(self.first, self.first + end):

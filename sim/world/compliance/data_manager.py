@@ -162,6 +162,7 @@ class DataManager:
         return count
 
     def _create_subject(self, name: str, now_ns: int) -> DataSubject:
+        """Register a subject with a pseudonym and a key. Raises RequestRefused if it exists."""
         if name in self.subjects:
             raise RequestRefused(f"subject {name!r} exists")
         self._enrolled += 1
@@ -210,6 +211,7 @@ class DataManager:
     def _encrypt_and_store(
         self, subject: DataSubject, purpose: str, data: Mapping[str, str], now_ns: int
     ) -> StoredDatum:
+        """Encrypt data with the subject's key, write it to every replica, and return the row."""
         sealed = self._encrypt(subject, json.dumps(dict(data), sort_keys=True).encode())
         row = StoredDatum(subject.token, subject.rows, purpose, now_ns, sealed)
         subject.rows += 1
@@ -391,6 +393,7 @@ class DataManager:
         )
 
     def _decrypts(self, key: bytes, row: StoredDatum) -> bool:
+        """Return whether a key decrypts a row to non-empty data."""
         try:
             return bool(self._decrypt(key, row))
         except ValueError:
@@ -399,12 +402,14 @@ class DataManager:
     # Helpers
 
     def _known_subject(self, name: str) -> DataSubject:
+        """Return a subject by name. Raises RequestRefused if it is unknown."""
         subject = self.subjects.get(name)
         if subject is None:
             raise RequestRefused(f"subject {name!r} is not known")
         return subject
 
     def _check_purpose(self, purpose: str) -> None:
+        """Raise RequestRefused unless `purpose` is one of the configured purposes."""
         if purpose not in self.settings.purposes:
             known = ", ".join(self.settings.purposes)
             raise RequestRefused(f"purpose {purpose!r} is not one of {known}")
@@ -422,12 +427,14 @@ class DataManager:
         self.audit.append(now_ns, actor, action, about, outcome, detail=detail)
 
     def _encrypt(self, subject: DataSubject, data: bytes) -> bytes:
+        """Encrypt with AES-GCM under the next nonce, and return nonce + tag + ciphertext."""
         self._last_nonce += 1
         nonce = self._last_nonce.to_bytes(_NONCE_BYTES, "big")
         sealed, tag = AES.new(subject.key, AES.MODE_GCM, nonce=nonce).encrypt_and_digest(data)
         return nonce + tag + sealed
 
     def _decrypt(self, key: bytes, row: StoredDatum) -> dict[str, str]:
+        """Decrypt a row into its fields. Raises ValueError if authentication fails."""
         nonce = row.sealed[:_NONCE_BYTES]
         rest = row.sealed[_NONCE_BYTES:]
         cipher = AES.new(key, AES.MODE_GCM, nonce=nonce)

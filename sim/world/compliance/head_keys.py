@@ -67,6 +67,7 @@ class HeadKeys:
         return hmac.digest(self._secret + validator.to_bytes(4, "big"), message, "sha256")
 
     def _key_pair(self, validator: int, generation: int) -> KeyPair:
+        """Return a validator's key pair after `generation` rotations, creating it on first use."""
         assert self._signer is not None
         if not generation:
             return self._signer.keys[validator]

@@ -119,6 +119,7 @@ class MerkleTree:
         return proof
 
     def _size_or_default(self, size: int | None) -> int:
+        """Return `size`, or the number of leaves for None. Raises IndexError if out of range."""
         if size is None:
             return len(self)
         if not 0 <= size <= len(self):

@@ -60,12 +60,14 @@ def twin(log: AuditLogger) -> AuditLogger:
 
 
 def _all_records(log: AuditLogger) -> list[AuditRecord]:
+    """Return every record of a log. Raises ValueError if any contents have been dropped."""
     if log.first:
         raise ValueError("contents were forgotten: an insider cannot rebuild the tree over them")
     return [log[sequence] for sequence in range(len(log))]
 
 
 def _replace_records(log: AuditLogger, records: list[AuditRecord]) -> None:
+    """Rebuild a log and its Merkle tree in place from `records`, renumbering them."""
     fresh = AuditLogger(capacity_bytes=log.capacity_bytes, fail_closed=log.fail_closed)
     for record in records:
         _, time_ns, actor, action, object_, outcome, acts, policy, detail = record

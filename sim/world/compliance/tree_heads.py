@@ -160,6 +160,7 @@ def audit(log: AuditLogger, heads: Sequence[SignedHead], verify: Verify) -> list
 
 
 def _find_back_dated_records(log: AuditLogger, heads: list[TreeHead]) -> list[AuditFinding]:
+    """Report, for each head, the first record appended after it that claims an earlier time."""
     times = log.times_ns()
     found = []
     for head in heads:

@@ -107,6 +107,7 @@ def self_check(suites: Iterable[SignatureSuite] | None = None) -> tuple[str, ...
 
 
 def _run_known_answer_tests(suite: SignatureSuite) -> KeyPair:
+    """Test a suite on known vectors and forgeries; return a new key pair or raise SuiteFailure."""
     keygen, verify = vectors()
     for known in keygen if suite.takes_seed else ():
         derived = suite.keygen(known.seed)

@@ -225,6 +225,7 @@ def _fine_clock() -> Clock:
 
 
 def _measure_costs(suite: SignatureSuite, samples: int, clock: Clock, source: str) -> CostModel:
+    """Time key generation, signing, verification, hashing and decoding on this machine."""
     keygen = median_high([_time_ns(suite.keygen, clock) for _ in range(max(5, samples // 10))])
     keys = suite.keygen()
     messages = [b"creto-sim calibration %d" % i for i in range(samples)]
@@ -264,6 +265,7 @@ def _signing_attempts_at_percentile(percent: int) -> int:
 
 
 def _hash_ns_per_kib(clock: Clock) -> int:
+    """Measure the median cost of SHA-256 on this machine."""
     block = bytes(64 * KIB)
     times = [_time_ns(lambda: hashlib.sha256(block).digest(), clock) for _ in range(50)]
     return median_high(times) // 64
@@ -283,6 +285,7 @@ def _decode_ns_per_kib(clock: Clock) -> int:
 
 
 def _time_ns(work: Callable[[], object], clock: Clock) -> int:
+    """Call `work` once, and return the elapsed time on `clock`."""
     start = clock()
     work()
     return clock() - start

@@ -102,6 +102,7 @@ class RealSigner:
             self._pool = None
 
     def _verify_threaded(self, pool: ThreadPoolExecutor, statements: Sequence[Statement]) -> bool:
+        """Verify and cache new statements in parallel, and return whether all are valid."""
         # Dict keys, not a set: statements are verified in the order given.
         fresh = list(dict.fromkeys(s for s in statements if s not in self._known))
         # Read the cache first, because adding the new results may evict these entries.
@@ -120,12 +121,14 @@ class RealSigner:
         return [self._check(statement) for statement in statements]
 
     def _check(self, statement: Statement) -> bool:
+        """Verify one signature without the cache. An unknown signer makes it invalid."""
         signer, message, signature = statement
         if not 0 <= signer < len(self.keys):
             return False
         return self.suite.verify(self.keys[signer].public, message, signature)
 
     def _cache_result(self, statement: Statement, valid: bool) -> bool:
+        """Count and cache a verification, evict the oldest if the cache is full; return `valid`."""
         self.verified += 1
         known = self._known
         known[statement] = valid

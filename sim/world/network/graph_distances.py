@@ -89,6 +89,7 @@ def _possible_derivations(tables: GraphTables) -> list[str]:
 
 
 def _complain_of_missing(tables: GraphTables, missing: list[int], possible: list[str]) -> None:
+    """Record errors for the edges (rows `missing`) with no latency, suggesting a derivation."""
     edges = tables.edges
     if len(missing) == len(edges):
         others = ", ".join(edges.others()[:12]) or "none"
@@ -104,12 +105,14 @@ def _complain_of_missing(tables: GraphTables, missing: list[int], possible: list
 
 
 def _km_per_unit(unit: Notation) -> float | None:
+    """Return the kilometres in one length unit, or None if it is not a length unit."""
     return next(
         (_KM_PER_UNIT[it] for it in (*unit.nouns, unit.unclear) if it in _KM_PER_UNIT), None
     )
 
 
 def _lengths_km(edges: CellTable, rows: list[int]) -> dict[int, float]:
+    """Parse the lengths of some edges, by row, and record errors for invalid ones."""
     column = edges.need("length")
     usual = _km_per_unit(edges.heading(column))
     cells = edges.written(column, _km_per_unit)

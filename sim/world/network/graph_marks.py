@@ -87,6 +87,7 @@ def _states(table: CellTable, column: str) -> dict[str, bool | None]:
 
 
 def _inactive_rows(table: CellTable, column: str) -> list[int]:
+    """Return the rows whose status in `column` means out of service."""
     table.check_known(column)
     states = _states(table, column)
     return [row for row, cell in enumerate(table.texts(column)) if cell and states[cell] is False]
@@ -157,6 +158,7 @@ def _has_directions(edges: CellTable, column: str) -> bool:
 
 
 def _is_one_way(text: str, role: str) -> bool | None:
+    """Return whether a cell in a column of this `role` marks a one-way edge; None if unclear."""
     if text.lower() in _FLAGS:
         return _FLAGS[text.lower()] == (role == "directed")
     return _DIRECTIONS.get(folded(text))

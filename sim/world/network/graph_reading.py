@@ -55,7 +55,7 @@ class _Edge(NamedTuple):
 
 
 def graph_reading(source: GraphFile) -> Reading:
-    """Return what a result keeps of a graph file."""
+    """Return the record of a graph file that is stored with a run's result."""
     found = read_content(source)
 
     def stored(_: object) -> _StoredGraph:
@@ -110,6 +110,7 @@ def _has_direct_paths(tables: GraphTables, source: Underlay) -> bool:
 
 
 def _summarise(what: str, table: CellTable | None) -> list[str]:
+    """Return one line on the rows and columns read from a table, or none without a table."""
     if table is None:
         return []
     rows, columns = table.account(*table.unused())

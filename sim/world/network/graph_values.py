@@ -140,6 +140,7 @@ class GraphValues:
         return _merge_columns(edges, "delay", found)
 
     def _is_round_trip(self, edges: CellTable, column: str) -> bool:
+        """Return whether a delay column holds RTTs, and record an error if that is ambiguous."""
         text = re.sub(r"(?<=[a-z])(?=[A-Z])", " ", separate_words(column)).lower()
         stated = measures_in(re.sub(r"(?<![a-z])ping", "rtt", text))
         measures = self._source.measures or stated
@@ -227,6 +228,7 @@ class GraphValues:
 
 
 def _complain_of_unit(table: CellTable, column: str, key: str, unit: str, declared: str) -> None:
+    """Record an error because the scenario's unit contradicts the one that the file declares."""
     table.complain_of_file(
         f"`{key}: {unit}` contradicts the file, which gives the unit `{declared}`; remove the key, "
         f"or write `units: {{{flow_text(column)}: {unit}}}` if the file is wrong"

@@ -99,6 +99,7 @@ def peer_graph(source: PeerSource, count: int, names: Sequence[str] = ()) -> Lin
 
 
 def _generate_graph(source: GeneratedGraph, count: int) -> LinkGraph:
+    """Return a seeded small-world, scale-free or regular graph, with edges in both directions."""
     import networkx as nx
 
     graph: nx.Graph[Any]
@@ -136,6 +137,7 @@ class _PathMetrics(NamedTuple):
 
 
 def _combine_loss(loss_ppb: float, more_ppb: int | None) -> float:
+    """Return the joint probability of two independent losses. NaN and None mean not stated."""
     if more_ppb is None:
         return loss_ppb
     return more_ppb if isnan(loss_ppb) else loss_ppb + more_ppb - loss_ppb * more_ppb / 1e9

@@ -92,6 +92,7 @@ class _BandwidthUnit(OneOf):
         return True
 
     def spelled(self, value: Scalar) -> Scalar:
+        """Return the canonical name of a bandwidth unit, or the value itself if it is unknown."""
         if not isinstance(value, str):
             return value
         stated = notation(one_of(value, BANDWIDTH.units))
@@ -189,6 +190,7 @@ class _StoredLatencies(NamedTuple):
 
     @classmethod
     def of(cls, found: Latencies, _: object) -> _StoredLatencies:
+        """Return latencies in storable form: nested lists, with None in place of NaN."""
         matrices = {
             name: np.where(np.isnan(values), np.array(None), values).tolist()
             for name in ("p50_ns", "p99_ns", "loss_ppb", "bits_per_s")
@@ -212,7 +214,7 @@ _OF_PLACES = ExtractForm("places", _Places)
 
 
 def latency_readings(source: LatencyTable) -> Iterator[Reading]:
-    """Yield what a result keeps of a table of latencies, of its `tail` and of its `places`."""
+    """Yield the records that a result stores of a latency table, its `tail` and its `places`."""
     for reads, found in _read_files(source):
         stored = partial(_StoredLatencies.of, found)
         yield _OF_DELAYS.reading(reads.delays, stored, is_whole=found.is_whole, keyed=reads.keyed)
@@ -288,6 +290,7 @@ def locate_place(source: LatencyTable, name: str) -> Region | None:
 
 
 def _read(file: TableFile, source: LatencyTable) -> Latencies:
+    """Read latencies from a stored extract, a list of pairs or a matrix. Raises TableErrors."""
     if (stored := _OF_DELAYS.stored(file, source)) is not None:
         matrices: dict[str, Any] = {k: np.array(v, float) for k, v in stored.matrices.items()}
         matrices |= {"repeated": stored.repeated, "account": extract_account(file)}
@@ -504,6 +507,7 @@ def _read_in_range(
     key: str,
     limits: tuple[str, str],
 ) -> F64 | None:
+    """Parse a column into base units and record errors outside `limits`; None if no column."""
     if column is None:
         return None
     values = table.amounts(column, dimension, unit, key)

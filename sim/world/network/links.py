@@ -343,7 +343,7 @@ class LinkRules:
         return self._is_certain(src, dst, now_ns, (DROP,))
 
     def _is_certain(self, src: int, dst: int, now_ns: int, verdicts: tuple[str, ...]) -> bool:
-        """Return whether every message on a link meets a rule with one of some verdicts."""
+        """Return whether a rule with one of `verdicts` hits all of a link; mark it as applied."""
         if not self._from_ns <= now_ns < self._until_ns:
             self._refresh_active_rules(now_ns)
         like = self._like

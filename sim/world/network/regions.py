@@ -156,6 +156,7 @@ def matrix_regions() -> tuple[str, ...]:
 
 @cache
 def _zone_table() -> Mapping[tuple[str, str], RoundTrip]:
+    """Return the RTTs inside a region, by (provider, scope)."""
     return {
         (row["provider"], row["scope"]): stated_round_trip(row)
         for row in data_rows("intra_region.csv")

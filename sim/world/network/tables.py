@@ -173,6 +173,7 @@ def uniform_tables(
 
 
 def _validate_loss(loss_ppb: int) -> int:
+    """Return the loss probability. Raises ValueError if it is outside 0 to 10**9 ppb."""
     if not 0 <= loss_ppb <= PPB:
         raise ValueError(f"loss: {loss_ppb} ppb is not a probability; need 0 to {PPB}")
     return loss_ppb

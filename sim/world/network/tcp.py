@@ -108,7 +108,7 @@ class Connection:
         self._used = min(self._used, self._window // 2)
 
     def catch_up(self, now_ns: int, round_trip_ns: int) -> None:
-        """Take in the acknowledgements and the idle time until `now_ns`."""
+        """Process the ACKs until `now_ns`, and shrink the window after idling if so configured."""
         self._acknowledge(now_ns)
         timeout_ns = round_trip_ns + TIMEOUT_MARGIN_NS
         halvings = (now_ns - self._idle_from_ns) // timeout_ns
@@ -150,6 +150,7 @@ class Connection:
         return self._tail_ns(at, round_trip_ns, filled_ns) if self._nagle else at
 
     def _acknowledge(self, now_ns: int) -> None:
+        """Process the ACKs that have arrived by `now_ns`, and grow the window as in slow start."""
         while self._flights and self._flights[0][0] <= now_ns:
             _, part = self._flights.popleft()
             self._flying -= part

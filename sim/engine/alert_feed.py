@@ -253,6 +253,7 @@ class AlertFeed:
         return int(guilty * PPM // self._epoch["total_weight"])
 
     def _update_weight_gauges(self) -> None:
+        """Set the gauges derived from the epoch's weights and quorum."""
         epoch = self._epoch
         weights = self._weights
         if self._has_ledger:
@@ -272,6 +273,7 @@ class AlertFeed:
         self.gauge("halting_coalition", silent)
 
     def _update_validator_gauges(self, nodes: Sequence[Node], chains: Sequence[Chain]) -> None:
+        """Set the gauges of the members that are down, their weight, and the members that lag."""
         # Candidates without voting weight are free to be offline.
         members = [node for node in nodes if self._weights.get(node.id, 0)]
         down = [node.id for node in members if not node.is_running]
@@ -308,6 +310,7 @@ class AlertFeed:
         self.count("transactions_committed", self._transactions - before)
 
     def _count_certificate(self, row: Mapping[str, Any]) -> None:
+        """Count a TC as a view timeout, or a QC together with its delay since the proposal."""
         if row["kind"] == "timeout":
             self.count("view_timeouts")
             return
@@ -323,12 +326,14 @@ class AlertFeed:
                 self.count("view_timeouts")
 
     def _count_fork(self, row: Mapping[str, Any]) -> None:
+        """Count a row of `forks` as a fork or as a reconciliation."""
         if row["event"] == "forked":
             self.count("forks", series=row["kind"])
         else:
             self.count("reconciliations")
 
     def _count_offence(self, row: Mapping[str, Any]) -> None:
+        """Count an accusation or a penalty, and track the accused weight and the slashed stake."""
         if row["event"] == "accused":
             self._accused[row["offender"]] = None
             self._proven_peak_ppm = max(self._proven_peak_ppm, self._accused_weight_ppm())
@@ -344,6 +349,7 @@ class AlertFeed:
             self.count("stake_slashed", row["burned"])
 
     def _on_epoch_row(self, row: Mapping[str, Any]) -> None:
+        """Make the row's epoch the current one, and reset the voting weights for it."""
         self._missed_ppm = self._chain_rows.epoch_rows.missed_ppm(bytes.fromhex(row["root"]))
         self._most_members = max(self._most_members, row["members"])
         self._weights_before = self._weights
@@ -367,17 +373,20 @@ class AlertFeed:
         self._unbonded.discard(who)
 
     def _on_operation_row(self, row: Mapping[str, Any]) -> None:
+        """Count a refused stake operation, or remember a validator that has unbonded."""
         if row["event"] == "refused":
             self.count("operations_refused")
         elif row["event"] == "applied" and row["kind"] == "unbond":
             self._unbonded.add(row["validator"])
 
     def _count_rejections(self, rows: Sequence[Sequence[Any]]) -> None:
+        """Add rows of `rejections` to the alert metrics that they map to, if any."""
         for _, _, event, what, reason, count in rows:
             if (counted := alert_metric_of(event, what, reason)) is not None:
                 self.count(counted[0], count, counted[1])
 
     def _count_consensus_traffic(self, rows: Sequence[Sequence[Any]]) -> None:
+        """Count the consensus lane's sent and lost messages, and its traffic per region pair."""
         sent = sent_bytes = lost = 0
         heard = self._pair_traffic
         for _, lane, _, source, target, outcome, reason, messages, size in rows:
@@ -401,6 +410,7 @@ class AlertFeed:
             self.count("consensus_lost", lost)
 
     def _update_validator_utilisation(self, rows: Sequence[Sequence[Any]]) -> None:
+        """Raise the utilisation and verification-wait gauges to the maximum over these rows."""
         busiest: dict[tuple[str, str], int] = {}
         longest_ns = 0
         for _, kind, lane, node, served, busy_ns, waited_ns, _, _ in rows:
@@ -419,6 +429,7 @@ class AlertFeed:
     # -- agents' rows ------------------------------------------------------------------------
 
     def _count_agent_traffic(self, columns: Mapping[str, Any]) -> None:
+        """Count the agents' messages, registrations, retries and drops in rows of `traffic`."""
         if columns["lane"] != "agents":
             return
         outcome = columns["outcome"]
@@ -446,6 +457,7 @@ class AlertFeed:
             self.count("agent_dropped", refused)
 
     def _update_request_latency_gauges(self, columns: Mapping[str, Any]) -> None:
+        """Set the p50 and p99 latency gauges of each request kind from histogram rows."""
         kinds = columns["kind"]
         buckets = columns["bucket"]
         counts = columns["count"]
@@ -460,6 +472,7 @@ class AlertFeed:
                 self.gauge(f"request_latency_{name}", latency_ns, KINDS[int(code)])
 
     def _update_gateway_utilisation(self, columns: Mapping[str, Any]) -> None:
+        """Raise the utilisation and queue gauges to those of each class's busiest station."""
         classes = columns["class"]
         for code in np.unique(classes):
             name = STATION_CLASSES[int(code)]
@@ -477,6 +490,7 @@ class AlertFeed:
                 self._set_gauge_to_max("station_queue", int(columns["queue_max"][mine].max()), name)
 
     def _count_lookups(self, columns: Mapping[str, Any]) -> None:
+        """Count directory lookups, their RPCs and timeouts, and their failures by outcome."""
         from sim.world.agents.tables import LOOKUP_OUTCOMES
 
         self.count("lookups", int(columns["lookups"].sum()))
@@ -488,6 +502,7 @@ class AlertFeed:
                 self.count("lookups_failed", count, outcome)
 
     def _count_registry_events(self, columns: Mapping[str, Any]) -> None:
+        """Add the counts of registry events to the alert metrics that they map to, if any."""
         from sim.world.agents.tables import REGISTRY_EVENTS
 
         found = _sum_by_code(columns["event"], columns["count"], REGISTRY_EVENTS)

@@ -97,6 +97,7 @@ _AUDITED_TABLES = ("evidence", "epochs", "operations", "levels")
 
 
 def _scripted_batches(scenario: Scenario) -> ScriptedBatches | None:
+    """Return the transaction source for `lockstep.batches`, or None if there are none."""
     lockstep = scenario.lockstep
     if lockstep is None or not lockstep.batches:
         return None
@@ -349,7 +350,7 @@ def build_driver(
 def _execution_gate(
     resolved: ResolvedScenario, driver: Driver, rows: ChainRows
 ) -> ExecutionGate | None:
-    """Return what keeps lagging validators from signing, or None if execution never does."""
+    """Return the gate that stops validators from signing while execution lags, or None."""
     lag = resolved.scenario.consensus.execution_lag
     payload = driver.payload
     if lag is None or not isinstance(payload, AgentPayload | QueuedPayload):
@@ -487,7 +488,7 @@ def build_signer(scenario: Scenario, identities: int) -> RealSigner | None:
 def build_agent_faults(
     resolved: ResolvedScenario, agent_model: AgentModel | None, paths: NetworkPaths
 ) -> AgentModelFaults | None:
-    """Return what applies faults to the agent model, or None for a scenario without agents."""
+    """Return the agent model's fault handler, or None for a scenario without agents."""
     tcp = resolved.scenario.network.connections or PLAIN
     return None if agent_model is None else AgentModelFaults(agent_model, paths, tcp)
 

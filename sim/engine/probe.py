@@ -105,7 +105,7 @@ class Probe:
 
     @cached_property
     def violations(self) -> tuple[Violation, ...]:
-        """The invariants that were broken, as the monitors state them at the end."""
+        """The invariant violations that the monitors found. Reading this ends the replicate."""
         if not self._has_started:
             raise RuntimeError("this probe has not run: call `run` first")
         self._has_ended = True

@@ -78,6 +78,7 @@ def level_by_stability(scenario: Scenario, absent_ppm: int) -> int:
 
 
 def _reputation_parameters(scenario: Scenario) -> ReputationParameters:
+    """Return the ledger's reputation parameters, with the half-life converted to epochs."""
     rules = scenario.ledger.reputation
     half_life = _epochs(scenario, rules.half_life_ns)
     every = max(1, half_life // _DECAY_STEPS)

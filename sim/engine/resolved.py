@@ -203,6 +203,7 @@ def _replica_factory(
 def _build_nodes(
     scenario: Scenario, env: Loop, factory: Callable[[int], StateMachine], regions: list[int]
 ) -> list[Node]:
+    """Create each validator's node: its state machine from `factory`, its CPU and its links."""
     network = scenario.network
     return [
         Node(

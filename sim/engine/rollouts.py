@@ -137,6 +137,7 @@ class Rollouts:
     # -- steps --------------------------------------------------------------------------------
 
     def _inject_steps(self, state: RolloutState, steps: Sequence[RolloutStep]) -> None:
+        """Begin or end each step's fault on its validators, now."""
         for what, nodes, on in steps:
             injection = Injection(state.settings, state.index, nodes, what)
             self._injector.inject(injection, begins=on)
@@ -158,6 +159,7 @@ class Rollouts:
         self._inject_steps(state, steps)
 
     def _on_scheduled_abort(self, state: RolloutState) -> None:
+        """Abort a rollout at its stated time, keeping any cause that was recorded earlier."""
         if state.cause == "none":
             state.cause = "stated"
             state.seen_ns = self._driver.env.now
@@ -173,6 +175,7 @@ class Rollouts:
         self._driver.env.at(back_ns, self._finish_rollback, state, URGENT)
 
     def _finish_rollback(self, state: RolloutState) -> None:
+        """Restore the old version, and treat the validators that it corrupted as honest again."""
         state.back_ns = self._driver.env.now
         for node in self._byzantine_nodes(state):
             if node in state.course.reached:
@@ -227,6 +230,7 @@ class Rollouts:
         return found
 
     def _write_rollout_row(self, state: RolloutState, now_ns: int) -> None:
+        """Write a rollout's outcome, reach and times to the table `rollouts`."""
         course = state.course
         outcome = "complete" if course.waves[-1].up_ns <= now_ns else "unfinished"
         weights = state.weights

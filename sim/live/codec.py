@@ -100,6 +100,7 @@ class Codec(NamedTuple):
 
 
 def _write_number(value: int, out: bytearray, depth: int) -> None:
+    """Append an unsigned 64-bit big-endian integer, or raise Malformed if it is out of range."""
     try:
         out += value.to_bytes(8, "big")
     except OverflowError:
@@ -107,6 +108,7 @@ def _write_number(value: int, out: bytearray, depth: int) -> None:
 
 
 def _write_id(value: bytes, out: bytearray, depth: int) -> None:
+    """Append a fixed-length id, or raise Malformed if its length is wrong."""
     if len(value) != _ID_BYTES:
         raise Malformed("id_length")
     out += value
@@ -228,12 +230,14 @@ _BITMAP_BYTES = at_most(MAX_BITMAP_BYTES, 1)
 
 
 def _write_bitmap(value: int, out: bytearray, depth: int) -> None:
+    """Append a bitmap as a big-endian byte string without leading zeros."""
     if value < 0:
         raise Malformed("out_of_range")
     _BITMAP_BYTES.write(value.to_bytes((value.bit_length() + 7) // 8, "big"), out, depth)
 
 
 def _read_bitmap(source: ByteReader, depth: int) -> int:
+    """Read a bitmap, and raise Malformed if it has a leading zero byte."""
     body = _BITMAP_BYTES.read(source, depth)
     if body[:1] == b"\0":
         raise Malformed("not_canonical")
@@ -251,6 +255,7 @@ def _write_filler(size_bytes: int, out: bytearray, depth: int) -> None:
 
 
 def _read_filler(source: ByteReader, depth: int) -> int:
+    """Read padding and return its length; raise Malformed unless all its bytes are zero."""
     filler = _CHUNK_BYTES.read(source, depth)
     if filler.count(0) != len(filler):
         raise Malformed("not_canonical")
@@ -350,12 +355,14 @@ _MESSAGES = [record(kind, **shapes) for kind, shapes in _SHAPES.items()]
 
 
 def _write_message(message: Message, out: bytearray, depth: int) -> None:
+    """Append a message: one byte for its type, then its fields."""
     code = _CODES[type(message)]
     out.append(code)
     _MESSAGES[code].write(message, out, depth)
 
 
 def _read_message(source: ByteReader, depth: int) -> Any:
+    """Read a type byte and the message after it; raise Malformed for an unknown type."""
     code = source.number(1)
     if code >= len(_MESSAGES):
         raise Malformed("unknown_kind")

@@ -100,6 +100,7 @@ class _ComparisonRows(NullRecorder):
             self.rows[table[0]].append(values)
 
     def append(self, *rows: Any, **values: Any) -> None:
+        """Keep the rows of a (table name, columns) pair, if the comparison needs that table."""
         name, columns = rows
         if self.keeps(name):
             self.rows[name] += pl.DataFrame(dict(columns)).to_dicts()
@@ -108,6 +109,7 @@ class _ComparisonRows(NullRecorder):
         return pl.LazyFrame(self.rows[name], schema=table_of(name).schema)
 
     def figures(self, scenario: Scenario, messages: int, sent_bytes: int, cpu_ns: int) -> Figures:
+        """Return the run's throughput, latencies and costs per block, keyed by (name, unit)."""
         blocks = sum(row["status"] == "committed" for row in self.rows["blocks"])
         found: Figures = {("blocks per second", ""): blocks * SECOND_NS / scenario.duration_ns}
         if scenario.clients:

@@ -156,6 +156,7 @@ def addresses(scenario: Scenario, file: Path | None = None) -> list[Address]:
 
 
 def _read_lines(file: Path) -> list[str]:
+    """Return a text file's lines, or raise LiveError with the position of each flaw."""
     try:
         return read_text(file, _LONGEST_FILE).splitlines()
     except TextError as error:

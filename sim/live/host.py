@@ -45,6 +45,7 @@ def _set_deadline(plan: LivePlan) -> None:
 
 
 def _usable_cores() -> list[int]:
+    """Return the ids of the CPU cores on which this process may run."""
     if hasattr(os, "sched_getaffinity"):
         return sorted(os.sched_getaffinity(0))
     return list(range(os.cpu_count() or 1))

@@ -99,6 +99,7 @@ class Journal:
         return int(stored["start_ns"])
 
     def _corruption_error(self, name: str) -> LiveError:
+        """Return the error that says that the journal's file `name` is damaged or missing."""
         return LiveError(
             f"{self._folder / name} is damaged or missing, so this validator no longer knows what "
             "it has signed; delete the folder to rejoin as a validator that has lost its disk"
@@ -166,11 +167,13 @@ class Journal:
         self._logged_bytes += at
 
     def _decode_event(self, kind: type, body: bytes) -> Any:
+        """Decode the body of a log entry as an event of type `kind`."""
         if kind is TimerFired:
             return TimerFired(tuple(json.loads(body)))
         return decode(body, self._shapes[kind])
 
     def _open_log(self, number: int) -> None:
+        """Open or create log file `number` for appending, and fsync its folder."""
         flags = os.O_CREAT | os.O_WRONLY | os.O_APPEND
         self._number = number
         self._log = os.open(self._folder / f"log-{number}", flags, 0o600)
@@ -234,6 +237,7 @@ class Journal:
                 file.unlink(missing_ok=True)
 
     def close(self) -> None:
+        """Kill any process that is writing a snapshot, close the log, and release the lock."""
         if self._writer:
             os.kill(self._writer, signal.SIGKILL)
             os.waitpid(self._writer, 0)

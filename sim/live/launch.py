@@ -65,6 +65,7 @@ class _RemoteHost:
         return after_ns - before_ns, there_ns - (before_ns + after_ns) // 2
 
     def close(self) -> None:
+        """Close the pipes, and kill the host's process group unless it exits in two seconds."""
         self._orders.close()
         self.answers.close()
         try:

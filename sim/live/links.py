@@ -64,6 +64,7 @@ class _WallClockEvents:
             self._after(next_ns - self._ahead_ns - self._now_ns(), lambda: self._on_timer(next_ns))
 
     def _on_timer(self, timer_ns: int) -> None:
+        """Run the due events, and clear the pending timer if it is the one that has fired."""
         if timer_ns == self._timer_ns:
             self._timer_ns = NEVER
         self._run_due()

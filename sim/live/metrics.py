@@ -131,7 +131,7 @@ class ValidatorMetrics:
         self.counts["operations_refused", ""] += len(block.operations) - effective
 
     def weigh(self, epoch: EpochParameters, ledger: Ledger) -> None:
-        """Set the weights that have offended or missed their votes, at the end of a second."""
+        """Set the gauges `proven_weight` and `missed_weight` at the end of a second."""
         self.gauges["proven_weight"] = max(self._proven_peak_ppm, self._proven_ppm(epoch))
         self.gauges["missed_weight"] = ledger.missed_ppm(epoch.root)
         self._proven_peak_ppm = 0

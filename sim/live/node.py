@@ -406,6 +406,7 @@ class LiveNode:
         return effects
 
     def _execute(self, effects: list[Effect]) -> None:
+        """Carry out each effect in order, and treat those without an action as observations."""
         for effect in effects:
             action = self._actions.get(type(effect))
             if action is not None:
@@ -416,6 +417,7 @@ class LiveNode:
     # -- effects out --------------------------------------------------------------------------
 
     def _on_observation(self, effect: Any) -> None:
+        """Report an observation; prune the ledger at a new epoch, and return dropped batches."""
         if type(effect) is EpochChanged:
             prune_ledger(self.validator)
         elif type(effect) is Dropped and effect.refs:
@@ -423,6 +425,7 @@ class LiveNode:
         self._cluster.observed(self, effect)
 
     def _send(self, effect: Send) -> None:
+        """Sign a message if needed, and queue it for a peer or loop it back to this validator."""
         message = self._sign_once(effect.message)
         if isinstance(message, Again):
             message = self._limits.shortened(message)
@@ -437,6 +440,7 @@ class LiveNode:
             self._deliver(self.id, message)
 
     def _broadcast(self, effect: Broadcast) -> None:
+        """Sign a message if needed, and queue it for all peers in the simulator's send order."""
         message = self._sign_once(effect.message)
         self._sequence += 1
         others = [peer for peer in range(self._cluster.size) if peer != self.id]
@@ -490,6 +494,7 @@ class LiveNode:
         self.persisted = encode(effect.state, STATE)
 
     def _request_payload(self, effect: RequestPayload) -> None:
+        """Respond with new batches at once, or with the named ones when they are available."""
         now_ns = self._cluster.now_ns()
         payload = self._cluster.payload
         if not effect.refs:

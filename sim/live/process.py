@@ -124,6 +124,7 @@ class ProcessNode(LiveNode):
         return self._framing.kind_in(start)
 
     def _on_frame(self, sender: int, content: bytes) -> None:
+        """Decode a frame, and deliver its message after the emulated network delay."""
         due_ns, body = split_stamp(content)
         if self._links is not None and not body:
             self._links.announce(sender, due_ns, content)
@@ -140,6 +141,7 @@ class ProcessNode(LiveNode):
             self._deliver(sender, message)
 
     def _deliver(self, sender: int, message: Message) -> None:
+        """Deliver and count a message, measuring the CPU time if it carries a block."""
         self._report.counts["receive"] += 1
         since_ns = self._clock_ns()
         super()._deliver(sender, message)
@@ -147,6 +149,7 @@ class ProcessNode(LiveNode):
             self._charge_step("block", since_ns)
 
     def handle(self, event: Event) -> None:
+        """Handle an event, and charge its CPU time to `propose` if it produced proposals."""
         since_ns = self._clock_ns()
         before = len(self._report.proposals)
         super().handle(event)
@@ -154,6 +157,7 @@ class ProcessNode(LiveNode):
             self._charge_step("propose", since_ns, made)
 
     def _verify(self, sender: int, message: Message) -> bool:
+        """Return whether the message verifies, and record the CPU time of its signature checks."""
         moment = self._cluster.now_ns() // PACE_NS
         before = self._real.verified
         since_ns = self._clock_ns()
@@ -164,6 +168,7 @@ class ProcessNode(LiveNode):
         return holds
 
     def _sign(self, message: Message) -> Message:
+        """Sign a message, and record the CPU time, any own proposal and any disk write."""
         if (block := proposed_block(message)) and block.proposer == self.id:
             facts = (self.handled_ns, block.epoch, block.height, block.payload)
             self._report.proposals.setdefault(block.id, facts)
@@ -179,6 +184,7 @@ class ProcessNode(LiveNode):
         return signed
 
     def _queue(self, to: int, message: Message) -> None:
+        """Encode a message, send it through the emulated link if any, and record the CPU time."""
         length, body = self._framing.body(message)
         since_ns = self._clock_ns()
         write = partial(self._write, to, length, body)

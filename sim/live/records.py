@@ -29,6 +29,7 @@ class Records:
             self._file.write(b"\n")  # A power failure may have torn the last line.
 
     def write(self, kind: str, time_ns: int, **values: Any) -> None:
+        """Append one JSON line, unless `time_ns` is past the end of the recording."""
         if time_ns <= self._until_ns:
             line = json.dumps({"kind": kind, "time_ns": time_ns, **values}, separators=(",", ":"))
             self._file.write(f"{line}\n".encode())

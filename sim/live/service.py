@@ -87,11 +87,13 @@ class _Durable:
 
     @property
     def epoch(self) -> EpochParameters:
+        """The parameters of the validator's current epoch."""
         if isinstance(self.core, Replica):
             return self.core.electorate.pinned
         return self.core.chain.epoch
 
     def block(self, block_id: BlockId) -> Block | None:
+        """Return the block with this id, or None if the validator does not hold it."""
         if isinstance(self.core, Validator):
             return self.core.chain.tree.get(block_id)
         held = self.core.blocks.held.get(block_id)
@@ -139,6 +141,7 @@ class _ServiceNode(LiveNode):
         return self._framing.kind_in(start)
 
     def _on_frame(self, sender: int, content: bytes) -> None:
+        """Note that the peer is alive, and deliver its message if the network has started."""
         since_ns = time.thread_time_ns()
         start_ns, body = split_stamp(content)
         message = self._decode(sender, body, self._framing.codec) if body else None
@@ -151,11 +154,13 @@ class _ServiceNode(LiveNode):
             self._deliver(sender, message)
 
     def _step(self, event: Event, now_ns: int) -> list[Effect]:
+        """Apply an event to the state, append it to the journal, and return its effects."""
         effects = self._service.state.step(event, now_ns)
         self._service.journal.append(event, now_ns)
         return effects
 
     def _sign(self, message: Message) -> Message:
+        """Fsync the journal, then sign the message and record it."""
         service = self._service
         service.journal.sync()
         signed = super()._sign(message)
@@ -164,6 +169,7 @@ class _ServiceNode(LiveNode):
         return signed
 
     def _queue(self, to: int, message: Message) -> None:
+        """Count a message and send it, unless the peer is both disconnected and silent."""
         content = add_stamp(self._service.journal.start_ns, *self._framing.body(message))
         self._service.metrics.counts.update(
             {("consensus_messages", ""): 1, ("consensus_bytes", ""): len(content)}
@@ -339,6 +345,7 @@ class ValidatorService(NodeEnvironment):
             log.warning("observed a fork (%s) after block %s", seen.kind, seen.parent.hex())
 
     def _record_epoch(self) -> None:
+        """Write the current epoch's number, quorum, root height and weights to the record."""
         epoch = self.state.epoch
         number = epoch.epoch if self.resolved.scenario.protocol.has_epochs else 0
         same = {"epoch": number, "quorum": epoch.quorum, "root_height": epoch.root_height}
@@ -349,6 +356,7 @@ class ValidatorService(NodeEnvironment):
         return height + self.resolved.scenario.consensus.epoch_blocks < self._fronts[0]
 
     def _metrics_page(self) -> tuple[bool, str]:
+        """Update the gauges, and return True with the text of the metrics page."""
         epoch = self.state.epoch
         first = self.resolved.first
         weights = epoch.weights.weights
@@ -426,6 +434,7 @@ class ValidatorService(NodeEnvironment):
             self._start_if_complete()
 
     def _record_second(self) -> None:
+        """Record the consensus messages and bytes sent since the previous call."""
         counts = self.metrics.counts
         before = self._recorded
         self._recorded = now = counts["consensus_messages", ""], counts["consensus_bytes", ""]

@@ -39,6 +39,7 @@ class Accountability(Monitor):
         self.untested = ""
 
     def _on_committed(self, node: int, now_ns: int, seen: Committed) -> None:
+        """Track each validator's height, and whether it commits on the conflicting branch."""
         self._heights[node] = seen.height
         parting = self._context.parting
         if parting is None:
@@ -66,6 +67,7 @@ class Accountability(Monitor):
             periods.add(now_ns // self._context.view_timeout_ns)
 
     def _on_accused(self, node: int, now_ns: int, seen: Accused) -> None:
+        """Note the offender as convicted, and report a violation if it is honest."""
         evidence = seen.evidence
         offender = evidence.offender
         if self._context.accountable >> offender & 1 and not self._convicted >> offender & 1:
@@ -82,6 +84,7 @@ class Accountability(Monitor):
         self._convicted |= 1 << offender
 
     def finish(self, now_ns: int) -> None:
+        """Report a conflict with too little convicted weight, or mark the check as untested."""
         since_ns = self._context.conflict_ns
         if since_ns is None:
             return

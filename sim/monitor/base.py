@@ -98,6 +98,7 @@ def _format_proof(proof: Mapping[str, Any]) -> str:
 
 
 def _format_fact(key: str, value: Any) -> str:
+    """Format one fact of a violation as `key value`, with rounded durations and short ids."""
     if key.endswith("_ns") and isinstance(value, int):
         return f"{key.removesuffix('_ns')} {DURATION.approximate(value)}"
     if isinstance(value, Mapping):

@@ -24,6 +24,7 @@ class ForkChoice(Monitor):
     name = "fork_choice"
 
     def each_second(self, now_ns: int, chains: Mapping[int, Chain]) -> None:
+        """Report each validator whose fork choice does not extend its final block."""
         for node, chain in chains.items():
             tree = chain.tree
             chosen = tree.fork_choice()
@@ -53,6 +54,7 @@ class OrphansReturned(Monitor):
         return context.knows_blocks and not context.baseline
 
     def _on_reconciled(self, node: int, now_ns: int, seen: Reconciled) -> None:
+        """Track the orphaned batches that a reorganisation did not return to the mempool."""
         owed = self._owed.setdefault(node, {})
         for block_id in seen.orphaned:
             block = self._context.block(block_id)
@@ -65,6 +67,7 @@ class OrphansReturned(Monitor):
         self._chains = chains
 
     def finish(self, now_ns: int) -> None:
+        """Check the orphaned batches still unaccounted for against each validator's final chain."""
         for node, chain in self._chains.items():
             if self._owed.get(node):
                 self._check_final_chain(now_ns, node, chain.tree, self._owed[node])
@@ -72,7 +75,7 @@ class OrphansReturned(Monitor):
     def _check_final_chain(
         self, now_ns: int, node: int, tree: BlockTree, owed: dict[PayloadRef, tuple[int, int]]
     ) -> None:
-        """Fire if a batch that a reconciliation should have returned is not in the final chain."""
+        """Report an orphaned batch that was neither returned nor committed in the final chain."""
         held = {ref for block in tree.path(tree.final.id, 0, 1 << 30) for ref in block.payload}
         lost = [ref for ref in owed if ref not in held]
         if lost and tree.lowest_height == 0:
@@ -110,6 +113,7 @@ class ConflictNoticed(Monitor):
             self._first_report = node, now_ns, seen
 
     def finish(self, now_ns: int) -> None:
+        """Report a finality fork that a validator saw but no monitor recorded as a conflict."""
         if self._first_report is None or self._context.conflict_ns is not None:
             return
         node, since_ns, fork = self._first_report

@@ -131,7 +131,7 @@ class Monitors:
         self._of[node] = self._honest_routes
 
     def _distrust(self, node: int) -> None:
-        """Let a validator be convicted without a violation, as an honest one may not be."""
+        """Stop holding a validator to the signing rules, so its conviction is no violation."""
         self.context.accountable &= ~(1 << node)
         for monitor in self.active:
             monitor.on_distrusted(node)

@@ -24,6 +24,7 @@ class SaidOnce(Monitor):
         return context.baseline
 
     def _on_word(self, node: int, now_ns: int, message: Word) -> None:
+        """Report a non-durable message that contradicts its honest sender's earlier one."""
         if message.durable or not self._context.accountable >> node & 1:
             return
         slot = (node, type(message), message.view, message.height)
@@ -50,6 +51,7 @@ class InvariantMonitor(Monitor):
         return False  # It is created only for the invariants that a scenario names.
 
     def _on_committed(self, node: int, now_ns: int, seen: Committed) -> None:
+        """Pass a committed block to the invariant, and report any violation that it returns."""
         block = self._context.block(seen.block)
         if block is not None:
             self._report(node, now_ns, self._invariant.committed(node, now_ns, block))
@@ -70,12 +72,13 @@ class InvariantMonitor(Monitor):
         self._report(NOBODY, now_ns, self._invariant.ended(now_ns))
 
     def _report(self, node: int, now_ns: int, why: str | None) -> None:
-        """Fire if the user's invariant has returned a reason, `why`."""
+        """Report a violation if the user's invariant has returned a reason, `why`."""
         if why:
             self._fire(node, now_ns, max(0, now_ns - 1_000_000_000), why=str(why))
 
     @property
     def violation(self) -> Violation | None:
+        """The first violation, with the invariant's name and the total count, or None."""
         if self._first is None:
             return None
         return replace(self._first, monitor=kind_of(type(self._invariant)), count=self._count)

@@ -112,6 +112,7 @@ class PeerBounds(Monitor):
         self._used[resource, node, peer] = (since_ns, used_ns + work_ns)
 
     def each_second(self, now_ns: int, chains: Mapping[int, Chain]) -> None:
+        """Check what one honest validator retains, taking them in turn, if any is Byzantine."""
         trusted = self._context.accountable
         honest = [node for node in range(len(self._cores)) if trusted >> node & 1]
         if self._limits is not None and 0 < len(honest) < len(self._cores):

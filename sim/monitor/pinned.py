@@ -102,13 +102,14 @@ class WeightCap(Monitor):
     name = "weight_cap"
 
     def each_second(self, now_ns: int, chains: Mapping[int, Chain]) -> None:
+        """Check the cap on each table of epoch weights that has not been checked yet."""
         for node, chain in chains.items():
             if self._shown.get(chain.epoch.epoch) is not chain.epoch.weights:
                 remember(self._shown, chain.epoch.epoch, chain.epoch.weights, _EPOCHS_KEPT)
                 self._check_cap(node, now_ns, chain.epoch.epoch, chain.epoch.weights)
 
     def _check_cap(self, node: int, now_ns: int, epoch: int, table: WeightTable) -> None:
-        """Fire if a validator has more of an epoch's weight than the cap allows."""
+        """Report a violation if a validator has more of an epoch's weight than the cap allows."""
         members = sum(1 for weight in table.weights if weight)
         cap_ppm = max(self._context.cap_ppm, -(-PPM // max(1, members)))
         most = (table.total + len(table.weights)) * cap_ppm // PPM + 1

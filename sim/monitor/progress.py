@@ -49,6 +49,7 @@ class Liveness(Monitor):
         return self._healed_ns if self._since_ns < self._healed_ns < now_ns else None
 
     def _on_committed(self, node: int, now_ns: int, seen: Committed) -> None:
+        """At a new greatest height, check the gap since the previous one and start the next."""
         if seen.height <= self._height:
             return
         self._height = seen.height
@@ -59,6 +60,7 @@ class Liveness(Monitor):
         self._check_commit_gap(NOBODY, now_ns)
 
     def _check_commit_gap(self, node: int, now_ns: int) -> None:
+        """Report a commit gap above the bound, unless the chain is idle, and keep the longest."""
         waited_ns = now_ns - self._since_ns
         if waited_ns <= self._bound_ns or self._is_idle:
             return

@@ -102,6 +102,7 @@ class DoubleVotersConvicted(OffenceMonitor):
             first(self._due, key, (node, now_ns))
 
     def _on_rejected(self, node: int, now_ns: int, seen: Rejected) -> None:
+        """Forget a vote that its receiver rejected as not its to collect, if leaders can vary."""
         latest = self._latest
         if seen.reason != "not_the_collector" or latest is None or latest[:2] != (node, now_ns):
             return
@@ -122,11 +123,13 @@ class DoubleVotersConvicted(OffenceMonitor):
             self._full |= 1 << node
 
     def _on_view_changed(self, node: int, now_ns: int, seen: ViewChanged) -> None:
+        """Track the validator's epoch and view, and forget its collected votes at a new epoch."""
         if seen.epoch != self._places[node][0]:
             self._votes[node].clear()
         self._places[node] = (seen.epoch, seen.view)
 
     def finish(self, now_ns: int) -> None:
+        """Report double votes that a collector saw but nobody accused, unless after a fork."""
         if self._context.conflict_ns is not None:
             return
         for key, (node, since_ns) in self._due.items():
@@ -165,6 +168,7 @@ class EvidenceProposed(OffenceMonitor):
         self._held[node].clear()
 
     def on_proposed(self, block: Block, now_ns: int) -> None:
+        """Note the evidence that a new block's proposer held and omitted despite having room."""
         # Use the time at which the block is built, because a slow disk can delay sending it.
         held = self._held[block.proposer]
         if block.id in self._made:
@@ -186,6 +190,7 @@ class EvidenceProposed(OffenceMonitor):
             remember(self._due, block.id, due)
 
     def _on_accused(self, node: int, now_ns: int, seen: Accused) -> None:
+        """Note the accuser's evidence, replacing that of the same offence in other epochs."""
         held = self._held[node]
         key = seen.evidence.key()
         first(held, key, now_ns)
@@ -194,6 +199,7 @@ class EvidenceProposed(OffenceMonitor):
             del held[other]
 
     def _on_committed(self, node: int, now_ns: int, seen: Committed) -> None:
+        """Report a committed block whose proposer left out evidence that is still uncommitted."""
         block = self._take_new_block(seen.block)
         if block is None:
             return
@@ -231,6 +237,7 @@ class Jail(OffenceMonitor):
         """For each epoch, the validators that must have no vote, and when each was convicted."""
 
     def _on_committed(self, node: int, now_ns: int, seen: Committed) -> None:
+        """Check the jailings that are due, and expect the block's offenders jailed next epoch."""
         for epoch in [epoch for epoch in self._due if epoch <= seen.epoch]:
             self._check_due(epoch, self._due.pop(epoch), now_ns)
         block = self._take_new_block(seen.block)
@@ -247,7 +254,7 @@ class Jail(OffenceMonitor):
             remember(self._punished, key, None)
 
     def _check_due(self, epoch: int, due: Mapping[int, int], now_ns: int) -> None:
-        """Fire if an offender that must be jailed in this epoch still has weight."""
+        """Report each offender that must be jailed in this epoch but still has weight."""
         before, pinned = (self._context.agreed_epoch(number) for number in (epoch - 1, epoch))
         if pinned is None or before is None or pinned.weights == before.weights:
             return
@@ -284,6 +291,7 @@ class Penalty(OffenceMonitor):
         """Each epoch that began with other bonded stakes than the one before, and those stakes."""
 
     def _on_committed(self, node: int, now_ns: int, seen: Committed) -> None:
+        """Compute the penalties for the block's evidence, and check them at an epoch's end."""
         block = self._take_new_block(seen.block)
         ledger = self._context.ledger
         if block is None or ledger is None or self._context.conflict_ns is not None:
@@ -320,7 +328,7 @@ class Penalty(OffenceMonitor):
             del known[0]
 
     def _check_due(self, after: StakeState, share_ppm: int, epoch: int, now_ns: int) -> None:
-        """Fire if a convicted validator has lost less stake than it owes."""
+        """Report each convicted validator that lost less stake than it owes; clear the dues."""
         for who, (owned, at_stake, fine, since_ns) in self._due.items():
             owed = fine + (at_stake - fine) * share_ppm // PPM
             paid = owned - _stake_of(after, who) - after.free[who]

@@ -41,6 +41,7 @@ class ChainQuality(Monitor):
 
     @classmethod
     def applies(cls, context: MonitorContext) -> bool:
+        """Return whether the run uses leader reputation and has a time of network stabilisation."""
         ledger = context.ledger
         has_reputation = ledger is not None and ledger.parameters.leader_window > 0
         return has_reputation and context.stable_ns is not None
@@ -50,6 +51,7 @@ class ChainQuality(Monitor):
             self._unstable = max(self._unstable, (seen.epoch, seen.view))
 
     def _on_committed(self, node: int, now_ns: int, seen: Committed) -> None:
+        """Report skipped turns of honest leaders, and test the attackers' share of blocks."""
         context = self._context
         ledger = context.ledger
         block = context.block(seen.block)
@@ -102,7 +104,7 @@ class ChainQuality(Monitor):
         return faulty / max(1, faulty + leading)
 
     def _weigh(self, block: Block, share: float, now_ns: int) -> None:
-        """Weigh one block as evidence that attackers get twice their share, or half of the rest."""
+        """Add a block to a CUSUM test of whether attackers propose more than their `share`."""
         if not 0 < share < 1:
             return
         larger = min(2 * share, (1 + share) / 2)

@@ -98,6 +98,7 @@ class Agreement(Monitor):
         self._chains: Mapping[int, Chain] = {}
 
     def _on_committed(self, node: int, now_ns: int, seen: Committed) -> None:
+        """Remember the first block committed at each height, and report any that differs."""
         known = self._final.at(seen.height)
         if known is None:
             self._final.add(seen.height, _Final(seen.block, node, now_ns))
@@ -108,6 +109,7 @@ class Agreement(Monitor):
         self._on_committed(node, now_ns, _as_commit(seen))
 
     def _on_forked(self, node: int, now_ns: int, seen: Forked) -> None:
+        """Record and report a finality fork that a validator saw, if no conflict is known yet."""
         if seen.kind != "finality" or self._context.conflict_ns is not None:
             return
         ours, theirs = seen.branches
@@ -159,7 +161,7 @@ class Agreement(Monitor):
     def _conflict(
         self, node: int, now_ns: int, block: BlockId, epoch: int, height: int, known: _Final
     ) -> None:
-        """Fire for a commit that conflicts with the `known` one, and note where they part."""
+        """Report a commit that conflicts with the `known` one, and record the fork point."""
         context = self._context
         if epoch not in context.conflicts and len(context.conflicts) < KEEP:
             context.conflicts[epoch] = context.epoch(epoch)
@@ -190,6 +192,7 @@ class CertificateUniqueness(Monitor):
         return not context.synchronous
 
     def _on_certified(self, node: int, now_ns: int, seen: Certified) -> None:
+        """Report a QC for another block than the first one certified in its view."""
         qc = seen.qc
         block, signers, since_ns = first(
             self._shown, (qc.epoch, qc.view), (qc.block, qc.signers, now_ns)
@@ -218,6 +221,7 @@ class BatchAvailability(Monitor):
         return bool(context.withheld)
 
     def _on_committed(self, node: int, now_ns: int, seen: Committed) -> None:
+        """Report each withheld batch in the committed block."""
         block = self._context.block(seen.block)
         for ref in () if block is None else block.payload:
             if ref in self._context.withheld:
@@ -249,6 +253,7 @@ class CommitMonotonicity(Monitor):
         self._last[node] = None
 
     def _on_snapshot_installed(self, node: int, now_ns: int, seen: SnapshotInstalled) -> None:
+        """Continue from the snapshot's height, and report it unless it is above the last commit."""
         last = self._last[node]
         self._last[node] = _as_commit(seen)
         if last is not None and seen.height <= last.height:
@@ -256,6 +261,7 @@ class CommitMonotonicity(Monitor):
             self._fire(node, now_ns, since_ns, height=seen.height, height_before=last.height)
 
     def _on_committed(self, node: int, now_ns: int, seen: Committed) -> None:
+        """Report a commit that is not at the next height or does not extend the previous block."""
         last = self._last[node]
         self._last[node] = seen
         since_ns = self._times[node]
@@ -285,6 +291,7 @@ class LedgerEquality(Monitor):
         self._on_committed(node, now_ns, _as_commit(seen))
 
     def _on_committed(self, node: int, now_ns: int, seen: Committed) -> None:
+        """Report a ledger state that differs from the first one derived from this block."""
         state, other, since_ns = first(self._shown, seen.block, (seen.state, node, now_ns))
         if state != seen.state:
             self._fire(
@@ -308,6 +315,7 @@ class PinnedParameters(Monitor):
     name = "pinned_parameters"
 
     def _on_epoch_changed(self, node: int, now_ns: int, seen: EpochChanged) -> None:
+        """Report epoch parameters that differ from the first seen, unless a fork explains it."""
         known, other, since_ns = first(self._shown, seen.epoch, (seen, node, now_ns))
         if known == seen or (seen.root != known.root and self._context.conflict_ns is not None):
             return
@@ -352,6 +360,7 @@ class Validity(Monitor):
         return context.knows_blocks and context.chained
 
     def _on_committed(self, node: int, now_ns: int, seen: Committed) -> None:
+        """Check a block at its first commit, and report it if it is invalid or unknown."""
         if seen.block in self._seen or seen.height <= self._highest - KEEP:
             return
         is_rival = seen.height <= self._highest

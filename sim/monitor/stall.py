@@ -58,6 +58,7 @@ def explain_stall(
 
 
 def _list_ids(ids: Iterable[int], cite: Citer) -> str:
+    """Format ids as `validators 1, 2 and 5 more`, writing each id with `cite`."""
     ordered = sorted(ids)
     more = f" and {len(ordered) - _MOST_IDS} more" if len(ordered) > _MOST_IDS else ""
     noun = "validators" if len(ordered) > 1 else "validator"
@@ -84,6 +85,7 @@ def _view_and_height_text(view: int, height: int) -> str:
 
 
 def _describe_view(validator: Any) -> str:
+    """Return a phrase that says in which view the validator is, or that it has halted."""
     if validator.halted:
         return "halted after conflicting commits"
     if isinstance(validator, Replica):

@@ -235,7 +235,7 @@ def _with_remarks(lines: list[VerdictLine], *remarks: tuple[str, Sequence[int]])
 def _doubt_speed(
     checks: Sequence[Any], lines: list[VerdictLine], metrics: Mapping[str, int | None]
 ) -> None:
-    """Leave the expectations untested that an overloaded machine may have flattered."""
+    """Change met `lines` to `not tested` where a machine overload may have biased them."""
     if (since_ns := metrics.get("machine_overloaded_since_ns")) is not None:
         began = DURATION.approximate(since_ns, 3) if since_ns else "the start"
         why = f"a machine was overloaded from {began} onwards"
@@ -331,6 +331,7 @@ def _is_settled(
 
 
 def _judge_safety(check: Safety, violations: Sequence[Violation], complete: bool) -> VerdictLine:
+    """Judge the expectation that safety held, or that conflicting blocks became final."""
     text = f"safety {check.safety}"
     held = check.safety == "held"
     watched = SAFETY if held else CONFLICT
@@ -369,7 +370,7 @@ def _judge_liveness(
     complete: bool,
     coverage: Coverage | None,
 ) -> VerdictLine:
-    """A pause that is too long misses the bound. Only a chain that stays stopped violates it."""
+    """Judge a commit-gap bound: a long pause misses it, and a permanent stall violates it."""
     halt = halt_text(metrics)
     within_ns = check.liveness.commit_within_ns
     after_ns = check.liveness.after_ns or 0
@@ -397,6 +398,7 @@ def _judge_liveness(
 
 
 def _stall_text(since_ns: int) -> str:
+    """Say when the chain stalled permanently; 0 means that it never committed a block."""
     if not since_ns:
         return "the chain never committed a block"
     return f"the chain stalled at {DURATION.approximate(since_ns, 3)} and did not resume"
@@ -411,6 +413,7 @@ def _stalled_ns(check: LivenessCheck, metrics: Mapping[str, int | None], end_ns:
 
 
 def _judge_level(check: Level, levels: Sequence[int], complete: bool) -> VerdictLine:
+    """Judge whether the quorum `levels`, one per epoch, rose and returned as expected."""
     course = check.level
     unmet = "missed" if complete else "inconclusive"
     text = []
@@ -435,6 +438,7 @@ def _format_levels(levels: Sequence[int]) -> str:
 def _judge_metric(
     check: MetricCheck, metrics: Mapping[str, int | None], complete: bool
 ) -> VerdictLine:
+    """Judge a metric against its bounds, allowing for inexact values and unfinished runs."""
     name = summary_name(check)
     at_least, at_most = bounds(check)
     sides = [

@@ -78,6 +78,7 @@ class VoteSafety(Monitor):
         self._signed[node] = None
 
     def _on_vote(self, node: int, now_ns: int, message: VoteMessage) -> None:
+        """Check a vote against the voting rules, with a fast path for known safe blocks."""
         signed = self._signed[node]
         if signed is None:
             return
@@ -118,6 +119,7 @@ class VoteSafety(Monitor):
         return signed
 
     def _check_vote(self, node: int, now_ns: int, vote: Vote) -> None:
+        """Report a vote that breaks a voting rule, and update the voter's view and lock."""
         signed = self._in_epoch(node, now_ns, vote)
         view = vote.view
         if signed is None:
@@ -138,6 +140,7 @@ class VoteSafety(Monitor):
         signed.since_ns = now_ns
 
     def _check_timeout(self, node: int, now_ns: int, timeout: Timeout) -> None:
+        """Report a timeout whose view or high QC regresses, and update the signer's state."""
         signed = self._in_epoch(node, now_ns, timeout)
         reason = None
         if signed is None:
@@ -193,7 +196,7 @@ class VoteSafety(Monitor):
     def _accuse(
         self, node: int, now_ns: int, signed: _SigningRecord, rule: str, statement: Vote | Timeout
     ) -> None:
-        """Fire for a statement that breaks a signing `rule`, with what was `signed` before."""
+        """Report a statement that breaks a signing `rule`, with what was `signed` before."""
         self._fire(
             node,
             now_ns,

@@ -56,6 +56,7 @@ class BoundedWaits(Monitor):
         return context.stable_ns is not None and not context.baseline
 
     def _on_committed(self, node: int, now_ns: int, seen: Committed) -> None:
+        """Track the validator's height, and restart the wait for a commit at a new greatest one."""
         self._heights[node] = seen.height
         if seen.height > self._height:
             self._height = seen.height
@@ -64,6 +65,7 @@ class BoundedWaits(Monitor):
             self._since_ns = now_ns
 
     def _on_view_changed(self, node: int, now_ns: int, seen: ViewChanged) -> None:
+        """On the first entry into a view, check the bounds on view length, commit time and lag."""
         if (seen.epoch, seen.view) <= (self._epoch, self._view):
             return
         self._check_length(node, now_ns)
@@ -84,6 +86,7 @@ class BoundedWaits(Monitor):
                 self._is_honest_turn[view] = self._has_honest_leader(epoch, view)
 
     def on_proposed(self, block: Block, now_ns: int) -> None:
+        """Note the proposer's height, which the other validators must reach in time."""
         height = self._heights[block.proposer]
         if now_ns >= self._stable_ns and not (self._due and self._due[-1][1] >= height):
             self._due.append((now_ns, height))
@@ -92,7 +95,7 @@ class BoundedWaits(Monitor):
         self._check_length(NOBODY, now_ns)
 
     def _check_length(self, node: int, now_ns: int) -> None:
-        """Fire if the current view has lasted longer than the bound."""
+        """Report a violation if the current view has lasted longer than the bound."""
         bound_ns = self._bound_ns
         since_ns = max(self._entered_ns, self._stable_ns)
         if now_ns - since_ns > bound_ns and self._judged_epoch() is not None:

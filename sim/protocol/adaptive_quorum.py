@@ -162,6 +162,7 @@ class Phase7Quorum(QuorumRule):
         self._parameters = parameters
 
     def next_level(self, signals: QuorumSignals) -> tuple[int, str]:
+        """Return the next epoch's quorum level and the reason, such as `hold:cooldown`."""
         parameters = self._parameters
         level = signals.level
         called, cause = self._called_for(signals)

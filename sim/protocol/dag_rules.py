@@ -93,6 +93,7 @@ class DagRules(Rules):
         """Do nothing: the validator enters round 1 when it proposes its first block."""
 
     def upon(self) -> None:
+        """Add arrived blocks to the DAG, commit what they decide, advance, and fetch parents."""
         dag = self.dag
         if dag.arrived:
             self._receive()

@@ -92,6 +92,7 @@ def _check_equivocation(evidence: Evidence, pair: tuple[Any, ...]) -> str | None
 
 
 def _check_stale_timeout(evidence: Evidence, vote: Vote, block: Outline) -> str | None:
+    """Return why the evidence does not prove a timeout with a stale high QC, or None if it does."""
     timeout = evidence.timeout
     if timeout is None:
         return "malformed"

@@ -379,12 +379,14 @@ class BlockTree:
     # Internals
 
     def _require_node(self, block_id: BlockId) -> TreeNode:
+        """Return a block's tree node, or raise ValueError if the block is unknown."""
         node = self._nodes.get(block_id)
         if node is None:
             raise ValueError(f"block {block_id.hex()[:8]} is unknown")
         return node
 
     def _common_ancestor(self, one: TreeNode, other: TreeNode) -> TreeNode | None:
+        """Return the lowest common ancestor, or None if the tree no longer holds one."""
         a: TreeNode | None = one
         b: TreeNode | None = other
         while a is not None and b is not None and a is not b:
@@ -395,6 +397,7 @@ class BlockTree:
         return a if a is b else None
 
     def _path_between(self, base: TreeNode, node: TreeNode) -> list[TreeNode]:
+        """Return the nodes from just after `base` to `node` inclusive, oldest first."""
         path = []
         step: TreeNode | None = node
         while step is not None and step is not base:
@@ -426,11 +429,13 @@ class BlockTree:
         return bool(first > second or (first == second and a.id < b.id))
 
     def _branch(self, node: TreeNode, base: TreeNode) -> Branch:
+        """Return the blocks after `base` up to `node`, with the total weight of their QCs."""
         path = self._path_between(base, node)
         weight = sum([self._weigh(step.qc) for step in path if step.qc is not None])
         return Branch(tuple([step.block for step in path]), weight)
 
     def _finalize_child(self, parent: TreeNode, node: TreeNode) -> None:
+        """Make `node` final, and mark the subtrees of its siblings as dead."""
         node.state = _FINAL
         node.marked = True
         self._chain.append(node)
@@ -456,6 +461,7 @@ class BlockTree:
         self._unreported.append(node)
 
     def _prune_old_blocks(self) -> None:
+        """Remove the final blocks beyond the retention limit, with their dead branches."""
         while len(self._chain) > self._keep + 1:
             oldest = self._chain.popleft()
             for child in oldest.children:
@@ -465,6 +471,7 @@ class BlockTree:
             self._remove_node(oldest)
 
     def _remove_node(self, node: TreeNode) -> None:
+        """Remove a node from the indexes, and detach its children."""
         for child in node.children:
             child.parent = None
         node.children = ()

@@ -170,6 +170,7 @@ class Ledger:
         return [] if mix is None else [mix.proposer]
 
     def _record_missed_vote_share(self, state: LedgerState, root: BlockId) -> None:
+        """Cache the closing epoch's share of missed vote weight, in ppm, under `root`."""
         signals = _quorum_signals(state)
         self._missed_ppm[root] = signals.missed_weight * PPM // max(1, signals.total_weight)
         if len(self._missed_ppm) > _EPOCHS_KEPT:
@@ -287,6 +288,7 @@ class Ledger:
         return self._leader_seed(root.id, root.epoch)
 
     def _leader_seed(self, root: BlockId, closed_epoch: int) -> bytes:
+        """Return the next epoch's leader seed: the modelled VRF output, or the root's id."""
         if self.parameters.seed_by_vrf and closed_epoch:
             return shared_seed(self.genesis_block.id, closed_epoch)
         return root
@@ -344,6 +346,7 @@ def _seed_of(state: LedgerState) -> bytes:
 def _genesis_state(
     parameters: LedgerParameters, genesis: tuple[GenesisAccount, ...], block: Block
 ) -> LedgerState:
+    """Build the ledger state of the genesis block, or raise ValueError for invalid accounts."""
     n = len(genesis)
     zeros = (0,) * n
     stake = stakes.genesis_stake(tuple(a.stake for a in genesis), tuple(a.free for a in genesis))
@@ -457,6 +460,7 @@ def _why_not_slashable(
     key: OffenceKey,
     parameters: LedgerParameters,
 ) -> str | None:
+    """Return why an offence cannot be slashed in this state, or None if it can."""
     kind, who, epoch, _ = key
     if kind not in stakes.SAFETY_OFFENCES:
         return "unknown_kind"
@@ -490,6 +494,7 @@ def _check_operation(
     epoch: int,
     parameters: LedgerParameters,
 ) -> str | None:
+    """Return why a stake operation is invalid, including a wrong nonce, or None if it is valid."""
     reason = stakes.check_operation(stake, operation, epoch, parameters.stake)
     if reason is None and operation.nonce != nonces[operation.validator]:
         return "nonce"
@@ -612,6 +617,7 @@ def _uptimes(state: LedgerState, parameters: LedgerParameters) -> tuple[int, ...
 def _next_quorum_level(
     state: LedgerState, uptimes: tuple[int, ...], parameters: QuorumParameters
 ) -> tuple[LevelState, str]:
+    """Return the quorum level's state for the next epoch, and the reason for it."""
     voters = [uptimes[who] for who, weight in enumerate(state.weights.weights) if weight]
     before = state.epoch - parameters.window_epochs
     offenders = {key[1] for key in state.books.punished if key[2] > before}
@@ -627,6 +633,7 @@ def _next_quorum_level(
 
 
 def _quorum_signals(state: LedgerState) -> EpochSignals:
+    """Return the epoch's inputs to the adaptive quorum: offenders, timeouts and missed votes."""
     (weights, total) = state.weights
     tally = state.tally
     proven = sum(w for w, offences in zip(weights, tally.offences, strict=True) if offences)

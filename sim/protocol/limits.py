@@ -87,6 +87,7 @@ _ENCODED_ITEM_BYTES = 96
 
 
 def _largest_offer_bytes(sizes: Sizes) -> int:
+    """Return the greatest size on the wire of a valid `SnapshotOffer`."""
     checkpoint = part_size_bytes(Checkpoint(0, 0, b"", ()), sizes) + LEDGER_CHUNKS * ID_BYTES
     empty = part_size_bytes(SnapshotOffer(0, 0, (), ()), sizes)
     return empty + OFFERED_EPOCHS * ID_BYTES + OFFERED_CHECKPOINTS * checkpoint
@@ -271,6 +272,7 @@ class Limits:
         return fits
 
     def _response_fits(self, response: BlocksResponse) -> bool:
+        """Return whether a response's blocks, certificate and proof are within the size limits."""
         return (
             len(response.blocks) <= self._parameters.sync_blocks
             and all(self._block_fits(block) for block in response.blocks)
@@ -283,6 +285,7 @@ class Limits:
         return statements <= 2 and self._size(evidence) <= self.evidence
 
     def _proof_fits(self, proof: EpochProof) -> bool:
+        """Return whether an epoch proof, its QC and its blocks are within the size limits."""
         return (
             len(proof.path) <= PROOF_BLOCKS
             and self._size(proof) <= self.proof

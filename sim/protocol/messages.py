@@ -321,6 +321,7 @@ def outline_size_bytes(outline: Outline) -> int:
 
 
 def _block_size(block: Block, sizes: Sizes) -> int:
+    """Return a block's bytes on the wire, with its transactions only if they are inline."""
     header = 5 * FIELD_BYTES + ID_BYTES * (1 + len(block.others)) + sizes.signature
     payload = len(block.payload) * 4 * FIELD_BYTES
     if sizes.inline:

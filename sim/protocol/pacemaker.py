@@ -133,6 +133,7 @@ def present_member(parameters: EpochParameters, view: int) -> ValidatorId:
 
 
 def _scheduled_leader(parameters: EpochParameters, view: int, kind: str) -> ValidatorId:
+    """Return the leader of `view` under the schedule `kind`, ignoring any suspensions."""
     if kind == "weighted":
         draw = digest("leader", parameters.beacon, parameters.epoch, view)
         return drawn_by_weight(parameters, draw)
@@ -186,6 +187,7 @@ def draw_table(parameters: EpochParameters) -> WeightTable:
 
 
 def _leader_candidates(parameters: EpochParameters) -> tuple[ValidatorId, ...]:
+    """Return the validators that may lead: those with a draw weight, or else all members."""
     if parameters.draw_weights is None:
         return members(parameters)
     return tuple([who for who, weight in enumerate(parameters.draw_weights.weights) if weight])

@@ -145,6 +145,7 @@ class FairOrder:
             self._earliest_ns = 0
 
     def _schedule_queue(self, ranks: PeerRanks, queue: int) -> None:
+        """Give a member's queue its own turn, or add a non-member's to the turn that they share."""
         if queue in ranks.members_ppm:
             self._schedule_turn(queue)
             return
@@ -153,6 +154,7 @@ class FairOrder:
             self._schedule_turn(_NON_MEMBERS)
 
     def _schedule_turn(self, owner: int) -> None:
+        """Queue a turn for `owner` at its virtual start time."""
         self._serial += 1
         start_ns = max(self._earliest_ns, self._clocks_ns.get(owner, 0))
         heappush(self._turns, (start_ns, self._serial, owner))
@@ -171,7 +173,7 @@ class ShutOuts:
         return peer in self._terms and now_ns < self._terms[peer][0]
 
     def blame(self, peer: ValidatorId, now_ns: int) -> bool:
-        """Ban a peer and return True, unless bans are off or it is banned (a message in flight)."""
+        """Ban a peer, twice as long as last time; return False if bans are off or it is banned."""
         if not self._first_ns or self.holds(peer, now_ns):
             return False
         length_ns = 2 * self._terms[peer][1] if peer in self._terms else self._first_ns

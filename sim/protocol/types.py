@@ -41,6 +41,7 @@ _BYTES_HEADS: Final = [b"b" + size.to_bytes(4, "big") for size in range(_SHORT)]
 
 
 def _encode(values: tuple[Any, ...], out: list[bytes]) -> None:
+    """Append the canonical, type-tagged encoding of a tuple to `out`, or raise TypeError."""
     size = len(values)
     out.append(_TUPLE_HEADS[size] if size < _SHORT else b"t" + size.to_bytes(4, "big"))
     for value in values:
@@ -69,6 +70,7 @@ def _encode(values: tuple[Any, ...], out: list[bytes]) -> None:
 
 
 def _encode_number(value: int) -> bytes:
+    """Return an integer's canonical encoding, and cache it while there is room."""
     body = value.to_bytes((value.bit_length() + 8) // 8, "big", signed=True)
     encoded = b"i" + len(body).to_bytes(4, "big") + body
     if len(_NUMBERS) < _NUMBERS_KEPT:

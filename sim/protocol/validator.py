@@ -183,6 +183,7 @@ class Validator:
             self.epochs.send_last_proof(self, sender, out)
 
     def _on_timer(self, event: TimerFired, out: list[Effect]) -> None:
+        """Dispatch a timer by its purpose, ignoring those of another epoch or view."""
         epoch, number, purpose = event.timer_id
         if purpose == DOWNLOAD_TIMER:
             self.state_sync.on_timer(ChainSource(self.chain), self.now_ns, out)

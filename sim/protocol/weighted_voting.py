@@ -57,6 +57,7 @@ class Phase7Weights(WeightRule):
         self._parameters = parameters
 
     def weigh(self, members: Sequence[Member]) -> list[int]:
+        """Return each member's uncapped voting weight, by the formula that `combine` selects."""
         parameters = self._parameters
         _, *columns = zip(*members, strict=True)
         if parameters.combine == "additive":
@@ -129,6 +130,7 @@ def _raw_scores(columns: list[tuple[int, ...]], parameters: WeightParameters) ->
 
 
 def _stake_times_scores(columns: list[tuple[int, ...]], parameters: WeightParameters) -> list[int]:
+    """Return each member's stake, multiplied by a linear function of reputation and uptime."""
     base = parameters.stake_ppm * PPM
     r = parameters.reputation_ppm
     u = parameters.uptime_ppm

@@ -51,6 +51,7 @@ class Word(_WordFields):
     """Raises the protocol's limit on the size of a signed message to this many bytes."""
 
     def signed_bytes(self) -> bytes:
+        """Return the bytes that the signature covers: phase, view, height and value."""
         value = _content(self.value)
         content = value if type(self.value) in (bytes, Block) else digest(value)
         return _bytes_to_sign(self.counts_as or type(self), self.view, self.height, content)

@@ -152,6 +152,7 @@ def _verify_ns(agents: Agents, costs: CostModel) -> tuple[int, ...]:
 
 
 def _servers_by_station(scenario: Scenario, nodes: int) -> tuple[tuple[str, model.PerNode], ...]:
+    """Return (station class, servers per node) pairs for the gateways' agent lane."""
     servers = Servers(scenario)
     return tuple(
         (station, _collapse(tuple(servers.at(station, "agents", node) for node in range(nodes))))
@@ -160,12 +161,14 @@ def _servers_by_station(scenario: Scenario, nodes: int) -> tuple[tuple[str, mode
 
 
 def _failover_regions(agents: Agents, tables: NetworkTables) -> tuple[int, ...] | None:
+    """Return the indices of the regions that agents fail over to, or None if none are listed."""
     if agents.failover is None or agents.failover.regions is None:
         return None
     return tuple(map(tables.index, agents.failover.regions))
 
 
 def _agents_by_region(agents: Agents, tables: NetworkTables) -> tuple[int, ...]:
+    """Return the number of agents in each region, by region index."""
     by_region = [0] * len(tables.regions)
     amounts = agents.placement.counts(agents.count)
     for region, amount in zip(agents.placement.regions, amounts, strict=True):
@@ -174,6 +177,7 @@ def _agents_by_region(agents: Agents, tables: NetworkTables) -> tuple[int, ...]:
 
 
 def _gateway_nodes(scenario: Scenario, agents: Agents, census: Census) -> tuple[int, ...]:
+    """Return the ids of the validators that serve as gateways: all of them by default."""
     if agents.gateways is None:
         return tuple(range(scenario.validators.count))
     return census.select(agents.gateways, "agents/gateways")
@@ -232,6 +236,7 @@ def _collapse(values: tuple[int, ...]) -> model.PerNode:
 def _dht_parameters(
     directory: directory_settings.Directory, gateways: tuple[int, ...], census: Census
 ) -> model.Dht | None:
+    """Return the parameters of the directory's DHT, or None for one-hop routing."""
     asked = directory.routing
     if isinstance(asked, directory_settings.OneHop):
         return None

@@ -24,6 +24,7 @@ def schedule_resending(env: Loop, agent_model: AgentModel) -> None:
 
 
 def _resend_lost_batches(run: tuple[Loop, AgentModel]) -> None:
+    """Advance the agent model, resend its lost batch copies, and schedule the next call."""
     env, agent_model = run
     agent_model.advance(env.now)
     agent_model.resend(env.now - _INTERVAL_NS)

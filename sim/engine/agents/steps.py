@@ -21,6 +21,7 @@ def schedule_steps(env: Loop, agents: AgentModel) -> None:
 
 
 def _complete_step(run: tuple[Loop, AgentModel]) -> None:
+    """Advance the agent model to the current time, and schedule its next step."""
     env, agents = run
     agents.advance(env.now)
     schedule_steps(env, agents)

@@ -87,6 +87,7 @@ class CarriedTraffic:
         self._relays = 0
 
     def _active_attacks(self, node: int) -> Sequence[ValidatorAttack]:
+        """Return the attacks that validator `node` is carrying out now."""
         attacked = self._transport.nodes[node].attacked
         return (
             attacked.acting_at(self._queue.now_ns)

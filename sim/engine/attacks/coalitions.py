@@ -127,6 +127,7 @@ def _controlled_now(
 
 
 def _create_twin(driver: Driver, validators: dict[int, Any], me: int) -> Validator:
+    """Return a second instance of validator `me`, with the same identity, for a Twins attack."""
     original = validators[me]
     if callable(getattr(original, "twin", None)):
         return cast("Validator", original.twin())

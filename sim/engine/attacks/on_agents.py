@@ -130,6 +130,7 @@ class AgentAttackSchedule:
         return None
 
     def _switch_attack(self, rank: int, on: bool) -> None:
+        """Turn the attack at index `rank` on or off, and record the change if it is one."""
         if self._on[rank] != on:
             self._on[rank] = on
             self._agent_model.switch_attack(rank, on, self._env.now)

@@ -146,6 +146,7 @@ def _deactivate_attacker(due: tuple[TimedAttack, int]) -> None:
 
 
 def _wake_attacker(due: tuple[Driver, int]) -> None:
+    """Wake the validator in `due`, a (driver, validator id) pair, without a timer."""
     driver, index = due
     node = driver.nodes[index]
     driver.wake((node, node.life, None))

@@ -38,7 +38,7 @@ class TwinsCut:
         self._strikes.listeners.append(self._update_partition)
 
     def _update_partition(self, member: int, strikes: bool, time_ns: int) -> None:
-        """Cut the network while any twin strikes, and heal it otherwise."""
+        """Partition the network while any twin is attacking, and heal it otherwise."""
         if self._is_cut == bool(self._strikes.members):
             return
         self._is_cut = not self._is_cut

@@ -107,6 +107,7 @@ class Victims:
         return [sent_ns for agent, sent_ns in found if agent in self._agents]
 
     def _count_victim_transactions(self, block: Block, now_ns: int) -> None:
+        """Count the victims' transactions in a committed block, and track their longest latency."""
         for sent_ns in self._sent_ns(block.payload):
             self._committed += 1
             self._longest_ns = max(self._longest_ns, now_ns - sent_ns)
@@ -116,7 +117,7 @@ class Victims:
             self._blocks_by[block.proposer] += 1
 
     def request_metrics(self) -> Metrics:
-        """Return the metrics about the requests to the victims of the attack that hurts most."""
+        """Return the request metrics of the victim group with the lowest share served on time."""
         groups = [] if self._agent_model is None else self._agent_model.victim_outcomes()
         if not groups:
             return {}

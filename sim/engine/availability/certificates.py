@@ -69,6 +69,7 @@ class CertificateTable:
         self._updated_ns = now_ns
 
     def _add_batch(self, ref: PayloadRef) -> None:
+        """Allocate a row for a new batch, with no acknowledgements and no certificate yet."""
         if not self._free:
             self._grow_arrays()
         row = self._free.pop()
@@ -82,6 +83,7 @@ class CertificateTable:
         self._known_ns[row] = NEVER
 
     def _grow_arrays(self) -> None:
+        """Add free rows to all per-batch arrays, slightly more than doubling their length."""
         old = len(self._gateway)
         more = old + _FIRST_ROWS
         self._free = list(range(old, old + more))

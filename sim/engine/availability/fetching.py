@@ -118,7 +118,7 @@ class BatchFetches:
         self._running = running
 
     def _may_ask(self, validator: int) -> bool:
-        """Return whether a validator runs and has room. More copies would keep its queues full."""
+        """Return whether a validator is running and its batch backlog is under one time step."""
         is_running = self._nodes[validator].is_running
         return is_running and self._store.batch_backlog_ns(validator) < GRID_NS
 

@@ -104,6 +104,7 @@ class VotedAgentPayload(AgentBatchStore):
         self._resolved.env.at(0, self._on_step, 0, LAST)
 
     def _on_step(self, now_ns: int) -> None:
+        """Advance the agent model, send due fetches, retry held blocks, and reschedule."""
         self._agent_model.advance(now_ns, self._horizon(now_ns))
         self._fetches.send_requests(now_ns)
         env = self._resolved.env
@@ -154,7 +155,7 @@ class VotedAgentPayload(AgentBatchStore):
         return (*self.committed_elsewhere(validator, now_ns, final_tx), *certified)
 
     def ready_ns(self, validator: int, refs: tuple[PayloadRef, ...], now_ns: int) -> int:
-        """Return the present if all batches are certified, and otherwise NEVER."""
+        """Return `now_ns` if all batches are certified or committed, and otherwise NEVER."""
         unknown = [ref for ref in refs if ref not in self._certified]
         return now_ns if all(map(self._first_commits.has_passed, unknown)) else NEVER
 

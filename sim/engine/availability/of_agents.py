@@ -44,6 +44,7 @@ class AgentBatchStore(AgentPayload):
         """Ignore batches that a validator returns, as all uncommitted ones are offered again."""
 
     def take_closed(self, now_ns: int) -> list[PayloadRef]:
+        """Return the uncommitted batches that have closed since the previous call."""
         self._agent_model.advance(now_ns, self._horizon(now_ns))
         taken = self._taken
         refs = [ref for ref in self._agent_model.uncommitted() if ref.first >= taken[ref.gateway]]

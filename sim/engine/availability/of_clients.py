@@ -47,6 +47,7 @@ class CertifiedClientPayload(BatchedPayload):
         self._quorum_store = QuorumStore(self, self._resolved, transport, self._epoch_of)
 
     def _cut_batch(self, gateway: int, end: int, now_ns: int) -> ClientBatch:
+        """Close a batch, charge its gateway's CPU for a check, and queue it for certification."""
         batch = super()._cut_batch(gateway, end, now_ns)
         batch.size_bytes += self._added.per_copy_bytes
         self._check(gateway, 0, now_ns)  # It has checked the transactions when it accepted them.
@@ -76,6 +77,7 @@ class CertifiedClientPayload(BatchedPayload):
         return self._quorum_store.ready_ns(validator, refs, now_ns)
 
     def commit(self, block: Block, now_ns: int) -> None:
+        """Commit the block's batches, and forget those committed at least `KEPT_NS` ago."""
         self._quorum_store.commit(block, now_ns)
         super().commit(block, now_ns)
         self._commits.append((now_ns, block.payload))
@@ -84,6 +86,7 @@ class CertifiedClientPayload(BatchedPayload):
                 self._kept.pop(ref, None)
 
     def take_closed(self, now_ns: int) -> list[PayloadRef]:
+        """Return the batches that have closed since the previous call."""
         new = self._new
         self._new = []
         return new
@@ -96,6 +99,7 @@ class CertifiedClientPayload(BatchedPayload):
             self._copies.request_batch(self._kept[ref], asker, signer)
 
     def batch_backlog_ns(self, validator: int) -> int:
+        """Return the longer of the backlogs of the validator's batch downlink and batch CPU."""
         now = self._env.now
         downlink = self._nodes[validator].links[1].agents
         return max(downlink.backlog_ns(now), self.cpus[validator].backlog_ns(now))

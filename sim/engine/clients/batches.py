@@ -116,6 +116,7 @@ class BatchedPayload(QueuedPayload):
         return self._copies.await_batch(batch, validator)
 
     def commit(self, block: Block, now_ns: int) -> None:
+        """Commit the block's batches, follow its epoch, and discard their acknowledgements."""
         self._epoch = self._epoch_of(block.epoch) or self._epoch
         for batch in self._open_batches(block.payload):
             batch.acks_ns = None
@@ -149,6 +150,7 @@ class BatchedPayload(QueuedPayload):
         return max([held_ns, *(at_ns for at_ns in acked if at_ns < NEVER)])
 
     def own_batch_ns(self, validator: int, first: int, now_ns: int) -> int:
+        """Return when to look again for the validator's own batch that starts at `first`."""
         if first >= self._closed[validator]:
             return self._next_close_ns[validator]
         batch = self._open[validator].get(first)
@@ -185,6 +187,7 @@ class BatchedPayload(QueuedPayload):
     def new_refs(
         self, validator: int, now_ns: int, final_tx: FinalTx = None
     ) -> tuple[PayloadRef, ...]:
+        """Return the validator's acknowledged batches, and those it holds of other gateways."""
         refs = self._acked_refs(validator, now_ns, final_tx)
         for gateway in self._gateways_of(validator):
             if gateway != validator:

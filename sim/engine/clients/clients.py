@@ -177,6 +177,7 @@ class ClientPayload:
             self._outages.detect_outages(paths.overlay.graph.edges)
 
     def _total_submitted(self, now_ns: int) -> int:
+        """Return the number of transactions that all clients have submitted by `now_ns`."""
         if now_ns != self._submitted_ns:
             self._submitted_ns = now_ns
             self._submitted = self._arrivals.count(now_ns)
@@ -243,6 +244,7 @@ class ClientPayload:
     def new_refs(
         self, validator: int, now_ns: int, final_tx: FinalTx = None
     ) -> tuple[PayloadRef, ...]:
+        """Return references to the uncommitted transactions at the gateways that it can reach."""
         refs = []
         present = self._current_round(now_ns)
         next_tx = final_tx or self._next_tx
@@ -275,6 +277,7 @@ class ClientPayload:
         return refs
 
     def ready_ns(self, validator: int, refs: tuple[PayloadRef, ...], now_ns: int) -> int:
+        """Return `now_ns` if all `refs` name real transactions, and NEVER otherwise."""
         if not self._genuine.has(refs):
             if not all(self._is_genuine(ref, now_ns) for ref in refs):
                 return NEVER
@@ -282,12 +285,14 @@ class ClientPayload:
         return now_ns
 
     def own_batch_ns(self, validator: int, first: int, now_ns: int) -> int:
+        """Return when the validator's own batch that starts at transaction `first` may be ready."""
         submitted = self._submitted_to(validator, now_ns)
         if self._required_count(validator, first) <= submitted:
             return now_ns
         return self._ready_at_gateway_ns(validator, min(first, submitted), now_ns)
 
     def next_batch_ns(self, validator: int, next_tx: tuple[int, ...], now_ns: int) -> int:
+        """Return the earliest time at which a batch that starts at `next_tx` may be available."""
         reachable = dict(self._reachable_gateways(validator, now_ns))
         soonest_ns = int(NEVER)
         for gateway in self._gateways_of(validator):

@@ -99,6 +99,7 @@ class BatchDeparture(Transfer):
         """For a long batch, its one copy, once the first bit has left."""
 
     def part(self, connections: list[int]) -> BatchDeparture:
+        """Return a departure of the same batch for only these `connections`."""
         part = BatchDeparture(self.copies, self.source, self.batch, self.flow, connections)
         part.queued_ns = self.queued_ns
         return part
@@ -234,6 +235,7 @@ class BatchCopies:
             self._send_first_bit(copy, departure)
 
     def _make_copy(self, departure: BatchDeparture, to: int) -> BatchCopy:
+        """Return the batch's copy for validator `to`, with its random bits for delay and loss."""
         batch = departure.batch
         source = departure.source
         is_first = departure.flow is self._first and source.id == batch.gateway
@@ -263,6 +265,7 @@ class BatchCopies:
         return self._paths.verdict(kind, route.source.id, route.target.id, sent_ns, copy.bits)
 
     def _announce_to_downlink(self, copy: BatchCopy) -> None:
+        """Announce the copy to its receiver's downlink, or abandon it after a crash there."""
         route = copy.route
         if copy.delivery is None:
             return
@@ -341,7 +344,7 @@ class BatchCopies:
         return self._tables.delay_ns(route.source.region, route.target.region, bits)
 
     def _usual_ns(self, route: Route) -> int:
-        """Return the usual delay of a route."""
+        """Return a route's base one-way delay: its edge's latency, or its regions' median."""
         return self._paths.base_delay_ns(route.source.id, route.target.id)
 
     def _set_due(self, batch: ClientBatch, to: int, due_ns: int) -> None:
@@ -444,7 +447,7 @@ class BatchCopies:
         return min(NEVER, max(end_ns, now + 1 + pause_ns))
 
     def _control_arrival_ns(self, route: Route, kind: str) -> int:
-        """Return when a message without a size that is sent now arrives, or NEVER if it is lost."""
+        """Return when a zero-size control message sent now arrives, or NEVER if it is lost."""
         now = self._queue.now_ns
         taken_ns = self._paths.hop_ns(kind, route.source.id, route.target.id, self._key, now)
         return min(NEVER, now + taken_ns)
@@ -468,6 +471,7 @@ class BatchCopies:
             self._mark_broken(route)
 
     def _mark_broken(self, route: Route) -> None:
+        """Mark a route as broken and schedule its reconnection, unless it is already broken."""
         if not route.is_broken:
             route.is_broken = True
             self._schedule_retry(route, self._reconnect)
@@ -524,6 +528,7 @@ class BatchCopies:
             self._queue.at(asked_ns, self._answer_pull, (self._routes[holder][asker], batch))
 
     def _answer_pull(self, request: tuple[Route, ClientBatch]) -> None:
+        """Send the requested batch, or cancel the pull if either end is down."""
         route, batch = request
         if route.source.is_running and route.target.up:
             self._send(route.source, [route.target.id], batch, self._pulled)

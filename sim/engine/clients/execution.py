@@ -147,6 +147,7 @@ class Execution(Generic[Parts]):
         self._env.at(job.stage.serve(self._env.now, job.block.work_ns), self._finish_execution, job)
 
     def _finish_execution(self, job: _BlockExecution) -> None:
+        """Count a validator's execution of a block, and respond if enough have executed it."""
         node = job.stage.node
         if self.on_executed is not None:
             if job.life != node.life:
@@ -157,11 +158,13 @@ class Execution(Generic[Parts]):
         self._respond_if_executed(job.block)
 
     def _respond_if_executed(self, block: _CommittedBlock) -> None:
+        """Schedule the response to the block's senders, once, when enough have executed it."""
         if block.parts is not None and block.executed >= block.needed:
             parts, block.parts = block.parts, None
             self._schedule_response(parts, self._env.now)
 
     def _schedule_response(self, parts: Parts, done_ns: int) -> None:
+        """Respond to the senders one response delay after `done_ns`, or now if that is past."""
         if done_ns + self._delay_ns > self._env.now:
             self._env.at(done_ns + self._delay_ns, self._respond, parts)
         else:

@@ -19,7 +19,7 @@ class FirstCommits:
         return 0 <= ref.gateway < len(self.next_tx) and ref.last < self.next_tx[ref.gateway]
 
     def add(self, ref: PayloadRef) -> bool:
-        """Note that a batch commits, and return False if it has done so before."""
+        """Mark a batch as committed; return False if it was committed before."""
         gateway = ref.gateway
         skipped = self.skipped[gateway]
         if ref.first >= self.next_tx[gateway]:

@@ -44,6 +44,7 @@ class FloodedCopies(BatchCopies):
         return [self._routes[me][peer] for peer in later + earlier]
 
     def _launch(self, copy: BatchCopy, departure: BatchDeparture) -> None:
+        """Launch the copy, and count its bytes against the edge of the peer graph."""
         super()._launch(copy, departure)
         edge = (departure.source.id, copy.route.target.id)
         size_bytes = copy.batch.size_bytes
@@ -89,6 +90,7 @@ class FloodedCopies(BatchCopies):
                 self._send_or_queue(route.source.id, [route], batch)
 
     def _ack_arrival_ns(self, route: Route) -> int:
+        """Return when an acknowledgement sent now arrives over the peer graph, or NEVER."""
         source = route.source
         target = route.target
         if not (source.is_running and target.is_running):

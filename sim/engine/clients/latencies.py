@@ -58,6 +58,7 @@ class ClientLatencies:
         return self._count_by_region_and_bucket(found)
 
     def _count_by_region_and_bucket(self, found: CountedLatencies) -> dict[tuple[str, int], int]:
+        """Return transaction counts by (gateway's region name, latency bucket)."""
         names = self._region_names
         keys = buckets_of(found.latency_ns) * len(names) + self._region_of[found.gateway]
         sums = _sums(keys, found.counts)

@@ -88,6 +88,7 @@ class AgentPayload:
     def new_refs(
         self, validator: int, now_ns: int, final_tx: FinalTx = None
     ) -> tuple[PayloadRef, ...]:
+        """Return the batches not yet given to the validator, preceded by those to propose again."""
         self._advance_agents(now_ns)
         fresh = self._agent_model.new_refs(validator, now_ns)
         again = self._returned.pop(validator, [])
@@ -114,6 +115,10 @@ class AgentPayload:
         return self._agent_model.genuine_refs(tuple(refs))
 
     def ready_ns(self, validator: int, refs: tuple[PayloadRef, ...], now_ns: int) -> int:
+        """Return when the validator holds all `refs`, or when to ask again; pull missing ones.
+
+        The result is NEVER if the references are not those of known batches.
+        """
         self._advance_agents(now_ns)
         known = self._all_held_ns(refs)
         if known is None:
@@ -160,10 +165,11 @@ class AgentPayload:
         return found[1]
 
     def own_batch_ns(self, validator: int, first: int, now_ns: int) -> int:
-        """Return the present, because the agent model does not foresee when a batch closes."""
+        """Return `now_ns`, because the agent model does not predict when a batch closes."""
         return now_ns
 
     def next_batch_ns(self, validator: int, next_tx: tuple[int, ...], now_ns: int) -> int:
+        """Return when the validator holds a batch starting at `next_tx`, or when to ask again."""
         self._advance_agents(now_ns)
         # Later batches arrive after the time up to which the agent model has run.
         unknown_ns = self._agent_model.now_ns + 1

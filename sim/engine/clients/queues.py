@@ -138,6 +138,7 @@ class QueuedPayload(ClientPayload):
         return [batch for batch in map(self._open_batch, refs) if batch]
 
     def ready_ns(self, validator: int, refs: tuple[PayloadRef, ...], now_ns: int) -> int:
+        """Return when the validator holds all `refs` or should ask again; NEVER if unknown."""
         ready = now_ns
         for ref in refs:
             if batch := self._open_batch(ref):
@@ -161,6 +162,7 @@ class QueuedPayload(ClientPayload):
         return self._sent_ns(gateway, number + self._intakes[gateway].refused_before(number))
 
     def submissions(self, ref: PayloadRef) -> list[Submissions]:
+        """Return the submission times of the batch's transactions."""
         found = []
         for sent, count in self._intakes[ref.gateway].submitted_ranges(ref.first, ref.last + 1):
             first = self._global_index(ref.gateway, sent)
@@ -228,6 +230,7 @@ class InlinePayload(QueuedPayload):
     def new_refs(
         self, validator: int, now_ns: int, final_tx: FinalTx = None
     ) -> tuple[PayloadRef, ...]:
+        """Batch the reachable gateways' accepted transactions; return the uncommitted batches."""
         refs: list[PayloadRef] = []
         for gateway, until_ns in self._reachable_gateways(validator, now_ns):
             intake = self._intake(gateway, now_ns)
@@ -246,6 +249,7 @@ class InlinePayload(QueuedPayload):
         return tuple(refs)
 
     def own_batch_ns(self, validator: int, first: int, now_ns: int) -> int:
+        """Return `now_ns` if `first` is queued or the mempool is full, else the next arrival."""
         intake = self._intake(validator, now_ns)
         is_full = intake.queued - intake.finished == self._clients.mempool
         if first < intake.queued or is_full:
@@ -254,6 +258,7 @@ class InlinePayload(QueuedPayload):
         return self._submitted_by_ns(received * len(self._nodes) + validator + 1)
 
     def _ready_at_gateway_ns(self, gateway: int, first: int, now_ns: int) -> int:
+        """Return when the gateway has verified transaction `first`, or when to check again."""
         intake = self._intake(gateway, now_ns)
         if first >= intake.queued:
             # A full mempool has room again at a time that is not known yet.

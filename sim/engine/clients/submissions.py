@@ -110,6 +110,7 @@ class PoissonArrivals(EvenArrivals):
         self._runs.append(self._patterns[self._random.integers(_PATTERNS)])
 
     def _load_at(self, count: int) -> int:
+        """Return the cumulative load at which arrival number `count` occurs."""
         run, place = divmod(count, _RUN)
         starts = self._starts
         while len(starts) <= run + 1:
@@ -118,6 +119,7 @@ class PoissonArrivals(EvenArrivals):
         return starts[run] - ((starts[run] - starts[run + 1]) * share >> _FINE_BITS)
 
     def _count_at(self, load: int) -> int:
+        """Return the number of arrivals up to the cumulative load `load`."""
         starts = self._starts
         while starts[-1] <= load:
             self._add_run()

@@ -106,6 +106,7 @@ class RegionTrail:
         return now_ns - self._oldest_pending_ns(now_ns)
 
     def _oldest_pending_ns(self, now_ns: int) -> int:
+        """Return the time of the oldest undelivered record, or `now_ns` if there is none."""
         while self._ages and self._ages[0][1] in self._delivered:
             del self._delivered[heapq.heappop(self._ages)[1]]
         return self._ages[0][0] if self._ages else now_ns
@@ -119,6 +120,7 @@ class RegionTrail:
             self._write_loss_row(self._loss, NEVER)
 
     def _write_trail_row(self, record: _Record, visible_ns: int) -> None:
+        """Mark a record as settled and write its row. `visible_ns` is NEVER if it is never seen."""
         self._delivered[record.number] = None
         if visible_ns != NEVER:
             self._newest_ns = max(self._newest_ns, record.time_ns)

@@ -51,12 +51,14 @@ class Events(CompliancePart):
 
     @_begin.register
     def _submit_requests(self, event: settings.DataRequest | settings.Withdrawal) -> None:
+        """Submit the event's request or consent withdrawal for each of its data subjects."""
         assert self._subjects is not None
         for subject in range(event.first, event.first + event.subjects):
             self._subjects.submit(event.kind, subject, getattr(event, "purpose", ""))
 
     @_begin.register
     def _place_legal_hold(self, event: settings.Hold) -> None:
+        """Place a legal hold, and schedule its lifting if it has an end."""
         self._change_hold("place_hold", event)
         if event.until_ns is not None:
             self._env.at(event.until_ns, lambda _: self._change_hold("lift_hold", event))
@@ -106,6 +108,7 @@ class Events(CompliancePart):
         self._env.process(self._detect_and_report_breach(event))
 
     def _detect_and_report_breach(self, event: settings.Breach) -> Steps:
+        """Wait out the detection delays, register the breach, and schedule its notices."""
         assert self._subjects is not None
         yield self._env.timeout(event.processor_after_ns)
         processor_ns = self._env.now
@@ -128,6 +131,7 @@ class Events(CompliancePart):
                 self._env.at(now + after_ns, self._send_breach_notice, (breach.number, whom))
 
     def _send_breach_notice(self, due: tuple[int, str]) -> None:
+        """Have a data officer, if allowed, send the notice `due`: (breach number, recipient)."""
         number, whom = due
         officer = self._staff.act_as("data_officer", "notify", ("Incident", f"breach/{number}"))
         if not officer:

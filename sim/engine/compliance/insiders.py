@@ -111,6 +111,7 @@ class Insiders(CompliancePart):
     # The log's store
 
     def _tamper_with_log(self, due: tuple[int, LogTampering]) -> None:
+        """Carry out an insider's change to the audit log, and record its outcome."""
         index, insider = due
         log = self.log
         covered = self._heads.covered
@@ -189,6 +190,7 @@ class Insiders(CompliancePart):
     # Rights
 
     def _attempt_escalation(self, due: tuple[int, PrivilegeEscalation]) -> None:
+        """Have an insider try a privileged action, record the outcome, and schedule a retry."""
         index, insider = due
         name = insider.stolen or insider.person
         if not self._access.principals[name].roles:
@@ -214,6 +216,7 @@ class Insiders(CompliancePart):
     # Erasures
 
     def _start_erasure_evasion(self, due: tuple[int, ErasureEvasion]) -> None:
+        """Make the insider's region evade erasures; with `keys`, also steal the subjects' keys."""
         index, insider = due
         self._evaders[insider.region] = index, insider
         if insider.keys and self._manager is not None:

@@ -181,6 +181,7 @@ class DataSubjects(CompliancePart):
             self._env.process(self._handle(request, subject))
 
     def _refuse(self, request: SubjectRequest, reason: str) -> None:
+        """Mark a data subject's request as refused now, for `reason`."""
         request.outcome = "refused"
         request.reason = reason
         request.decided_ns = self._env.now
@@ -256,6 +257,7 @@ class DataSubjects(CompliancePart):
         request.done_ns = request.complete_ns = now
 
     def _erase_on_all_replicas(self, request: SubjectRequest, subject: int) -> Steps:
+        """Erase a subject, wait for the deletion at every replica, and mark the request as done."""
         now = self._env.now
         erasure = self.manager.erase(name_of(subject), now)
         request.decided_ns = now
@@ -363,6 +365,7 @@ class Processing(CompliancePart):
             yield self._env.timeout(pause_ns)
 
     def _send_consents(self) -> None:
+        """Send the current consents from the home region to every other reachable replica."""
         self._mark_replica_synced(self._home, self._env.now)
         for replica in self._data.regions[1:]:
             delay = self._network.send(
@@ -372,6 +375,7 @@ class Processing(CompliancePart):
                 self._env.at(self._env.now + delay, self._on_consents, (replica, self._env.now))
 
     def _on_consents(self, due: tuple[str, int]) -> None:
+        """Mark a replica as synchronised up to the consents' send time, if it has a host."""
         replica, as_of_ns = due
         if self._network.host(replica) is not None:
             self._mark_replica_synced(replica, as_of_ns)
@@ -393,6 +397,7 @@ class Processing(CompliancePart):
     # Services
 
     def _read_random_row(self, service: Service, rng: np.random.Generator) -> None:
+        """Have a service read a random subject's row, and record the outcome in `processing`."""
         subject = int(rng.integers(self._data.subjects))
         number = self.row_of(subject, service.purpose, int(rng.integers(self._data.rows)))
         outcome, lag_ns = self._read(service, name_of(subject), number)

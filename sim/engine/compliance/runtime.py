@@ -66,6 +66,7 @@ REFUSING = (NOT_REGISTERED, RATE_LIMITED, GATEWAY_REGISTRATIONS, ALL_REGISTRATIO
 def _build_context(
     resolved: ResolvedNetwork, rows: Sink, transport: Transport
 ) -> ComplianceContext:
+    """Create the audit log, access controller and network that the compliance parts share."""
     settings = resolved.scenario.compliance
     assert settings is not None
     log = AuditLogger(
@@ -266,6 +267,7 @@ class ComplianceRuntime(CompliancePart):
             self.subjects.manager.purge(replica)
 
     def _rotate_key(self, validator: int) -> None:
+        """Rotate a validator's key, and charge its CPU for the key generation if it is up."""
         self._keys.rotate(validator)
         node = self._network.nodes[validator]
         if node.up:
@@ -323,6 +325,7 @@ class ComplianceRuntime(CompliancePart):
             self.incidents.open("log_failure", "audit_log")
 
     def _flush_audit_log(self, now_ns: int, *, everything: bool = False) -> None:
+        """Flush and save the audit log, counting a refused access if the log is unwritable."""
         try:
             self.log.flush(now_ns, everything=everything)
         except LogUnwritable:

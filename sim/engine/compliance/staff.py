@@ -178,6 +178,7 @@ class Staff(CompliancePart):
             self._run_poisson(person.rate_nhz, f"compliance/people/{name}", act)
 
     def _perform_routine_action(self, person: Person, rng: np.random.Generator) -> None:
+        """Have a person take one random action of their role, or make a mistake."""
         wrong = int(rng.integers(1_000_000)) < person.mistakes_ppm
         which = int(rng.integers(10))
         node = self._pick_validator(person, rng)
@@ -270,6 +271,7 @@ class OpenIncidents(CompliancePart):
             self._env.process(self._run_playbook(number, cause, who, self._response))
 
     def _run_playbook(self, number: int, cause: str, who: str, response: Response) -> Steps:
+        """Run and record each response step for `cause` in turn, then close the incident."""
         yield self._env.timeout(response.react_ns)
         for step in PLAYBOOKS[cause]:
             actor, outcome = self._run_step(number, cause, step, who)
@@ -305,6 +307,7 @@ class OpenIncidents(CompliancePart):
     def _record_step(
         self, number: int, cause: str, step: str, actor: str, outcome: str, detail: str
     ) -> None:
+        """Write one step of an incident to the table `incidents`."""
         self._recorder.append_row(
             "incidents",
             incident=number,

@@ -98,6 +98,7 @@ class TreeHeads(CompliancePart):
         self._env.process(self._sign_and_distribute_head(epoch, keeper, keeper.life))
 
     def _sign_and_distribute_head(self, epoch: int, keeper: Node, life: int) -> Steps:
+        """Have the keeper sign the epoch's tree head, and ask each witness to co-sign it."""
         now = self._env.now
         shown = [self.view(place) for place in range(len(self.witnesses))]
         heads = [head_of(log, self.keeper, epoch, now) for log in shown]
@@ -140,6 +141,7 @@ class TreeHeads(CompliancePart):
     def _verify_and_cosign(
         self, about: WitnessRound, place: int, signed: SignedHead, source: Node, target: Node
     ) -> Steps:
+        """Have witness `place` check a head's key and consistency, then co-sign or refuse it."""
         known = self._known[place]
         head = signed.head
         life = target.life
@@ -187,6 +189,7 @@ class TreeHeads(CompliancePart):
     # Gossip between witnesses
 
     def _gossip_to_witnesses(self, place: int, signed: SignedHead) -> None:
+        """Have every witness other than `place` compare the head with its own."""
         for other in range(len(self.witnesses)):
             if other != place:
                 self._env.process(self._compare_heads(place, other, signed))
@@ -210,6 +213,7 @@ class TreeHeads(CompliancePart):
     # The auditor
 
     def _audit_log_against_heads(self) -> None:
+        """Have an auditor, if allowed, check the log against the heads and report findings."""
         if not (name := self._staff.act_as("auditor", "read_audit", LOG)):
             return
         self._context.inspections["log"] += 1

@@ -86,7 +86,7 @@ class PackedHeap:
         self._events: list[Any] = []
 
     def lowest(self) -> int:
-        """Return the rank of the first event."""
+        """Return the smallest rank in the heap, which is that of the next event."""
         self._close_gap()
         return self._ranks[0]
 
@@ -220,7 +220,7 @@ class CompiledQueue:
             self._heap.push(event)
 
     def take_turn(self) -> int:
-        """Return the turn that an event would get if it were scheduled now, and use it up."""
+        """Allocate and return the next sequence number (turn), which orders simultaneous events."""
         self.turns += 1
         return self.turns
 

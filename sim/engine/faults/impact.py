@@ -92,11 +92,13 @@ class _WatchedSystem:
         self._pass_on("crash", node, on=on, amnesia=bool(amnesia))
 
     def slow(self, node: int, factor_ppm: int, *, on: bool) -> None:
+        """Pass on a CPU slowdown, noting it as an impact unless the factor is 1."""
         if factor_ppm != PPM:
             self._impact.note_call(self._injection, on=self._on)
         self._pass_on("slow", node, factor_ppm, on=on)
 
     def throttle(self, node: int, left_ppm: int, *, on: bool) -> None:
+        """Pass on a bandwidth limit, noting it as an impact unless it leaves the full rate."""
         if left_ppm != PPM:
             self._impact.note_call(self._injection, on=self._on)
         self._pass_on("throttle", node, left_ppm, on=on)

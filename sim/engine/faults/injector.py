@@ -217,6 +217,7 @@ class FaultInjector:
     # -- System -------------------------------------------------------------------------------
 
     def crash(self, node: int, *, on: bool, amnesia: bool = False) -> None:
+        """Begin or end one of possibly overlapping crashes; `amnesia` wipes the disk at its end."""
         self._crashes[node] += 1 if on else -1
         if on:
             if self._crashes[node] == 1 and not self._away[node]:
@@ -228,6 +229,7 @@ class FaultInjector:
         self._restart_if_free(node)
 
     def freeze(self, node: int, *, on: bool) -> None:
+        """Begin or end one of possibly overlapping pauses of a validator's process."""
         self._freezes[node] += 1 if on else -1
         victim = self.nodes[node]
         if on:
@@ -302,11 +304,13 @@ class FaultInjector:
             machine.core = state_machine
 
     def slow(self, node: int, factor_ppm: int, *, on: bool) -> None:
+        """Begin or end a CPU slowdown. The largest active factor applies."""
         switch(self._slow[node], factor_ppm, on)
         self.nodes[node].cpu.set_slowdown(max(self._slow[node], default=PPM))
         self._update_gateway_rates(node)
 
     def throttle(self, node: int, left_ppm: int, *, on: bool) -> None:
+        """Begin or end a limit of the bandwidth to `left_ppm` of its rate. The lowest applies."""
         switch(self._throttled[node], left_ppm, on)
         left = min(self._throttled[node], default=PPM)
         bits_per_s = max(2, self._rates[node] * left // PPM)
@@ -315,6 +319,7 @@ class FaultInjector:
         self._update_gateway_rates(node)
 
     def _set_bandwidth(self, node: int, bits_per_s: int) -> None:
+        """Set the rate of both directions of a validator's link, and review all transfer limits."""
         for link in self.nodes[node].links:
             link.set_rate(bits_per_s)
         for peer in self.nodes:
@@ -335,6 +340,7 @@ class FaultInjector:
             self._agent_faults.lending.update_agent_rates()
 
     def skew(self, node: int, step_ns: int, rate_ppm: int, *, on: bool) -> None:
+        """Begin or end a clock offset and drift, and move the pending timers to match."""
         now = self.env.now
         clock = self._machines[node].clock
         dues = {purpose: clock.local_ns(due) for purpose, due in self._driver.due_ns(node).items()}
@@ -351,6 +357,7 @@ class FaultInjector:
     def limit_signing(
         self, nodes: tuple[int, ...], rate_nhz: int, burst: int, delay_ns: int, *, on: bool
     ) -> None:
+        """Begin or end a rate limit and delay on signing, which all `nodes` share."""
         granted = self._services.setdefault((nodes, rate_nhz, burst, delay_ns), [])
         if on:
             granted.append(KeyService(rate_nhz, burst, delay_ns))
@@ -362,6 +369,7 @@ class FaultInjector:
                 self._machines[node].services.remove(service)
 
     def by_region(self, nodes: tuple[int, ...]) -> list[tuple[int, ...]]:
+        """Group the validators by their home region."""
         regions: dict[int, list[int]] = {}
         for node in nodes:
             regions.setdefault(self._homes[node], []).append(node)

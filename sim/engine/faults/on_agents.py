@@ -56,6 +56,7 @@ class AgentModelFaults:
         self._network.listeners.append(partial(self._schedule_link_review, env))
 
     def _schedule_link_review(self, env: Loop) -> None:
+        """Schedule one application of the changed link rules at the next step boundary."""
         boundary_ns = _next_boundary_ns(env.now)
         if boundary_ns != self._review_ns:
             self._review_ns = boundary_ns
@@ -84,6 +85,7 @@ class AgentModelFaults:
             env.at(GRID_NS, self._poll_path_changes, env, URGENT)
 
     def _poll_path_changes(self, env: Loop) -> None:
+        """Apply the link rules if the paths have changed, and schedule the next poll."""
         if self.paths is not None and self.paths.have_changed():
             self.apply_link_rules(env.now)
         env.at(env.now + GRID_NS, self._poll_path_changes, env, URGENT)

@@ -101,6 +101,7 @@ class TriggeredFaults:
             self._injector.on_fault.append(self._on_fault)
 
     def _on_height(self, node: int, height: int) -> None:
+        """Trigger each fault on `node` whose `at_height` it has now reached for the first time."""
         env = self._injector.env
         for fault in self._faults:
             is_due = height >= (fault.settings.at_height or FOREVER_NS)

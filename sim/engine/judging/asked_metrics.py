@@ -105,7 +105,7 @@ def _served_ppm(group: str, tables: Tables) -> int | None:
 
 
 def _later(account: MachineAccount, first: int, name: str) -> pl.LazyFrame:
-    """Return the rows of a table from the second `first` on."""
+    """Return the rows of table `name` from second `first` on; all if it has no time column."""
     table = account.tables(name)
     if name == "blocks":
         return table.filter(pl.col("proposed_ns") >= first * SECOND_NS)

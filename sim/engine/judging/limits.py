@@ -86,7 +86,7 @@ class ResourceLimits:
 
     @property
     def first_to_fill(self) -> tuple[float, ClassLoad] | None:
-        """The factor on the load that leaves a first resource no room, with that resource."""
+        """The smallest load multiplier that fills a resource, with that resource; or None."""
         factors = load_factors(list(filter(_shows_headroom, self.loads)), self.account.scenario)
         return min(factors, key=lambda pair: pair[0], default=None)
 
@@ -113,7 +113,7 @@ class ResourceLimits:
 
     @cached_property
     def _longest_full(self) -> tuple[ClassLoad, int, int] | None:
-        """The resource that was saturated for the most steps in a row, and from when to when."""
+        """The longest saturation of any resource, as (its load, start ns, end ns), or None."""
         periods = []
         step_s = self.account.step_s
         for load in self.loads:
@@ -174,7 +174,7 @@ class ResourceLimits:
 
     @property
     def is_too_good(self) -> bool:
-        """Whether some machine did more than it can, because the excess could not wait."""
+        """Whether results are optimistic, as a machine's excess work was done without queueing."""
         return not all(each.is_queued for each in self.overloads)
 
 

@@ -285,8 +285,7 @@ class MachineAccount:
 
     @cached_property
     def peaks(self) -> dict[tuple[str, str], tuple[int, int]]:
-        """For each kind of resource, over the whole run: its highest utilisation in one step, in
-        millionths, and the number of validators at which it did anything."""
+        """The (peak utilisation of one step in ppm, validators that used it) by (class, lane)."""
         tops = self.rows.group_by(_KEYS).agg(pl.max("busy_ns")).collect()
         found: dict[tuple[str, str], tuple[int, int]] = {}
         for station, lane, node, busy_ns in tops.iter_rows():
@@ -305,6 +304,10 @@ class MachineAccount:
     def _utilisation_series(
         self, rows: pl.LazyFrame, station: str, lane: str, node: int | None
     ) -> list[float]:
+        """Return the utilisation per time step of `node`, or of the busiest node if it is None.
+
+        In the leader's lane, the nodes' shares are added up instead.
+        """
         rows = rows.filter(pl.col("class") == station, lane=lane)
         rows = rows if node is None else rows.filter(station=node)
         busy = rows.select("second", "station", pl.col("busy_ns") / self._span_ns).collect()

@@ -151,7 +151,7 @@ def _may_fall_behind(scenario: Scenario, metrics: Metrics) -> bool:
 
 
 def _counts(finding: LoadFinding, load: LoadJudgement, account: MachineAccount) -> bool:
-    """Return False for a machine's passing burst, and for losses that the scenario accepts."""
+    """Return whether a finding counts: a brief machine overload or an accepted loss does not."""
     checks = account.scenario.expect
     match finding.reason:
         case "machine":

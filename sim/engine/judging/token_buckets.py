@@ -95,7 +95,7 @@ class TokenBuckets:
         return float(tokens / requests) if requests else 1.0
 
     def _budgets(self, budget: TransactionBudget) -> pl.LazyFrame:
-        """Return the time for which each gateway must save to pay for its transactions.
+        """Return the gateways' rows with `busy_ns`, the refill time of the budget they spent.
 
         No table has the transactions of one gateway, so it gets its share of all admitted requests.
         """

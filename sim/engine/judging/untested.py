@@ -115,6 +115,7 @@ def untested_warnings(scenario: Scenario) -> list[str]:
 
 
 def _replicate_warnings(scenario: Scenario, replicate: int) -> Iterator[str]:
+    """Yield a warning for each fault or attack that this replicate cannot test."""
     late = scenario.fallen_away()
     if late:
         yield f"the shortened run ends too early to test {', '.join(late)}"

@@ -295,7 +295,7 @@ def _borrowing(
     period: tuple[pl.Expr, int],
     lane: str,
 ) -> float:
-    """Return how many times as fast as its reserved share a lane of the uplinks has sent."""
+    """Return the factor by which a lane of the uplinks has exceeded its reserved rate, or 1."""
     if account.scenario.network.lanes != "shared":
         return 1.0
     lane = "consensus" if lane == LEADER else lane
@@ -310,7 +310,7 @@ def _borrowing(
 
 
 def _most_borrowing(account: MachineAccount, lane: str) -> float:
-    """Return the `_borrowing` of a lane while the others are idle."""
+    """Return the largest factor by which a lane can exceed its reserved rate by borrowing."""
     whole, own = (account.servers.bits_per_s("uplink", each, 0) for each in (WHOLE, lane))
     return whole / own
 

@@ -99,6 +99,7 @@ class CheckpointKeeper:
 
     @property
     def time_spent(self) -> TimeSpent:
+        """The wall-clock and CPU time of the replicate so far, including that before a resume."""
         return TimeSpent(
             self._before.wall_ns + time.monotonic_ns() - self._began.wall_ns,
             self._before.cpu_ns + cpu_time_ns() - self._began.cpu_ns,
@@ -134,6 +135,7 @@ class CheckpointKeeper:
         self._saved_s = time.monotonic() - early_s
 
     def _write_checkpoint(self, folder: Path, replicate: Replicate) -> None:
+        """Write and sign the replicate's state, atomically replacing the previous checkpoint."""
         try:
             folder.mkdir(parents=True, exist_ok=True)
         except FileNotFoundError:  # Another worker has just removed the empty parent folder.
@@ -179,6 +181,7 @@ class CheckpointKeeper:
         return replicate
 
     def _check_compatible(self, made_by: dict[str, Any]) -> None:
+        """Raise ValueError if the checkpoint is of another replicate or compilation mode."""
         if made_by.get("replicate") != self._made_by["replicate"]:
             raise ValueError("it belongs to another scenario or replicate")
         if (then := made_by.get("validators")) != core():

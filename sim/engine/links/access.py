@@ -61,6 +61,7 @@ class AccessLink:
         self.consensus.flow_limits = self.agents.flow_limits = limits
 
     def _set_lane_rates(self) -> None:
+        """Give each lane its reserved rate, plus the other's unused rate if they are shared."""
         whole = self.bits_per_s
         reserve = max(1, whole * self.consensus_share_ppm // PPM)
         rest = max(1, whole - reserve)

@@ -42,7 +42,7 @@ class Backpressure:
         self._earliest_ns = 0
 
     def on_enter(self, incoming: Incoming) -> None:
-        """Note that a copy has begun to pass the downlink, or to wait for it."""
+        """Track a copy that enters the downlink, and review the senders' rates if it competes."""
         if self._leaving and not _is_leaving(self._leaving[-1]):
             self._leaving.pop()
         if _is_leaving(incoming):

@@ -44,6 +44,7 @@ class Downlink(Lane):
             self.idle_from_ns = until_ns
 
     def submit(self, transfer: Transfer, ready_ns: int) -> None:
+        """Start a transfer now, ignoring `ready_ns`, after recording the lane's idle time."""
         now = self.queue.now_ns
         if self.idle_from_ns == NEVER:
             self.catch_up(now)
@@ -103,6 +104,7 @@ class Downlink(Lane):
             self._backpressure.on_enter(incoming)
 
     def review_limits(self) -> None:
+        """Limit each incoming transfer anew to the pace of its sender."""
         for transfer in self.transfers():
             if isinstance(transfer, Incoming):
                 self._follow_sender(transfer)

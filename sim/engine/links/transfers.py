@@ -201,12 +201,14 @@ class Incoming(Transfer):
         self.sender_bits_per_s = uplink.top_bits_per_s
 
     def end(self) -> None:
+        """Mark the copy as through the downlink, and deliver it if it is awaited and not lost."""
         self.has_passed = True
         self.sending = None
         if self.is_awaited and self.loss is None:
             self.on_received()
 
     def abandon(self, reason: str) -> None:
+        """Mark the copy as lost, once, and report the loss if it is awaited."""
         if self.loss is None:
             self.loss = reason
             if self.is_awaited:

@@ -53,6 +53,7 @@ class AgentUsers:
         self._spread = Spread()
 
     def take_step(self, now_ns: int) -> tuple[I64, bool]:
+        """Return the step's work by resource and node, and whether the load has been high."""
         self._agent_model.advance(now_ns)
         step = self._agent_model.take_gateway_work()
         self._between += step.between
@@ -62,19 +63,21 @@ class AgentUsers:
         return step.own, step.is_large
 
     def take_reserved(self, span_ns: int, is_up: Sequence[bool]) -> I64:
+        """Return this step's work for batch copies and gateway traffic, by resource and node."""
         totals = self._agent_model.copy_work()
         totals[:CORES] += self._between
         most = np.array([*(self._lane_bytes(way, span_ns) for way in range(CORES))])
         return self._spread.take(totals, np.vstack((most, self._workers * span_ns)), is_up)
 
     def _lane_bytes(self, way: int, span_ns: int) -> I64:
-        """Return the most that the lanes of the agent model carry, with what they may borrow."""
+        """Return each node's agent-lane capacity in bytes over `span_ns`, with borrowing."""
         links = [node.links[way] for node in self._nodes]
         if links[0].lanes == "shared":
             return np.array([link.bits_per_s * span_ns // (8 * SECOND_NS) for link in links])
         return lane_bytes([link.agents for link in links], span_ns)
 
     def backlog(self, now_ns: int) -> tuple[I64, I64]:
+        """Return the queued work and its waiting time in ns, each by resource and node."""
         work, waits_ns = self._agent_model.held_work()
         held = np.array(self._execution.backlogs(now_ns), np.int64)
         work[CORES] += held[:, 0]
@@ -96,6 +99,7 @@ class ClientUsers:
         self._spread = Spread()
 
     def take_step(self, now_ns: int) -> tuple[I64, bool]:
+        """Return the step's downlink bytes and execution ns by resource and node, and True."""
         before = self._done
         self._done = np.zeros_like(before)
         self._done[DOWNLINK] = self._payload.received_bytes(now_ns)
@@ -104,6 +108,7 @@ class ClientUsers:
         return self._done - before, True
 
     def take_reserved(self, span_ns: int, is_up: Sequence[bool]) -> I64:
+        """Return the CPU time of verifying transactions in this step, by resource and node."""
         work = np.zeros_like(self._done)
         if self._queued is not None:
             busy_ns = np.array([cpu.busy_ns for cpu in self._queued.cpus], np.int64)
@@ -112,6 +117,7 @@ class ClientUsers:
         return work
 
     def backlog(self, now_ns: int) -> tuple[I64, I64]:
+        """Return the queued work and its waiting time in ns, each by resource and node."""
         found = np.zeros((*self._done.shape, 2), np.int64)
         found[DOWNLINK] = self._payload.link_backlogs(now_ns)
         if self._queued is not None:
@@ -119,6 +125,7 @@ class ClientUsers:
         return found[..., 0], found[..., 1]
 
     def release(self, behind: I64, capacity: I64, now_ns: int) -> None:
+        """Pace clients' downlink traffic and execution by each machine's backlog and capacity."""
         self._payload.pace(behind[DOWNLINK].tolist(), capacity[DOWNLINK].tolist(), now_ns)
         if self._queued is not None:
             self._queued.execution.release(behind[CORES].tolist(), capacity[CORES].tolist(), now_ns)

@@ -69,12 +69,14 @@ class ProgramClients(ClientPayload):
             self.submit(gateway)
 
     def commit(self, block: Block, now_ns: int) -> None:
+        """Record the latencies of the block's batches, each only at its first commit."""
         for ref in block.payload:
             if ref in self._open:
                 del self._open[ref]
                 self._record_latencies(ref.gateway, self.submissions(ref), now_ns)
 
     def uncommitted(self) -> list[tuple[int, Submissions]]:
+        """Return (gateway, submissions) for all uncommitted transactions, batched or not."""
         waiting = list(self._open)
         for gateway, offered in enumerate(self._offered):
             first = self._batch_at(offered)[0]

@@ -202,6 +202,7 @@ class ProgramValidator:
         return None
 
     def _decode_effects(self, effects: list[Json]) -> list[Effect]:
+        """Convert the program's JSON effects to `Effect`s, and apply its writes and commits."""
         out: list[Effect] = []
         has_sent = False
         for effect in effects:
@@ -223,6 +224,7 @@ class ProgramValidator:
         return out
 
     def _decode_send(self, effect: Json) -> Effect:
+        """Convert a JSON send to a `Send` or `Broadcast`; raise ProgramFault if it is invalid."""
         get = effect.get
         data = effect["data"]
         kinds = self.host.kinds

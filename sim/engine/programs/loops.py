@@ -62,6 +62,7 @@ class LoopWatch:
 
 
 def _loop_error_text(event: Json, wakeups: int, pause_ns: int) -> str:
+    """Return the livelock error for a validator that woke itself `wakeups` times in a row."""
     pause = DURATION.approximate(pause_ns)
     text = f"loops: a validator woke itself {wakeups:,} times in a row, last after {pause}"
     if event["event"] != "timer":

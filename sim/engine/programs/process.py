@@ -168,6 +168,7 @@ class ProgramProcess:
             raise ProgramFault(f"{failure} within {within}; see `protocol.reply_within`")
 
     def _read_stderr(self) -> None:
+        """Append a chunk of stderr to the retained tail, or stop polling it at end of file."""
         if chunk := os.read(self._err, _CHUNK_BYTES):
             self._errors = (self._errors + chunk)[-_KEPT_BYTES:]
         else:
@@ -193,6 +194,7 @@ class ProgramProcess:
 
 
 def _kill_and_clean_up(children: list[subprocess.Popen[bytes]], folder: str) -> None:
+    """Kill the first child's process group and all children, and delete their folder."""
     for guard in children[:1]:
         with suppress(OSError):
             os.killpg(guard.pid, signal.SIGKILL)

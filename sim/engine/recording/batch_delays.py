@@ -50,7 +50,7 @@ class BatchDelays:
         env.at(GRID_NS, self._look, GRID_NS, LAST)
 
     def _look(self, now_ns: int) -> None:
-        """Measure the batches that have reached everybody, or have been followed long enough."""
+        """Record the delays of batches that have reached everybody or timed out; reschedule."""
         self._env.at(now_ns + GRID_NS, self._look, now_ns + GRID_NS, LAST)
         self._agents.advance(now_ns)
         self._absent_ns[[not node.is_running for node in self._nodes]] = now_ns

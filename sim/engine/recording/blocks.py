@@ -174,6 +174,7 @@ class BlockRows:
         return "orphaned" if block.height <= self.height and self._chained else "pending"
 
     def _write_block(self, record: BlockRecord, status: str) -> None:
+        """Write a block's row to the table `blocks`, with its final `status`."""
         block = record.block
         self._rows.append_row(
             "blocks",

@@ -71,6 +71,7 @@ class CertificateRows:
             self._write_row("quorum", node, now_ns, qc, qc.block.hex(), signers, seen.weight)
 
     def _on_timeout_certified(self, node: int, now_ns: int, seen: TimeoutCertified) -> None:
+        """Record a TC and its failed view, unless that view already has a TC row."""
         tc = seen.tc
         if self._recorded.add(("tc", tc.epoch, tc.view)):
             self._write_row("timeout", node, now_ns, tc, NO_ID, len(tc.timeouts), seen.weight)
@@ -80,6 +81,7 @@ class CertificateRows:
     def _write_row(
         self, kind: str, node: int, now_ns: int, of: QC | TC, block: str, signers: int, weight: int
     ) -> None:
+        """Write a QC or TC to the table `certificates`; `node` is its collector."""
         parameters = self._epochs.epoch_of(of.epoch)
         self._rows.append_row(
             "certificates",

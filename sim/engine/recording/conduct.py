@@ -156,6 +156,7 @@ class ConductRows:
 def _receipt_row(
     second: int, key: tuple[int, type, bool, int, int], times_ns: list[int]
 ) -> tuple[object, ...]:
+    """Return the row for a sender's messages of one kind and view that arrived at `times_ns`."""
     sender, kind, valid, epoch, view = key
     count = len(times_ns)
     median_ns = times_ns[(count - 1) // 2] if kind is Proposal else -1

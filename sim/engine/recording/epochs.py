@@ -127,6 +127,7 @@ class EpochRows:
         self._rows.append_rows("validators", table_of("validators").names, rows)
 
     def _on_level_changed(self, node: int, now_ns: int, seen: LevelChanged) -> None:
+        """Write an epoch's change of quorum level to `levels`, on its first report only."""
         if self._recorded.add(("level", seen.epoch)):
             self._rows.append_row(
                 "levels",

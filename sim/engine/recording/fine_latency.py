@@ -62,6 +62,7 @@ def _exact_columns(seconds: I64, latencies_ns: I64, step_s: int) -> dict[str, An
 
 
 def _bucket_columns(buckets: I64) -> dict[str, Any]:
+    """Return the latency bounds of fine buckets, with key columns that denote the whole run."""
     least_ns, most_ns = edges_of(buckets, FINE_BITS)
     whole_run = {"second": -1, "source_region": "", "destination_region": ""}
     return {**whole_run, "least_ns": least_ns, "most_ns": most_ns}

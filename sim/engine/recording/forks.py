@@ -22,6 +22,7 @@ class ForkRows:
         """When each validator last saw conflicting commits."""
 
     def _on_forked(self, node: int, now_ns: int, seen: Forked) -> None:
+        """Write a new fork to `forks`, and each sighting of a finality fork to `conflicts`."""
         branches = sorted(seen.branches)
         if seen.kind == "finality" and self._conflict_seen_ns.get(node) != now_ns:
             self._conflict_seen_ns[node] = now_ns
@@ -32,6 +33,7 @@ class ForkRows:
             )
 
     def _on_reconciled(self, node: int, now_ns: int, seen: Reconciled) -> None:
+        """Write a reorganisation to `forks`, with its orphaned blocks and returned transactions."""
         returned = sum(ref.tx_count for ref in seen.returned)
         orphaned = sorted(seen.orphaned)
         self._write_fork("reconciled", node, now_ns, orphaned, depth=seen.depth, returned=returned)

@@ -49,6 +49,7 @@ class IdlePeriods:
         self._schedule_check(0)
 
     def _on_commit(self, block: Block, now_ns: int) -> None:
+        """Advance the committed transaction indices, end any idle period, and schedule a check."""
         for ref in block.payload:
             self._next_tx[ref.gateway] = max(self._next_tx[ref.gateway], ref.last + 1)
         self.end_period(now_ns)

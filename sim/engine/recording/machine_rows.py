@@ -138,6 +138,7 @@ class LeaderRows:
         self._uplink_ns = self._leader.uplink.busy_until(now_ns)
 
     def _count_leader_uplink_time(self, now_ns: int) -> None:
+        """Add the leader's uplink busy time since the previous call to the current second."""
         if self._leader is not None:
             busy_ns = self._leader.uplink.busy_until(now_ns)
             key = (now_ns - 1) // SECOND_NS, "uplink", self._leader.id

@@ -139,6 +139,7 @@ class PauseRows:
             self._write_pause_rows(now_ns)
 
     def _split_period_at_fault(self, row: Mapping[str, Any]) -> None:
+        """Begin a new period at a fault's row, unless the current one is too short to keep."""
         now_ns: int = row["time_ns"]
         least_ns = self._timer_ns // 2
         if len(self._periods) >= _FREE_PERIODS:
@@ -151,6 +152,7 @@ class PauseRows:
             self._period_ns = now_ns
 
     def _record_backlogs(self, node: Node, now_ns: int) -> None:
+        """Record the current backlogs of a validator's uplink, downlink and CPU as waits."""
         self.record_wait(node.id, "uplink", node.uplink.backlog_ns(now_ns))
         self.record_wait(node.id, "downlink", node.downlink.backlog_ns(now_ns))
         self.record_wait(node.id, "cpu", node.cpu.backlog_ns(now_ns))
@@ -183,6 +185,7 @@ class PauseRows:
         self._period_ns = now_ns
 
     def _write_pause_rows(self, now_ns: int) -> None:
+        """Close the current period, and write all periods of this pause to the table `pauses`."""
         if now_ns > self._period_ns:
             self._close_period(now_ns)
         for rows in self._periods:
@@ -190,6 +193,7 @@ class PauseRows:
 
 
 def _message_category(kind: type) -> str:
+    """Classify a message type as `proposed`, `signed` (votes and the like) or `sent`."""
     if kind is Proposal or issubclass(kind, BlockWord):
         return "proposed"
     is_signed = kind is VoteMessage or kind is TimeoutMessage or issubclass(kind, Word)

@@ -24,12 +24,14 @@ class RecordedBytes:
         rows.on_rows["traffic"].append(self._add_consensus_traffic)
 
     def _add_agent_traffic(self, columns: Mapping[str, Any]) -> None:
+        """Add the bytes of batches and gateway messages that queue on uplinks to `offered`."""
         if columns["lane"] == "batches":
             self.offered += int(columns["bytes"][columns["outcome"] == OFFERED].sum())
         elif columns["lane"] == "gateways" and columns["kind"] not in UNQUEUED_KINDS:
             self.offered += int(columns["bytes"].sum())
 
     def _add_consensus_traffic(self, rows: Sequence[Sequence[Any]]) -> None:
+        """Add the bytes of the offered consensus messages that queue on uplinks to `offered`."""
         self.offered += sum(
             row[-1] for row in rows if row[5] == "offered" and row[2] not in UNQUEUED_KINDS
         )

@@ -47,6 +47,7 @@ class RejectionRows:
         self._count_rejection(node, "no_vote", "proposal", seen.reason)
 
     def _on_rejected(self, node: int, now_ns: int, seen: Rejected) -> None:
+        """Count a rejected message by its reason and, where that is tracked, against its sender."""
         self._count_rejection(node, "rejected", seen.what, seen.reason)
         if seen.reason in PEER_METRICS:
             self.suspects[PEER_METRICS[seen.reason], str(seen.sender)] += 1

@@ -57,6 +57,7 @@ class Rejoins:
             self.absent[node] = _Absence(now_ns, self._front())
 
     def on_fell_behind(self, node: int, now_ns: int, seen: FellBehind) -> None:
+        """Start following a lagging validator, and note the height from which it must catch up."""
         absence = self.absent.setdefault(node, _Absence(now_ns - seen.since_ns, self._front()))
         if absence.from_height < 0:
             absence.from_height = seen.height
@@ -73,6 +74,7 @@ class Rejoins:
             self.absent[node].is_executing = False
 
     def on_snapshot_installed(self, node: int, now_ns: int, seen: SnapshotInstalled) -> None:
+        """Add an installed snapshot to the validator's absence, if one is being followed."""
         absence = self.absent.get(node)
         if absence is not None:
             absence.installed_ns = now_ns
@@ -116,6 +118,7 @@ class Rejoins:
         self.absent.clear()
 
     def _write_rejoin_row(self, node: int, absence: _Absence, now_ns: int, outcome: str) -> None:
+        """Write an absence to the table `rejoins`, unless its starting height is unknown."""
         if absence.from_height >= 0:
             self._rows.append_row(
                 "rejoins",

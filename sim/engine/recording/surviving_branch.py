@@ -127,6 +127,7 @@ def _surviving_branch(
 
 
 def _descendants(block: str, children: dict[str, list[str]]) -> list[str]:
+    """Return the ids of all descendants of `block`, excluding itself."""
     found = []
     unvisited = [block]
     while unvisited:

@@ -261,6 +261,7 @@ class Standby:
         return any(self._nodes[node].up for node in state.pair.members)
 
     def _is_site_up(self, state: RegionState) -> bool:
+        """Return whether any machine whose home is the region's standby site is up."""
         site = self._transport.tables.index(state.pair.site)
         homes = enumerate(self._homes)
         return any(home == site and self._injector.machine_is_up(node) for node, home in homes)
@@ -368,6 +369,7 @@ class Standby:
             self._env.at(self._env.now + after, self._start_fail_back, state)
 
     def _start_fail_back(self, state: RegionState) -> None:
+        """Start copying the standby site's data back to the region, unless fail-back must stop."""
         if self._stop_fail_back(state):
             return
         self._record_step(state, "ordered_back")
@@ -381,6 +383,7 @@ class Standby:
         return True
 
     def _on_fail_back_synced(self, state: RegionState) -> None:
+        """Start moving validators home once their data is back, unless fail-back must stop."""
         if not self._stop_fail_back(state):
             self._record_step(state, "synced")
             self._move_next_home(state)
@@ -400,6 +403,7 @@ class Standby:
             self._env.at(self._env.now + delay, self._restart_at_home, (state, waiting[0], home))
 
     def _restart_at_home(self, due: tuple[RegionState, int, int]) -> None:
+        """Move a validator back to its home region, start it there, and wait for it to catch up."""
         state, node, home = due
         self._injector.set_away(node, away=False)
         self._relocate_validator(node, home, node)

@@ -181,6 +181,7 @@ class Replication:
     # -- writing ------------------------------------------------------------------------------
 
     def _replicate_record(self, pair: Pair, size_bytes: int, now_ns: int) -> None:
+        """Stream a new record to the standby site, or leave it for the next periodic backup."""
         pair.unsaved_bytes += size_bytes
         if pair.away or self._first_live_member(pair) is None:
             return
@@ -192,6 +193,7 @@ class Replication:
         self._send_next_piece(pair)
 
     def _take_backups(self, now_ns: int) -> None:
+        """Send each live region's unsaved bytes to its standby, and schedule the next backup."""
         assert self._backup_every_ns is not None
         next_ns = now_ns + self._backup_every_ns
         self._env.at(next_ns, self._take_backups, next_ns, URGENT)

@@ -43,6 +43,7 @@ _SPREAD = (Proposal, TimeoutCertificateMessage, BlockWord)
 
 
 def _random_mesh(how: Dissemination, count: int, streams: Chance) -> PeerGraph | None:
+    """Return the peer graph of a mesh with a `fanout`, or None for any other dissemination."""
     if not isinstance(how, Mesh) or how.fanout is None:
         return None
     return PeerGraph(count, how.fanout, (how.poll_ns, how.flush_ns), streams.key("validators/mesh"))
@@ -84,6 +85,7 @@ class Broadcasts(Forwarder):
         self._ballot_groups = BallotGroups(len(self._nodes))
 
     def is_relayed(self, message: Message) -> bool:
+        """Return whether a broadcast of this message may travel through other validators."""
         how = self._dissemination
         if isinstance(how, Mesh) or self._paths.overlay is not None:
             return True
@@ -252,6 +254,7 @@ class Broadcasts(Forwarder):
             self._outbound.forward(node, sent, [hop])
 
     def relay(self, node: Node, sent: Transmission) -> None:
+        """Forward a received broadcast to the node's children, or flood it on to its peers."""
         if sent.relay is not None:
             self._relay_to_children(node, sent, sent.relay)
         floods = self._paths.floods

@@ -53,6 +53,7 @@ class BulkLinks:
         return self._matrices
 
     def _compute_matrices(self, rules: list[LinkRule], regions: I64) -> LinkMatrices:
+        """Compute the round-trip time, loss rate and extra delay of each pair of validators."""
         tables = self._paths.tables
         median_ns = tables.median_ns[np.ix_(regions, regions)]
         loss_ppb = tables.loss_ppb[np.ix_(regions, regions)]

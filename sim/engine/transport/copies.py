@@ -93,6 +93,7 @@ class Departure(Transfer):
         self.is_abandoned = False
 
     def part(self, connections: list[int]) -> Departure:
+        """Return a departure of the same message for only these `connections`."""
         targets = [connection - self.sent.connection for connection in connections]
         part = Departure(self._handler, self.source, self.sent, targets)
         part.queued_ns = self.queued_ns
@@ -122,6 +123,7 @@ class Departure(Transfer):
         return self.targets
 
     def leave_out(self, reasons: dict[int, str]) -> None:
+        """Refuse and remove the copies for the targets in `reasons`, a reason by target."""
         places: list[int] = []
         for place, to in enumerate(self.targets):
             if to in reasons:
@@ -175,6 +177,7 @@ class Reception(Incoming):
         self.received_ns = NEVER
 
     def on_received(self) -> None:
+        """Note the time at which the copy has crossed the downlink, and pass it to the handler."""
         assert self.copy is not None
         self.received_ns = self.node.downlink.queue.now_ns
         self._handler.on_received(self.copy)
@@ -221,6 +224,7 @@ class QueuedCopy(QueuedEvent):
         """Its part on the downlink, if it has been announced there."""
 
     def run(self) -> None:
+        """Report the copy's arrival to the handler, or the end of its verification."""
         if self.stage == VERIFIED:
             self._handler.on_verified(self)
         else:

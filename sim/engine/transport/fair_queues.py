@@ -158,6 +158,7 @@ class _ReceivingQueue(FairQueue):
         self._verifier = verifier
 
     def refusal(self, work: PeerWork) -> str | None:
+        """Return why this queued copy must be dropped (receiver down, sender banned), or None."""
         if work.life != self.node.life or not self.node.up:
             return "receiver_down"
         return SHUT_OUT if self._verifier.is_shut_out(self.node, work.sent) else None
@@ -189,6 +190,7 @@ class FairDownlink(_ReceivingQueue):
         reception.abandon(reason)
 
     def serve(self, copy: Any, amount: int, is_last: bool) -> None:
+        """Put the next `amount` bytes of a copy on the downlink; the last slice completes it."""
         transfer: Transfer = copy if is_last else Transfer(amount, [_IN_ORDER])
         transfer.size_bytes = amount
         self.node.downlink.submit(transfer, 0)
@@ -207,6 +209,7 @@ class FairCpu(_ReceivingQueue):
         self._verifier.on_lost(copy, reason)
 
     def serve(self, copy: Any, amount: int, is_last: bool) -> None:
+        """Spend `amount` ns of CPU time on a copy; the last slice completes its verification."""
         if is_last:
             event: QueuedCopy = copy
             self._verifier.check(event, amount - event.transmission.work_ns, amount > SLICE_NS)

@@ -88,12 +88,14 @@ class CopiesInFlight(QueuedEvent):
         self._schedule_next()
 
     def _schedule_next(self) -> None:
+        """Insert this entry into the event queue at the next copy's arrival, if one is left."""
         if self._next < len(self._keys):
             key = self._keys[self._next]
             turn = self._first_turn + (key & _TURN_AND_ID) // _PER_TURN
             self._queue.insert(self._sent_ns + (key >> _TIME_SHIFT), turn, self)
 
     def run(self) -> None:
+        """Deliver the next copy, and reschedule this entry for the one after it."""
         copy = self._take_next()
         self._schedule_next()
         self._handler.on_arrival(copy)

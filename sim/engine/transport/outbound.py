@@ -168,6 +168,7 @@ class Outbound:
             self._bounds.works(node.id, peer, now, "uplink", 1, work)
 
     def _send_copy(self, source: Node, to: int, sent: Transmission, ready_ns: int) -> None:
+        """Queue one copy for `to`, or on a peer graph for the next hop, if there is one."""
         if self._paths.overlay is not None:
             hop = self.next_hop(source, sent, to)
             sent = sent.copy()  # Copies for other receivers take other ways.
@@ -227,6 +228,7 @@ class Outbound:
     def _submit_copies(
         self, source: Node, sent: Transmission, targets: list[int], ready_ns: int
     ) -> None:
+        """Queue the copies for `targets` on the uplink, as separate transfers if they take long."""
         connections = self.connections
         if sent.size_bytes > BURST_BYTES and self._has_long_copy(source, sent, targets):
             copies = [connections.new_departure(source, sent, to) for to in targets]

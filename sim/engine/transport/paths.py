@@ -182,7 +182,7 @@ class NetworkPaths:
 
     @property
     def is_plain(self) -> bool:
-        """Whether `transit` changes nothing for a copy that loses no packet."""
+        """Whether there are no link rules and no peer graph, so only loss affects `transit`."""
         return not self.has_rules and self.overlay is None
 
     def transit(
@@ -402,6 +402,7 @@ class NetworkPaths:
             queue.at(when_ns, self._notify_listeners, queue, URGENT)
 
     def _notify_listeners(self, queue: EventQueue) -> None:
+        """Notify the listeners of a path change, unless superseded, and watch for the next."""
         if queue.now_ns != self._watched_ns:
             return
         self._watched_ns = FOREVER_NS

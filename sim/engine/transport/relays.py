@@ -76,7 +76,7 @@ class CodedBlock:
         return bits.view(np.bool_).reshape(self.slices, -1)
 
     def missing_chunks(self, chunks: int) -> int:
-        """Return the first further chunks of each slice that complete it."""
+        """Return a bitmap of the first missing chunks that suffice to rebuild every slice."""
         held = self._by_slice(chunks)
         shortfall = self.needed - held.sum(axis=1, keepdims=True)
         missing = ~held
@@ -110,7 +110,7 @@ def draw_relays(weights: Sequence[int], leader: int, chunks: int, key: int) -> l
 def deal_chunks(
     weights: Sequence[int], leader: int, *, slices: int, chunks: int, key: int
 ) -> dict[int, int]:
-    """Draw the relays of each slice anew. Return the chunks of each relay, in a random order."""
+    """Sample each slice's relays; return a bitmap of chunks by relay, in a random order."""
     octets: dict[int, bytearray] = {}
     for index in range(slices):
         relays = draw_relays(weights, leader, chunks, mix(key, index))

@@ -32,11 +32,13 @@ class Flow:
         self.busy: list[tuple[int, PairCounts]] = []
 
     def offer(self, pair: int, size_bytes: int) -> None:
+        """Count one sent message and its bytes for a region pair."""
         counts = self.pairs[pair] or self._begin(pair)
         counts.offered += 1
         counts.offered_bytes += size_bytes
 
     def deliver(self, pair: int, size_bytes: int) -> None:
+        """Count one delivered message and its bytes for a region pair."""
         counts = self.pairs[pair] or self._begin(pair)
         counts.delivered += 1
         counts.delivered_bytes += size_bytes
@@ -116,6 +118,7 @@ class ConsensusTraffic:
         self._count_lost(("batches", flow.name, reason, pair), size_bytes)
 
     def _count_lost(self, key: tuple[str, str, str, int], size_bytes: int) -> None:
+        """Add one message and its bytes to the losses under `key`."""
         cell = self._lost.setdefault(key, [0, 0])
         cell[0] += 1
         cell[1] += size_bytes

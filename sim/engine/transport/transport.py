@@ -143,6 +143,7 @@ class Transport:
         self._on_node_changed()
 
     def _on_node_changed(self) -> None:
+        """Refresh the wire's snapshot of the nodes, and invalidate the peer graph's routes."""
         self.wire.snapshot = NodeSnapshot(self.nodes)
         if self.paths.overlay is not None:
             self.paths.overlay.invalidate_routes()

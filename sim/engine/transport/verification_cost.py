@@ -107,6 +107,7 @@ def _aggregates(message: Word | Again, held: list[Any]) -> list[list[Word]]:
 
 
 def _proposal_load(message: Proposal) -> Load:
+    """Count a proposal's individual signatures, and those in its QC and TC."""
     block = message.block
     loose = 1 + len(block.operations) + len(block.attendance)
     loose += sum(_evidence_signatures(e) for e in block.evidence)
@@ -145,6 +146,7 @@ def _blocks_load(blocks: tuple[Block, ...]) -> Load:
 
 
 def _proof_load(proof: EpochProof | None) -> Load:
+    """Count the signatures in an epoch proof's blocks and QC."""
     if proof is None:
         return NO_LOAD
     blocks = _blocks_load((proof.root, *proof.path))

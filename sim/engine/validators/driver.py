@@ -322,6 +322,7 @@ class Driver(MessageReceiver):
         self._chain_rows.on_twin_committed(node.id, self.queue.now_ns, effect.commit)
 
     def _on_certificate(self, node: Node, certificate: Certificate) -> None:
+        """Cache a certificate as verified at `node`, and record and monitor it if it is new."""
         self.transport.inbound.cache_certificates(node, ((certificate.signed_bytes(), 0),))
         seen = self._chain_rows.certificates.first_certificate(
             node.id, self.queue.now_ns, certificate
@@ -330,11 +331,13 @@ class Driver(MessageReceiver):
             self._monitors.observe(node.id, self.queue.now_ns, seen)
 
     def _on_dropped(self, node: Node, effect: Dropped) -> None:
+        """Return dropped batches to the payload source, and tell the monitors."""
         if effect.refs:
             self.payload.give_back(node.id, effect.refs)
         self._monitors.observe(node.id, self.queue.now_ns, effect)
 
     def _send(self, node: Node, effect: Send) -> None:
+        """Sign a message if needed and send it to one validator, omitting redundant repeats."""
         to = effect.to
         message = effect.message
         self._sent.append((node.id, type(message), to))
@@ -363,6 +366,7 @@ class Driver(MessageReceiver):
         self.transport.outbound.send(node, to, message, size, ready)
 
     def _broadcast(self, node: Node, effect: Broadcast) -> None:
+        """Sign a message if needed and broadcast it, skipping peers with a copy in transit."""
         message = effect.message
         ready = max(self.queue.now_ns, node.durable_ns)
         self._sent.append((node.id, type(message), EVERYONE))
@@ -495,6 +499,7 @@ class Driver(MessageReceiver):
         self.handle(node, TimerFired(timer_id))
 
     def _request_payload(self, node: Node, effect: RequestPayload) -> None:
+        """Wait for the batches that a request names or asks for, or respond with the new ones."""
         now = self.queue.now_ns
         if effect.refs:
             self._await_payload(node, effect, now)
@@ -547,6 +552,7 @@ class Driver(MessageReceiver):
             self._deliver_responses(self.queue.now_ns)
 
     def _request_blocks(self, node: Node, effect: RequestBlocks) -> None:
+        """Send a `BlocksRequest` to the effect's peer."""
         request = BlocksRequest(effect.wanted, effect.above_height, effect.epoch)
         size = self._size(request)
         self.transport.outbound.send(node, effect.peer, request, size, self.queue.now_ns)

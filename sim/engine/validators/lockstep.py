@@ -177,6 +177,7 @@ class RoundNode:
         return twin
 
     def _handle_round(self, number: int, envelopes: list[Envelope], out: list[Any]) -> None:
+        """Deliver a round's messages, fire its due timers, and add the effects to `out`."""
         ordered = self._in_order(envelopes)
         for sender, message in _bundle_votes(ordered) if self.bundles else ordered:
             self._dispatch(arrival_event(sender, message), number, out)
@@ -207,6 +208,7 @@ class RoundNode:
         return sorted(ordered, key=_newest_certificate) if self.oldest_first else ordered
 
     def _fire_due_timers(self, number: int, out: list[Any]) -> None:
+        """Fire the timers that are due by round `number` on the local clock, earliest first."""
         now_ns = number * self.round_ns + self.ahead_ns
         while self.timers and (first := min(self.timers.values()))[0] <= now_ns:
             del self.timers[first[1][2]]
@@ -329,6 +331,7 @@ class LockstepValidator:
         return self._node.core.chain
 
     def handle(self, event: Event, now_ns: int) -> list[Any]:
+        """Buffer messages and play a round per tick; after the last, pass events through."""
         node = self._node
         if self._free:
             return [] if node.is_scripted else list(node.core.handle(event, now_ns + node.ahead_ns))

@@ -43,6 +43,7 @@ class CopyDraws:
         self._sent: dict[int, int] = {}
 
     def bits(self, to: int, message: Message) -> int:
+        """Return the random bits for the next copy to `to` of a message of this kind and view."""
         subject = crc32(f"{type(message).__name__} {epoch_and_view(message)}".encode()) << 16 | to
         before = self._sent.pop(subject, 0)
         remember(self._sent, subject, before + 1, self._kept)
@@ -104,6 +105,7 @@ class _ProcessBroadcasts(Broadcasts):
     def broadcast(
         self, source: Node, effect: Broadcast, message: Message, size_bytes: int, ready_ns: int
     ) -> None:
+        """Broadcast a message, first charging the process for proposing if it carries a block."""
         if proposed_block(message):
             self.processes.work(source, self.processes.costs.propose_ns)
             ready_ns += self.processes.costs.propose_ns
@@ -116,6 +118,7 @@ class _ProcessOutbound(Outbound):
     processes: _Processes
 
     def sign(self, node: Node) -> int:
+        """Charge the process for one signature, and return when its disk write has finished."""
         node.sequence += 1
         thread = self.processes.threads[node.id]
         signing_ns = self._draws[node.id].signing_ns(node.sequence)
@@ -140,6 +143,7 @@ class _ProcessOutbound(Outbound):
     def _submit_copies(
         self, source: Node, sent: Transmission, targets: list[int], ready_ns: int
     ) -> None:
+        """Queue one copy per target, each with its own send cost and sampled delay."""
         draws = self.processes.threads[source.id].draws
         send_ns = self.processes.costs.send_ns
         for to in targets:
@@ -161,6 +165,7 @@ class _ProcessInbound(Inbound):
         self.verify(self._own_copy(node, message))
 
     def verify(self, copy: QueuedCopy, fresh_ns: int = 0, is_split: bool = False) -> None:
+        """Put a copy into its receiver's inbox, and wake the process if it is asleep."""
         thread = self.processes.threads[copy.receiver.id]
         thread.inbox.append(copy)
         if thread.asleep:

@@ -178,6 +178,7 @@ class ScriptRunner:
         ]
 
     def _apply_rule_and_queue(self, replica: Any, to: int, message: Any) -> None:
+        """Apply the first matching rule to a message, and queue it unless it is dropped."""
         index = self._first_rule(replica.me, to, message)
         number = self._number
         if isinstance(message, Again):
@@ -262,6 +263,7 @@ def _phases_by_name(protocol: type) -> dict[str, Any]:
 
 
 def _blocks_to_ids(value: Any) -> Any:
+    """Return `value` with each block replaced by its id, also within nested tuples."""
     if type(value) is tuple:
         return tuple(map(_blocks_to_ids, value))
     return value.id if isinstance(value, Block) else value

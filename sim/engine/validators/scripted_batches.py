@@ -45,6 +45,7 @@ class ScriptedBatches(NoPayload):
         return min((self._held_ns(validator, ref) for ref in wanted), default=int(NEVER))
 
     def _held_ns(self, validator: int, ref: PayloadRef) -> int:
+        """Return when the validator holds a batch, or NEVER if it is withheld or unknown."""
         if ref.gateway != validator and ref in self.withheld:
             return int(NEVER)
         return self.entered_ns.get(ref, int(NEVER))

@@ -74,6 +74,7 @@ class Alpenglow(Rules):
         self.block_time_ns = replica.parameters.min_block_interval_ns
 
     def start(self) -> None:
+        """Initialise the vote history, and enter the first leader window."""
         self.total = self.weight(range(self.n))
         self.votes: dict[int, list[bytes]] = {}
         """For each recent slot, what this validator has voted for, beginning with its first vote.
@@ -93,6 +94,7 @@ class Alpenglow(Rules):
         return 100 * weight >= percent * self.total
 
     def thresholds_of(self, phase: Phase) -> list[int] | None:
+        """Return the weights besides the quorum that the rules await in a phase, or None."""
         if phase is Vote:
             # A validator of `explore` can hear votes before it has started.
             total = getattr(self, "total", None) or self.weight(range(self.n))
@@ -100,6 +102,7 @@ class Alpenglow(Rules):
         return [] if phase in (Finalize, Ready) else None
 
     def upon(self) -> None:
+        """Vote, finalize, propose if leading, skip the window on a timeout, and advance."""
         first = self.view
         # Votes in the previous window may still be needed to finalize its blocks.
         for slot in range(max(1, first - self.window), first + self.window):
@@ -116,6 +119,7 @@ class Alpenglow(Rules):
         self.advance()
 
     def produce(self, first: int) -> None:
+        """Propose a chain of blocks for the window that starts at slot `first`."""
         parent = self.base
         for slot in range(first, first + self.window):
             if parent is None:
@@ -138,6 +142,7 @@ class Alpenglow(Rules):
     # Voting
 
     def vote(self, slot: int) -> None:
+        """Vote for the slot's block, then cast its finalization vote or any safe fallback votes."""
         if slot not in self.votes:
             # tryNotar
             block = self.proposal(Proposal, self.leader(self.turn(slot)), slot)

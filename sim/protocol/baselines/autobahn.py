@@ -69,6 +69,7 @@ class Autobahn(Lanes):
     lane_phases = (Car, Stored)
 
     def start(self) -> None:
+        """Initialise the lanes and the vote history, and open the slot after the final block."""
         super().start()
         self.proof: Certificate | None = None
         """The certificate of the highest slot that is known to be decided."""
@@ -81,6 +82,7 @@ class Autobahn(Lanes):
             self.open_after(self.final)
 
     def open_after(self, block: Block) -> None:
+        """Take `block` as decided, forget the votes up to it, and enter view 1 of the next slot."""
         self.decided = block
         """The last decided block. It becomes final once its transactions are here."""
         self.voted = {slot: v for slot, v in self.voted.items() if slot > block.height}
@@ -97,6 +99,7 @@ class Autobahn(Lanes):
         self.run_lanes()
 
     def upon(self) -> None:
+        """Decide, change view if due, then lead, vote and acknowledge in each parallel slot."""
         self.decide()
         self.change_view()
         # Section 5.4: a slot starts with the proposal of the previous one, up to a limit.
@@ -114,13 +117,14 @@ class Autobahn(Lanes):
             parent = step[1]
 
     def step(self, steps: Steps, slot: int, parent: Block) -> tuple[int, Block] | None:
-        """Return this validator's last step in a slot, unless it was for a child of a rival."""
+        """Return the (view, block) that `steps` holds for a slot, if it extends `parent`."""
         step = steps.get(slot)
         return step if step and step[1].parent == parent.id else None
 
     # Section 5.2.1: the two phases
 
     def lead(self, view: int, slot: int, parent: Block) -> None:
+        """As leader, propose a cut, then send Commit on the fast path or else Confirm."""
         if not self.spoke(Cut, view, slot):
             self.offer(view, slot, parent)
         votes = self.said(Prepare, view, slot)
@@ -165,6 +169,7 @@ class Autobahn(Lanes):
         return batch.last < max(self.certified(lane), self.tips[lane] if is_trusted else 0)
 
     def vote(self, view: int, slot: int, parent: Block, leader: int) -> None:
+        """Send Prepare for the leader's cut if it extends `parent`, is safe and is available."""
         cut = self.said(Cut, view, slot).by.get(leader)
         if cut is None or self.spoke(Prepare, view, slot):
             return
@@ -184,6 +189,7 @@ class Autobahn(Lanes):
         self.say(Prepare, view, block.id, slot, to=leader)
 
     def acknowledge(self, view: int, slot: int, leader: int) -> None:
+        """Acknowledge the leader's Confirm if its block extends the previous slot's block."""
         confirm = self.said(Confirm, view, slot).by.get(leader)
         if confirm is None or confirm.value[:3] != (Prepare, view, slot):
             return
@@ -223,6 +229,7 @@ class Autobahn(Lanes):
     # Section 5.3: view change, in the lowest open slot
 
     def change_view(self) -> None:
+        """Join or complete a view change for the first undecided slot, or time out in its view."""
         slot = self.decided.height + 1
         if joined := self.ahead(Timeout, self.view - 1, slot):
             self.enter(joined, slot, timeout=True)
@@ -237,6 +244,7 @@ class Autobahn(Lanes):
             self.give_up(view, slot)
 
     def give_up(self, view: int, slot: int) -> None:
+        """Broadcast a Timeout that reports the slot's latest confirmed view and latest vote."""
         if self.proof is not None:
             # The leader may have shown its decision to only a few validators.
             self.say(Commit, self.proof.view, self.proof, self.proof.height)
@@ -246,6 +254,7 @@ class Autobahn(Lanes):
         self.say(Timeout, view, report, slot, proof=[self.said(Prepare, high, slot).certificate])
 
     def show_ticket(self, view: int, slot: int) -> None:
+        """Broadcast the Ticket that justifies `view`, once the previous view's timeouts suffice."""
         high = None
         for earlier in range(1, view):
             votes = self.said(Prepare, earlier, slot)

@@ -45,6 +45,7 @@ class Lanes(Rules):
         """The lanes whose car may have become answerable."""
 
     def start(self) -> None:
+        """Initialise every lane as empty, with no proofs of availability."""
         self._lanes = self.n
         self.tips = [0] * self._lanes
         """The place that each lane has reached with its latest car, certified or not."""

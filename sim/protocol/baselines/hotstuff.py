@@ -36,6 +36,7 @@ class HotStuff(Rules):
     own."""
 
     def start(self) -> None:
+        """Lock the final block, and enter view 1."""
         self.locked = self.final
         self.decided_by = 0
         self.enter(1)
@@ -44,6 +45,7 @@ class HotStuff(Rules):
         return view // self.reign
 
     def upon(self) -> None:
+        """Commit on a three-chain, advance the view, propose if leading, vote, and time out."""
         high = self.high(Vote)
         ended = self.high(Timeout).view
         # Decide: a three-chain of consecutive views makes its first block final.
@@ -82,6 +84,7 @@ class HotStuff(Rules):
             self.give_up(view)
 
     def give_up(self, view: int) -> None:
+        """Broadcast a Timeout for `view`, after repeating the previous vote if `repeat_votes`."""
         if self.repeat_votes:
             self.repeat(Vote, view - 1)
         self.say(Timeout, view)

@@ -66,7 +66,7 @@ class Mysticeti(DagRules):
         return most >= self.quorum or self.dag.round(view + 1).weight - most >= self.more_than_f
 
     def highest_round(self) -> int:
-        """Never jump over a round whose blocks may be needed as certificates of an open slot."""
+        """Return the highest round to jump to without skipping an open slot's certificates."""
         return self.slot[0] + 2
 
     # The commit rule

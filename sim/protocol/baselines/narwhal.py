@@ -28,6 +28,7 @@ class Narwhal(DagRules):
     certified_by = Vote
 
     def upon(self) -> None:
+        """Broadcast the certificate of this validator's block, if any, then run the DAG rules."""
         if certificate := self.said(Vote, self.view, self.me).certificate:
             self.say(Certified, self.view, certificate)
         super().upon()

@@ -69,6 +69,7 @@ class Pbft(Rules):
         self._adopt = replica.adopt
 
     def start(self) -> None:
+        """Start with an active view, from the highest prepared certificate."""
         self.relayed: tuple[int, PayloadRef] | None = None
         self.first = self.prepared = self.high(Prepare)
         self.active = True
@@ -79,6 +80,7 @@ class Pbft(Rules):
             self.timer(name, self.patience(), None)
 
     def upon(self) -> None:
+        """Execute and checkpoint committed blocks, then order requests or change the view."""
         # Section 4.2: execute committed blocks. Section 4.3: send periodic checkpoints.
         done = self.high(Commit)
         executed = done.height > self.final.height and self.commit(done.value)
@@ -157,8 +159,10 @@ class Pbft(Rules):
         return self.below_high_water_mark(height) and self._is_due(parent)
 
     def below_high_water_mark(self, height: int) -> bool:
-        """Section 4.3: a checkpoint interval may start only once the checkpoint before the previous
-        one is stable."""
+        """Return whether `height` may be ordered (section 4.3).
+
+        A checkpoint interval may start only once the checkpoint before the previous one is stable.
+        """
         interval = self.checkpoint_interval
         stable = self.high(Checkpoint).height
         return (height - 1) % interval != 0 or height <= stable + 2 * interval

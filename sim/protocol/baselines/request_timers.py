@@ -33,6 +33,7 @@ class TimedPbft(Pbft):
         self._replica = replica
 
     def start(self) -> None:
+        """Start PBFT, with no requests being timed."""
         super().start()
         self.checks = self.serial = self.repeats = 0
         self.watched: frozenset[PayloadRef] = frozenset()
@@ -42,6 +43,7 @@ class TimedPbft(Pbft):
         """The requests that go with the current view-change message."""
 
     def upon(self) -> None:
+        """Run PBFT's rules, then check pending requests and repeat overdue ones when due."""
         super().upon()
         if self.news(Requests):
             # If they were kept, the runtime would send them to stalled peers once more.
@@ -89,6 +91,7 @@ class TimedPbft(Pbft):
         super().give_up(view)
 
     def _send(self, requests: frozenset[PayloadRef], to: int | None = None) -> None:
+        """Send `requests` to `to`, or to everyone if it is None, without retransmission."""
         if requests and to != self.me:
             # A validator signs once per view, so each message takes a number of its own.
             self.serial = max(self.serial + 1, self.view)

@@ -26,6 +26,7 @@ class Simplex(Rules):
     symmetric = True
 
     def upon(self) -> None:
+        """Commit, leave a notarized or skipped view, or else propose, time out and vote in it."""
         view = self.view
         notarized = self.high(Vote)
         skipped = self.high(Skip)

@@ -24,6 +24,7 @@ class Streamlet(Rules):
         self.ends_ns = 0
 
     def upon(self) -> None:
+        """Advance the epoch by the clock, commit on three consecutive epochs, propose and vote."""
         # Epochs follow the clock, so they start at the same time for all validators.
         if self.now_ns >= self.ends_ns or self.timer(
             "epoch", self.ends_ns - self.now_ns, self.view

@@ -36,6 +36,7 @@ class Tendermint(Rules):
     timeout_precommit_delta_ns: int = -1
 
     def start(self) -> None:
+        """Begin the height after the final block in round 1, with no lock."""
         self.height = self.final.height + 1
         self.locked: Certificate | None = None
         self.enter(1, self.height)
@@ -44,6 +45,7 @@ class Tendermint(Rules):
         return height + view
 
     def upon(self) -> None:
+        """Commit a decided block, skip to a later round, or take the current round's next step."""
         # Line 49: a quorum of precommits from any round decides. Here later heights count too.
         decided = self.high(Precommit)
         if decided.height >= self.height and self.commit(decided.value):
@@ -66,6 +68,7 @@ class Tendermint(Rules):
             self.enter(round_ + 1, height, timeout=True)
 
     def step_propose(self, height: int, round_: int) -> None:
+        """Propose if this is the proposer, then prevote for the proposal, or nil if bad or late."""
         proposer = self.leader(height + round_)
         # Line 14: propose the valid block, which had the latest quorum of prevotes, or a new one.
         if proposer == self.me:
@@ -90,6 +93,7 @@ class Tendermint(Rules):
         return any(self.said(Prevote, each, self.height).value == block.id for each in rounds)
 
     def step_prevote(self, height: int, round_: int) -> None:
+        """After a quorum of prevotes, lock and precommit their block, or precommit nil."""
         prevotes = self.said(Prevote, round_, height)
         if prevotes.weight < self.quorum:
             return

@@ -9,7 +9,7 @@ from sim.protocol.baselines.narwhal import Narwhal
 
 class Tusk(Narwhal):
     def leaders_of(self, view: int) -> list[int]:
-        """No leader is known while its round lasts."""
+        """Return no leaders, because a round's leader is revealed only after the round."""
         return []
 
     def decide(self, changed: int) -> None:

@@ -48,6 +48,7 @@ def on_certificate_request(
 
 
 def on_certificate(validator: Validator, sender: ValidatorId, qc: QC, out: list[Effect]) -> None:
+    """Process a QC of the current epoch, or start catching up if it is of a later one."""
     if qc.epoch == validator.epoch:
         validator.certificates.receive(validator, sender, qc, out)
     elif qc.epoch > validator.epoch:

@@ -134,6 +134,7 @@ class Fetching:
         self._tick_if_claims_wait(validator, out)
 
     def _tick_if_claims_wait(self, validator: Validator, out: list[Effect]) -> None:
+        """Start the fetch timer if it is off and a nearby claim has not been requested yet."""
         waiting = [claim for claim in self.claims.values() if claim.asked_ns is None]
         if not self._is_ticking and any(is_near(validator, claim.ref) for claim in waiting):
             self._start_tick(validator, out)
@@ -250,6 +251,7 @@ class Fetching:
     def _download_from(
         self, validator: Validator, peer: ValidatorId, above: int, out: list[Effect]
     ) -> None:
+        """Start downloading the blocks above height `above` from `peer`, with a timeout."""
         self._source = peer
         self._position = (validator.epoch, validator.view)
         claim = self.claims.get(peer)

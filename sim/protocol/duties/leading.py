@@ -56,6 +56,7 @@ class Leading:
     def on_vote(
         self, validator: Validator, sender: ValidatorId, message: VoteMessage, out: list[Effect]
     ) -> None:
+        """Count or reject a vote, act on a QC that it completes, and accuse any offender."""
         vote = message.vote
         if vote.epoch != validator.epoch:
             validator.epochs.on_other_epoch(validator, sender, message, vote.epoch, out)

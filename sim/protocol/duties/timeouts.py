@@ -54,6 +54,7 @@ class Timeouts:
     def on_timeout(
         self, validator: Validator, sender: ValidatorId, message: TimeoutMessage, out: list[Effect]
     ) -> None:
+        """Count or reject a timeout, or defer it until the higher QC that it names is fetched."""
         timeout = message.timeout
         chain = validator.chain
         if timeout.epoch != validator.epoch:

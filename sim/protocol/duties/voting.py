@@ -46,6 +46,7 @@ class Voting:
     def on_proposal(
         self, validator: Validator, sender: ValidatorId, message: Proposal, out: list[Effect]
     ) -> None:
+        """Validate a proposal, process its QC and TC, then store and vote, or await its parent."""
         block = message.block
         tree = validator.chain.tree
         if block.epoch != validator.epoch:
@@ -267,6 +268,7 @@ def _insert_block(validator: Validator, block: VerifiedBlock, out: list[Effect])
 
 
 def _send_vote(validator: Validator, block: VerifiedBlock, out: list[Effect]) -> None:
+    """Vote for a block, persist the safety state, and send the vote to the next leader."""
     vote = validator.safety.vote(block)
     # The write precedes the vote. Otherwise a restart could lead to a second vote in this view,
     # which is an offence.

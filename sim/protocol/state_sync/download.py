@@ -93,6 +93,7 @@ class Download:
         self._ledger: dict[int, Chunk] = {}
 
     def start(self, now_ns: int, out: list[Effect]) -> None:
+        """Ask peers for snapshot offers, and set the download timer."""
         self._began_ns = now_ns
         self._request_offers(out)
         out.append(SetTimer((0, 0, TIMER), self._parameters.timer_base_ns))
@@ -290,6 +291,7 @@ class Download:
         self._epochs = {number: each for number, each in self._epochs.items() if each[0] != peer}
 
     def _assemble_snapshot(self) -> FetchedSnapshot:
+        """Join and decode the downloaded ledger chunks into a snapshot."""
         data = b"".join([self._ledger[position].data for position in sorted(self._ledger)])
         size = len(data) + self._parameters.state_sync.application_bytes
         first = self._ledger[0]

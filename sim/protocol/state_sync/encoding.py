@@ -32,6 +32,7 @@ def decode(data: bytes) -> Any:
 
 
 def _field_names(kind: Any) -> list[str]:
+    """Return the names of the encoded fields of a dataclass or named tuple, in order."""
     if is_dataclass(kind):
         return [each.name for each in fields(kind) if each.init and each.compare]
     return list(kind._fields)
@@ -52,6 +53,7 @@ def _to_tagged(value: Any) -> Any:
 
 
 def _from_tagged(value: Any) -> Any:
+    """Rebuild a value from nested tuples whose first item names their type."""
     if type(value) is not tuple:
         return value
     name = value[0]

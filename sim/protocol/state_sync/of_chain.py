@@ -29,6 +29,7 @@ class ChainSource(Source):
         self._chain = chain
 
     def checkpoint_block(self, commits: int) -> Block | None:
+        """Return the certified final block to snapshot, avoiding an epoch's root, or None."""
         tree = self._chain.tree
         block = tree.final_at(commits)
         if block is not None and self._chain.ledger.is_root(block.id):

@@ -31,7 +31,7 @@ class StateSync:
     def offer_if_pruned(
         self, source: Source, peer: ValidatorId, epoch: int, height: int, out: list[Effect]
     ) -> bool:
-        """Offer a snapshot if the block after a peer's `height` is pruned; return if it was."""
+        """Offer a snapshot if the block after a peer's `height` is pruned; return whether so."""
         pruned = self._parameters.state_sync.enabled and height + 1 < source.lowest_height
         if pruned:
             out.append(Send(peer, offer(source, epoch, self._parameters)))
@@ -69,6 +69,7 @@ class StateSync:
         now_ns: int,
         out: list[Effect],
     ) -> None:
+        """Pass an offer to the download, or start one if the peer has pruned a needed block."""
         if not 0 <= sender < len(source.epoch.weights.weights):
             return
         if self.download is None:
@@ -81,6 +82,7 @@ class StateSync:
         self.download.on_offer(sender, message, now_ns, out)
 
     def on_timer(self, source: Source, now_ns: int, out: list[Effect]) -> None:
+        """Pass the timer to the download, and discard the download if it has ended."""
         if self.download is not None:
             self.download.height = source.height
             if not self.download.on_timer(now_ns, out):

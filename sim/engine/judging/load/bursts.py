@@ -36,7 +36,7 @@ def last_third(account: MachineAccount, first: int) -> int:
 
 
 def lasting_uses(account: MachineAccount, first: int) -> list[ResourceUse]:
-    """Return the uses of a period, but those of its last third for the `refilling` buckets."""
+    """Return resource usage from second `first` on; for `refilling` buckets, its last third."""
     late = _late_buckets(account, first)
     paid = _mostly_idle(late)
     whole = [use for use in account.uses(first) if use.station not in paid]
@@ -57,7 +57,7 @@ def _mostly_idle(buckets: list[ResourceUse]) -> set[str]:
 
 
 def overspent(account: MachineAccount, first: int) -> Iterator[LoadFinding]:
-    """Yield a doubt if a gateway's bucket still lives on its burst at the end of a period."""
+    """Yield a doubt if a gateway's token bucket drains faster than it refills at a period's end."""
     use = max(_late_buckets(account, first), key=lambda each: each.used_ppm, default=None)
     if use is not None and use.used_ppm > _OVERSPENT * PPM:
         name = resource_name(use.station, use.lane)
@@ -69,7 +69,7 @@ def _late_buckets(account: MachineAccount, first: int) -> list[ResourceUse]:
 
 
 def other_bursts(account: MachineAccount, first: int) -> Iterator[LoadFinding]:
-    """Yield a doubt for each key service and each budget for retries that lives on its burst."""
+    """Yield a doubt for each key service and retry budget that relies on its burst allowance."""
     yield from _beyond_quotas(account, first)
     yield from _beyond_throttles(account, first)
     yield from _beyond_retry_budget(account, last_third(account, first))
@@ -97,7 +97,7 @@ def _beyond_quotas(account: MachineAccount, first: int) -> Iterator[LoadFinding]
 
 
 def _beyond_throttles(account: MachineAccount, first: int) -> Iterator[LoadFinding]:
-    """Do the same for the faults `kms_throttle` that last, by one vote for each block."""
+    """Yield a doubt for each `kms_throttle` fault whose quota only its burst allowance hides."""
     for index, fault in enumerate(account.scenario.faults):
         if not isinstance(fault, KmsThrottle) or fault.quota_nhz is None:
             continue

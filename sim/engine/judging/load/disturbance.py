@@ -181,7 +181,7 @@ def _may_improve(judgement: LoadJudgement, *, may_fade: bool, is_long: bool) -> 
 
 
 def _lacks_capacity(judgement: LoadJudgement) -> bool:
-    """Return whether a backlog grows at a saturated resource, which no further time will mend."""
+    """Return whether a backlog or queue grows at a saturated resource."""
     grows = any(each.reason in ("backlog", "queue") for each in judgement.findings)
     return grows and judgement.resource is not None
 

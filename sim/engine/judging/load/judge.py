@@ -172,6 +172,7 @@ class _LoadJudge:
         (self._findings if is_lasting else self._doubts).append(finding)
 
     def _judge_backlog(self, group: str, requests: RequestCounts) -> None:
+        """Add a finding if the group's backlog grows, or a doubt if the run cannot decide that."""
         limits = self._limits.on_path_of(group)
         # The leader's resources take turns.
         loads = (each for each in limits.loads if each.lane != LEADER)
@@ -211,7 +212,7 @@ class _LoadJudge:
             (self._findings if self._are_left_behind(requests) else self._doubts).append(found)
 
     def _keep_getting_stuck(self, requests: RequestCounts) -> bool:
-        """Return whether newer requests keep passing many others, as those of a lost gateway.
+        """Return whether newer requests keep overtaking many stuck ones, as at a failed gateway.
 
         The pauses of a chain can hide that in the backlog's trend.
         """
@@ -234,7 +235,7 @@ class _LoadJudge:
         return has_served and overdue > max(FEW_WAITING, GROWTH * requests.count("offered"))
 
     def _growth(self, group: str, requests: RequestCounts, busiest: float) -> float | None:
-        """Return the share of a group that stays behind: 0 if none, and None if that is unclear."""
+        """Return the share of a group's requests that adds to its backlog; None if unclear."""
         offered = requests.count("offered")
         if not requests.backlog:
             return 0
@@ -286,7 +287,7 @@ class _LoadJudge:
                 yield LoadFinding("queue", share=share, detail=station)
 
     def _judge_full_resources(self) -> None:
-        """Count a resource without the margin, however slowly its queue grows.
+        """Add a finding or a doubt if a resource lacks headroom, however slowly its queue grows.
 
         A closed loop or a flood may keep a resource busy while the honest users are served. That
         is known only once the token buckets have spent what they started with.

@@ -123,7 +123,7 @@ class LoadJudgement:
 
     @property
     def is_suspect(self) -> bool:
-        """Whether the state is unclear although the run has shown a sign of trouble."""
+        """Whether the state is unclear for any reason other than a run that is too short."""
         return self.state == "unclear" and self.reason != "short"
 
     def __str__(self) -> str:

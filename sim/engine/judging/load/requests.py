@@ -82,11 +82,11 @@ class LostRequests:
         return min(1.0, float(self.counts[first:end].sum() / max(1, offered)))
 
     def are_many(self, first: int, end: int) -> bool:
-        """Return whether more are lost between two seconds than a carried load may lose."""
+        """Return whether the requests lost from second `first` to `end` exceed the tolerance."""
         return self._is_many(int(self.counts[first:end].sum()), first, end)
 
     def are_few_without(self, reasons: set[str], first: int, end: int) -> bool:
-        """Return whether few are lost between two seconds, apart from those with some reasons."""
+        """Return whether the losses in a period are tolerable without those for `reasons`."""
         apart = sum(self._failed[why][first:end].sum() for why in reasons & self._failed.keys())
         return not self._is_many(int(self.counts[first:end].sum() - apart), first, end)
 

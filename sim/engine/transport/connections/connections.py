@@ -76,7 +76,7 @@ class Connections(DepartureHandler):
         return found
 
     def keep_open_copies(self, departure: Departure) -> bool:
-        """Take the copies for closed connections out of a departure, and return if any remain."""
+        """Remove the copies for closed connections; return whether any copies remain."""
         if reasons := self.refusals(departure.source.id, departure.targets):
             departure.leave_out(reasons)
         return bool(departure.targets)
@@ -95,6 +95,7 @@ class Connections(DepartureHandler):
             departure.source.uplink.submit(departure, ready_ns)
 
     def _retransmit(self, kept: Departure, is_probe: bool) -> None:
+        """Queue a buffered copy on the uplink again, if it is a probe or its link is open."""
         copy = self.new_departure(kept.source, kept.sent, kept.targets[0])
         copy.queued_ns = kept.queued_ns
         copy.sequence = kept.sequence
@@ -105,6 +106,7 @@ class Connections(DepartureHandler):
         self._wire.send_first_bit(departure)
 
     def on_last_bit(self, departure: Departure) -> None:
+        """Put a departure that has left the uplink on the wire, through any TCP windows."""
         self._accounts.sliced_bytes -= departure.sent.size_bytes - departure.size_bytes
         if self.windows is None:
             self._wire.launch(departure)
@@ -140,6 +142,7 @@ class Connections(DepartureHandler):
         self._empty_closed()
 
     def _on_links_changed(self) -> None:
+        """Apply changed link conditions to the copies in flight and to the connections' outages."""
         if self.outages is None:
             self._wire.cut_blocked()
         elif not self._have_conditions_changed():
@@ -160,7 +163,7 @@ class Connections(DepartureHandler):
         return self._conditions != before
 
     def _empty_closed(self) -> None:
-        """Take what waits for a closed connection out of the windows and the uplinks."""
+        """Remove the copies that wait for closed connections from the TCP windows and uplinks."""
         if self.windows is not None:
             self.windows.close(self.refusal)
         for node in self._nodes:

@@ -47,11 +47,13 @@ class FairUplink(FairQueue):
         return bytes_per_s(self.node.uplink)
 
     def refusal(self, work: PeerWork) -> str | None:
+        """Return why this queued copy can no longer be sent, or None if it can."""
         if work.life != self.node.life or not self.node.up:
             return "sender_down"
         return self._connections.refusal(self.node.id, work.copy.targets[0])
 
     def drop(self, copy: Any, reason: str) -> None:
+        """Discard a queued copy, or let its connection handle an unreachable receiver."""
         departure: Departure = copy
         if reason in (RECEIVER_DOWN, BLOCKED):
             self._connections.refuse(departure, reason)
@@ -71,6 +73,7 @@ class FairUplink(FairQueue):
             self.submit(peer, sent, sent.size_bytes, departure)
 
     def serve(self, copy: Any, amount: int, is_last: bool) -> None:
+        """Put the next `amount` bytes of a copy on the uplink; the last slice delivers it."""
         departure: Departure = copy
         if is_last:
             departure.size_bytes = amount

@@ -204,6 +204,7 @@ class ConnectionOutages:
             self._retransmit(copy, False)
 
     def _forget_outage(self, outage: ConnectionOutage) -> None:
+        """Remove a connection's outage, and end the back-off on its path."""
         (source, to) = outage.ends
         del self._outages[source, to]
         self._paths.back_off(source, to, on=False)

@@ -89,7 +89,7 @@ class SenderWindows:
         self._unknown_until_ns = max(self._unknown_until_ns, self._acked_ns)
 
     def skips(self, flight: _SentMessage, is_alone: bool) -> bool:
-        """Count a flight, and return whether no window but those of `ruled` can notice it.
+        """Track a sent message; return whether only the windows in `ruled` need updating.
 
         Unless it `is_alone` on the uplink, a message that began earlier may end later, and so
         still needs the flights that were unacknowledged then.
@@ -115,7 +115,7 @@ class SenderWindows:
         return is_skipped
 
     def enter_skipped(self) -> None:
-        """Bring the windows up to date."""
+        """Add the messages whose window updates were skipped to their receivers' TCP windows."""
         if self._skipped:
             for flight in islice(self._flights, len(self._flights) - self._skipped, None):
                 for to in flight.targets:

@@ -172,6 +172,7 @@ def _are(count: int, noun: str) -> str:
 
 
 def _difference_cells(row: Difference, *side: str) -> list[str]:
+    """Return a table row: metric (starred if clear), side, number of pairs, means and changes."""
     return [
         row.metric.title + (" *" if row.clear else ""),
         *side,
@@ -239,6 +240,7 @@ def _changed_settings(path: str, a: object, b: object) -> Iterator[tuple[str, ob
 
 
 def _setting_text(key: str, value: object) -> str:
+    """Format a setting's value for a table cell, with None as "off" or "not set"."""
     unset = "off" if key in SWITCHES else "not set"
     text = unset if value is None else value_text(value)
     text = "set" if isinstance(value, dict) and len(text) > _LONGEST_VALUE else text
@@ -361,6 +363,7 @@ def _partners(left: Run, right: Run) -> dict[int, int]:
 
 
 def _point_values(run: Run) -> Sequence[Hashable]:
+    """Return a hashable key of the swept values of each point, or [] without a sweep."""
     if (sweep := sweep_of(run)) is None:
         return []
     return [by_value(values_at(sweep, ranks)) for ranks in sweep.indices()]

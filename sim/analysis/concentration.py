@@ -40,7 +40,7 @@ class Group:
 
     @property
     def key(self) -> object:
-        """What is equal for two groups if their loss is the same."""
+        """A key that is equal for groups whose outages are the same: their validators."""
         return self.validators
 
 
@@ -141,6 +141,7 @@ def _areas(regions: Sequence[str], weights: Sequence[int]) -> list[str]:
 def _group_by_value(
     by: str, label: str | None, values: Sequence[str], weights: Sequence[int], quorum: int
 ) -> Grouping:
+    """Group validators by value, heaviest first, and find the fewest whose loss breaks a quorum."""
     members: dict[object, list[int]] = {}
     for index, value in enumerate(values):
         members.setdefault(index if by == VALIDATOR else fold_label(value), []).append(index)
@@ -156,6 +157,7 @@ def _group_by_value(
 
 
 def _resolve_label(name: str, columns: Mapping[str, Sequence[str]]) -> str:
+    """Return the column that `name` refers to, or raise ValueError with a suggestion."""
     found = label_named(name, columns)
     if found is None:
         raise ValueError(f"the validators cannot be grouped by `{name}`; {hint(name, columns)}")

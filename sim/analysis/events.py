@@ -149,6 +149,7 @@ def _chain_events(data: RunData) -> Iterator[EventLane]:
 
 
 def _alert_lanes(data: RunData) -> Iterator[EventLane]:
+    """Yield a timeline lane for each alert rule and severity, with the spans in which it fired."""
     if not data.has("alerts"):
         return
     end = data.scenario.duration_ns

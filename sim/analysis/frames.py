@@ -155,6 +155,7 @@ def settings_frame(run: Run) -> pl.DataFrame:
 
 
 def _typed_columns(path: str, texts: Sequence[str]) -> list[pl.Series]:
+    """Parse a setting's values into a typed column, or text plus a numeric one for quantities."""
     if all(text in ("true", "false") for text in texts):
         return [pl.Series(path, [text == "true" for text in texts])]
     if all(re.fullmatch(r"-?[0-9]{1,18}", text) for text in texts):

@@ -205,6 +205,7 @@ def _disorder(rows: _ReplicateRows) -> Iterator[ReplayEvent]:
 
 
 def _offences(rows: _ReplicateRows) -> Iterator[ReplayEvent]:
+    """Yield an event for each accusation, punishment and invariant violation."""
     for r in rows.of("evidence"):
         kind: Kind = "accused" if r["event"] == "accused" else "punished"
         yield ReplayEvent(r["time_ns"], kind, r["offender"], r["epoch"], r["view"], r["kind"])

@@ -154,6 +154,7 @@ def _shown_ends(mean: Bounded, unit: str) -> tuple[float, ...]:
 
 
 def _mean_text(mean: Bounded, unit: str) -> str:
+    """Format a mean with its unit, as a range if only its bounds are known."""
     if mean.least == mean.most:
         return amount(mean.value, unit)
     ends = _shown_ends(mean, unit)

@@ -245,7 +245,7 @@ def _with_users(
 
 
 def _put_off(timeline: ThreatTimeline, served_ns: int | None) -> ThreatTimeline:
-    """Put off the recovery until the users are served again; None says that they never are."""
+    """Delay the timeline's recovery until `served_ns`, or clear it if that is None (never)."""
     if timeline.recovered_ns is None or served_ns is None:
         return replace(timeline, recovered_ns=None)
     return replace(

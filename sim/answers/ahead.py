@@ -63,6 +63,7 @@ class StudiesAhead:
         return study.run
 
     def _queued_study(self, scenario: Scenario) -> QueuedStudy:
+        """Return the cached queue entry for a scenario, reusing its stored run if there is one."""
         digest = scenario.digest
         if digest not in self._studies:
             run = self._stored(self._out / folder_name(scenario.name), scenario)

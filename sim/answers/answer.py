@@ -103,6 +103,7 @@ class Answer(Displayed):
         return render_template("answer.html.j2", values)
 
     def _figure_html(self) -> str:
+        """Return the answer's plot as inline SVG."""
         from sim.plots.style import svg
 
         return svg(self.plot())

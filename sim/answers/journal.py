@@ -108,6 +108,7 @@ class JobJournal(Generic[J, R]):
             raise OutOfTime
 
     def next(self) -> _Task[J] | None:
+        """Claim the next waiting job, or return None if none is left or the deadline has passed."""
         key = next((key for key in self._waiting if key not in self._begun), None)
         if key is None or time.time() >= self.deadline_s:
             return None
@@ -115,6 +116,7 @@ class JobJournal(Generic[J, R]):
         return _Task(key, self._waiting[key])
 
     def on_result(self, task: _Task[J], result: tuple[R | None, float]) -> None:
+        """Charge a job's CPU seconds, and append its result to the journal unless it is None."""
         found, cpu_s = result
         self.work.cpu_s += cpu_s
         if found is not None:
@@ -127,6 +129,7 @@ class JobJournal(Generic[J, R]):
         self._keep_result(task.key, self._on_error(task.job, reason))
 
     def _keep_result(self, key: str, result: R) -> None:
+        """Record a result in memory, dequeue its job, and call the completion callback."""
         self.results[key] = result
         del self._waiting[key]
         self._then()

@@ -110,6 +110,7 @@ class StoredAnswer(Answer):
         return note("No figure is stored with this result.") if file is None else picture(file)
 
     def _figure_html(self) -> str:
+        """Return the stored PNG as an inline `img` element, or "" if there is none."""
         if (file := self._picture_file(".png")) is None:
             return ""
         data = b64encode(file.read_bytes()).decode()

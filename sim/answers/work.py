@@ -377,6 +377,7 @@ class Work(ExitStack):
         return None
 
     def _copy_earlier_study(self, own: Path, scenario: Scenario) -> Run | None:
+        """Copy a stored study of the scenario into `own` and open it, or return None if none."""
         if (found := self._elsewhere(own, scenario)) is None:
             return None
         # A copy that is interrupted must not look like a complete study.
@@ -393,6 +394,7 @@ class Work(ExitStack):
         out: Path,
         started: Callable[[Path], Any] | None = None,
     ) -> Run:
+        """Start or resume a study and charge its cost, or raise SearchInterrupted if it stops."""
         # By default a single replicate runs in this process, which saves starting another.
         is_single = scenario.replicates == 1 and len(scenario.points()) == 1
         pool = pool_of(0 if is_single and self._workers in (None, WorkerPool()) else self._workers)

@@ -230,6 +230,7 @@ class Replayed(Answer):
             yield f"{plural(len(lines) - EVENTS, 'more event')}: shorten the window to see all"
 
     def _message_table(self) -> TextTable:
+        """Tabulate the window's first messages, with a note that counts all of them by outcome."""
         messages = self.frame()
         own = self.scene.names if self.scene else {}
         rows = [
@@ -342,6 +343,7 @@ def _window(
 def _replay_problems(
     start: str | None, end: str | None, detail: str, named: str | None
 ) -> Iterator[Problem]:
+    """Yield the errors in a replay's arguments: window, detail level and validator list."""
     if detail not in ("blocks", "messages"):
         yield "detail", f"{detail}: expected blocks or messages"
     if (start is None) != (end is None):
@@ -437,6 +439,7 @@ class Timeline(Answer):
             yield f"?: the alert may have another cause. No control run was made because {why}."
 
     def _time_cell(self, row: dict[str, Any], column: str) -> str:
+        """Format seconds, with ? for an alert without a control run and * for a shared effect."""
         if column == "recovered_s" and row["recovery_unknown"]:
             return "unknown"
         if (time_s := row[column]) is None:

@@ -316,6 +316,7 @@ def _scenario(source: ScenarioLike | None) -> Scenario:
 
 
 def _run_or_scenario(source: Run | ScenarioLike | None) -> Run | Scenario | None:
+    """Open `source` as a run if it is a run folder, else as a scenario; None stays None."""
     if source is None or isinstance(source, Run):
         return source
     if isinstance(source, str | os.PathLike) and user_path(source, "manifest.json").exists():

@@ -175,6 +175,7 @@ def _regions(whole: CloudDeployment) -> pl.DataFrame:
 
 
 def _written_file_lines(folder: Path, written: Sequence[PlanFile]) -> list[str]:
+    """Return a "wrote ..." line for each kind of file, naming the first and counting the rest."""
     lines = []
     for what in dict.fromkeys(plan.what for plan in written):
         first, *others = (plan.path for plan in written if plan.what == what)

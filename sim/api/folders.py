@@ -109,6 +109,7 @@ def resume(
 def _resume_search(
     found: StoredAnswer, budget: str | None, workers: Workers, progress: SearchProgress
 ) -> Answer:
+    """Check that a stored search is trusted, and repeat its request in the same folder."""
     if (stored := read_search(found.path)) is None or found.kind not in _RESUMABLE:
         raise RunError(f"{found.path}: this search cannot be resumed; repeat its command")
     function = getattr(sys.modules["sim"], _RESUMABLE[found.kind])

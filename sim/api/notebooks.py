@@ -44,6 +44,7 @@ def notebook_scenario(source: ScenarioLike | Run) -> Scenario:
 
 
 def _find_run_or_scenario(source: ScenarioLike | Run) -> Scenario | Run:
+    """Resolve a path or name to a stored run or a scenario, raising ValueError if ambiguous."""
     if isinstance(source, Run):
         return source
     if not isinstance(source, str | os.PathLike):

@@ -102,6 +102,7 @@ def _resolve_region(network: NetworkSettings, text: str, listed: Sequence[str]) 
 
 
 def _places_frame(network: NetworkSettings, names: Sequence[str]) -> pl.DataFrame:
+    """Return a row per region: city, coordinates, and how many of its paths are of each kind."""
     places = [region_at(network, name) for name in names]
     kinds = paths_between(network, names).kind
     others = kinds[~np.eye(len(names), dtype=np.bool_)].reshape(len(names), len(names) - 1)

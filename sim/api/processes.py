@@ -68,6 +68,7 @@ class Network:
         return self._stores[-1]
 
     def _on_commit(self, block: Block, now_ns: int) -> None:
+        """Put a `Commit` event for the block into every subscribed SimPy store."""
         transactions = sum(ref.tx_count for ref in block.payload)
         height = self._replicate.chain_rows.blocks.height_of(block)
         for store in self._stores:

@@ -125,6 +125,7 @@ def _rated(study: Result) -> list[ReplicateResult]:
 
 
 def _check_complete(study: Result) -> None:
+    """Raise RunError, with the first failure's cause, unless the outage study completed."""
     if study.state != "complete":
         causes = (t for each in study.results if each.state == "failed" for t in each.evidence)
         cause = next((f": {text}" for text in causes), "")

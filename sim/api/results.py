@@ -175,6 +175,7 @@ class Result(Answer, Run):
 
     @property
     def _outcome(self) -> RunOutcome:
+        """The outcome of the run just executed, or else one rebuilt from the stored results."""
         if self._fresh is not None:
             return self._fresh
         stored = stored_results(self)

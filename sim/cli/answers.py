@@ -80,6 +80,7 @@ def answer(
 
 
 def _written_files(folder: Path | None) -> list[Path]:
+    """Return the files that a stored search lists as its outputs, or [] if there is no search."""
     from sim.answers.stored import read_search
 
     stored = None if folder is None else read_search(folder)
@@ -178,6 +179,7 @@ def _fitting(
 
 
 def print_frame(frame: pl.DataFrame, csv: bool) -> None:
+    """Print a frame to stdout as CSV, or as JSON if `csv` is false."""
     from sim.analysis.frames import csv_text
 
     print_data(csv_text(frame) if csv else frame.write_json() + "\n")

@@ -19,6 +19,7 @@ app = typer.Typer()
 
 
 def _list_option(name: str, metavar: str, text: str) -> typer.models.OptionInfo:
+    """Return a Typer option whose help says that it may be repeated."""
     option: typer.models.OptionInfo = typer.Option(
         name, metavar=metavar, help=f"{text} May be repeated."
     )
@@ -155,6 +156,7 @@ def fit(
 
 
 def _parse_vary(vary: Sequence[str] | None) -> dict[str, list[Any]]:
+    """Parse `--vary KEY=A,B` options into a map from key to values, or raise UsageError."""
     from sim.settings.document import read_value
     from sim.settings.errors import ScenarioError
 

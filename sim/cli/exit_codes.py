@@ -64,6 +64,7 @@ def with_exit_code(command: Callable[P, int | None]) -> Callable[P, None]:
 
 
 def _run_for_exit_code(command: Callable[[], int | None]) -> int:
+    """Run a command and return its exit code, reporting errors and interrupts as codes too."""
     token = IN_COMMAND.set(True)
     try:
         code = command() or MET

@@ -151,6 +151,7 @@ def live(
 def _serve_validator(
     scenario: Scenario, name: str, file: Path | None, listen: str | None, data: Path | None
 ) -> int:
+    """Run one real validator in this process until it is stopped, and return the exit code."""
     # The first process of a container ignores SIGTERM unless it has a handler.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(MET))
     from sim.live import service
@@ -168,6 +169,7 @@ def _serve_validator(
 
 
 def _collect_records(scenario: Scenario, folder: Path, out: Path) -> int:
+    """Merge real validators' records into a run, print its verdict, and return its exit code."""
     from sim.live.collect import collect
 
     outcome = collect(scenario, folder, out, invocation())

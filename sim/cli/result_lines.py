@@ -43,7 +43,7 @@ def print_sentences(screen: Console, run: Run, sentences: Sequence[str]) -> None
 def print_labelled(
     screen: Console, lines: Sequence[tuple[str, str]], troubles: Mapping[str, str] | None = None
 ) -> None:
-    """Print labelled texts. A line is coloured if its label is a trouble, or maps to one."""
+    """Print (label, text) lines, coloured if the label names a failure or maps to one."""
     for label, text in lines:
         trouble = (troubles or {}).get(label, label.lower())
         print_hanging(screen, f"{label:<14}", text, TROUBLE_STYLES.get(trouble))

@@ -274,6 +274,7 @@ def _show_folder(
 
 
 def _print_yaml(text: str) -> None:
+    """Print YAML to stdout, with syntax highlighting on a terminal."""
     if sys.stdout.isatty():
         from rich.syntax import Syntax
 

@@ -79,6 +79,7 @@ def _fitting(screen: Console, parts: Sequence[OutputPart]) -> list[int]:
 
 
 def _print_left_out(screen: Console, parts: Sequence[OutputPart], counts: Sequence[int]) -> None:
+    """Print a hint at `--all` if `counts` shows fewer items than any part has."""
     pairs = zip(parts, counts, strict=True)
     if left := [part.label(part.items - count) for part, count in pairs if count < part.items]:
         listed = join(", ".join(left[:-1]), left[-1], by=" and ")

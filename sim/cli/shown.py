@@ -89,6 +89,7 @@ def run_parts(
 
 
 def _print_state(screen: Console, run: Run) -> None:
+    """Print a run's error and its number of resumable checkpoints, if it has any."""
     if "error" in run.manifest:
         screen.out(run.manifest["error"])
     if saved := checkpoint_count(run):

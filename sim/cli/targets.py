@@ -132,6 +132,7 @@ def _only_one(options: dict[str, object]) -> None:
 
 
 def _parse_limits(texts: list[str]) -> dict[str, str]:
+    """Parse `TARGET=LIMIT` options into a map with snake_case keys, or raise UsageError."""
     if wrong := [text for text in texts if "=" not in text]:
         raise UsageError(f"--limit {', '.join(wrong)}: expected TARGET=LIMIT, such as agents=50k")
     pairs = (text.partition("=") for text in texts)

@@ -104,6 +104,7 @@ class _PersistentStream:
         return getattr(self._stream, name)
 
     def write(self, text: str) -> int:
+        """Write text and return its length, discarding the output after an OSError."""
         try:
             return self._stream.write(text)
         except OSError as error:
@@ -115,6 +116,7 @@ class _PersistentStream:
             self.write(line)
 
     def flush(self) -> None:
+        """Flush the stream, discarding the output after an OSError."""
         try:
             self._stream.flush()
         except OSError as error:

@@ -50,6 +50,7 @@ def value_of(key: DocumentedKey) -> Any:
 
 
 def _simplest_value(schema: Schema) -> Any:
+    """Return a placeholder for a JSON Schema, such as its first example, constant or minimum."""
     if schema.get("type") == "array" and (inner := item_schema(schema)):
         return [_simplest_value(inner)]
     for listed in ("examples", "enum"):

@@ -90,6 +90,7 @@ class KeyPages:
         return paragraphs(*self._sections(page))
 
     def _assign_to_page(self, key: DocumentedKey, page: str) -> None:
+        """Assign a key and its nested sections to `page`, unless they have a page of their own."""
         page = self._homes[key] = OWN_PAGES.get(key.path, page)
         for child in key.children.values():
             if child.is_kind or (child.children and self._home_of(child) is None):
@@ -107,6 +108,7 @@ class KeyPages:
         return None
 
     def _heading(self, key: DocumentedKey) -> str:
+        """Return the heading text of a key's section: its title, name or full path."""
         if key in self._titles:
             return sentence(self._titles[key]).rstrip(".")
         if key.parent in self._titles:
@@ -130,6 +132,7 @@ class KeyPages:
         )
 
     def _sections(self, page: str) -> Iterator[str]:
+        """Yield the Markdown section of each key that is assigned to a page."""
         for key in (key for key, home in self._homes.items() if home == page):
             links = {
                 name: self._link(child, page)

@@ -93,6 +93,7 @@ class DocumentedKey:
         return {name: self._child(name) for name in names}
 
     def _child(self, name: str) -> DocumentedKey:
+        """Build the named child key, with its description and default, from this key's schemas."""
         owners = [each for each in self.maps if name in each["properties"]]
         schema, *others = (each["properties"][name] for each in owners)
         text = schema.get("description", "")
@@ -146,6 +147,7 @@ def root() -> DocumentedKey:
 
 
 def _object_schemas(schema: Schema) -> Iterator[Schema]:
+    """Yield the object schemas that a schema allows, following references, unions and items."""
     if "$ref" in schema:
         yield root().schema["$defs"][schema["$ref"].rpartition("/")[2]]
     elif "properties" in schema:
@@ -173,6 +175,7 @@ def _kind_names(schema: Schema) -> list[str]:
 
 
 def _accepted_values_text(schema: Schema, maps: str) -> str:
+    """Describe the values that a schema accepts, using the text `maps` for nested objects."""
     if "$ref" in schema or "properties" in schema:
         return maps
     if choices := _alternatives(schema):

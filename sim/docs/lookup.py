@@ -93,6 +93,7 @@ def look_up(name: str) -> list[Entry]:
 
 
 def _all_named_entries() -> Iterator[_Candidate]:
+    """Yield every key, list and result entry of the reference with the names that find it."""
     seen: set[object] = set()
     for key in root().descendants():
         same = key.name, key.text, key.takes(), repr(key.default)

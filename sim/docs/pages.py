@@ -28,6 +28,7 @@ _SEE_SHARED = "A [shared column](#shared-columns)."
 
 
 def _render_page(name: str, **parts: str) -> str:
+    """Render the named Jinja template, with a "do not edit" comment below its title."""
     loader = FileSystemLoader(MANUAL / "templates")
     text = Environment(loader=loader, undefined=StrictUndefined).get_template(f"{name}.j2")
     title, _, rest = text.render(**parts).partition("\n")
@@ -119,6 +120,7 @@ def write_reference(program: Any) -> Iterator[Path]:
 
 
 def _write_if_changed(file: Path, text: str) -> Iterator[Path]:
+    """Write `text` and yield the file's path, unless the file already has that content."""
     if not file.exists() or file.read_text("utf-8") != text:
         file.write_text(text, "utf-8", newline="\n")
         yield file

@@ -47,6 +47,7 @@ def commands(program: Any) -> dict[str, str]:
 
 
 def _command_section(command: Any, shared: Mapping[str, str]) -> str:
+    """Return a command's Markdown section, linking to `shared` options rather than listing them."""
     rows = [_parameter_row(each) for each in command.params if not each.hidden]
     own = [(usage, text) for usage, text in rows if shared.get(usage) != text]
     others = ", ".join(usage for usage, text in rows if shared.get(usage) == text)
@@ -61,6 +62,7 @@ def _command_section(command: Any, shared: Mapping[str, str]) -> str:
 
 
 def _option_rows(command: Any) -> list[tuple[str, str]]:
+    """Return (usage, description) for each of a command's visible options."""
     return [
         _parameter_row(each)
         for each in command.params
@@ -78,6 +80,7 @@ def _unescape(help_text: str) -> str:
 
 
 def _usage_text(parameter: Any) -> str:
+    """Return a parameter as it is typed: an argument's placeholder, or an option's flags."""
     if parameter.param_type_name == "argument":
         return str(parameter.metavar or parameter.name.upper())
     names = ", ".join([*parameter.opts, *parameter.secondary_opts])
@@ -85,6 +88,7 @@ def _usage_text(parameter: Any) -> str:
 
 
 def _default_text(parameter: Any) -> str:
+    """Return " Required.", " Default: ..." or "", to append to a parameter's description."""
     if parameter.required:
         return " Required."
     default = parameter.default
@@ -136,6 +140,7 @@ def _with_members(public: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _api_markdown(name: str, value: Any, shared: Mapping[str, str]) -> str:
+    """Return an API object's docstring as Markdown, after its signature if it is a function."""
     is_function = inspect.isfunction(value) or inspect.ismethod(value)
     return paragraphs(
         f"```python\n{_signature(name, value)}\n```" if is_function else "",
@@ -201,6 +206,7 @@ def _markdown(docstring: str, shared: Mapping[str, str]) -> str:
 
 
 def _argument_list(body: str, shared: Mapping[str, str]) -> str:
+    """Format a docstring's arguments as a Markdown list, with one link for those in `shared`."""
     items = list(_items(body))
     lines = [f"- {name}: {prose(text)}" for name, text in items if shared.get(name) != text]
     if others := ", ".join(name for name, text in items if shared.get(name) == text):

@@ -35,6 +35,7 @@ def section(file: Path) -> str:
 
 
 def _expectation_text(check: Mapping[str, Any]) -> str:
+    """Describe one entry of a scenario's `expect` list in a phrase."""
     if "safety" in check:
         return _SAFETY[check["safety"]]
     if liveness := check.get("liveness"):
@@ -48,6 +49,7 @@ def _expectation_text(check: Mapping[str, Any]) -> str:
 
 
 def _bounds_text(check: Mapping[str, Any]) -> str:
+    """Describe a check's `at_least` and `at_most` in a phrase, such as "from 1 to 3"."""
     least = _bound_text(check.get("at_least"))
     most = _bound_text(check.get("at_most"))
     if most in (least, "0"):

@@ -51,6 +51,7 @@ def measure_attacks(scenarios: Iterable[Scenario | str | Path]) -> pl.DataFrame:
 
 
 def _compare_with_baseline(scenario: Scenario) -> pl.DataFrame:
+    """Run a scenario once with and once without its adversaries, and compare them in one row."""
     once = replace(scenario, replicates=1, until=None)
     both = once, replace(once, adversaries=(), expect=(Safety(safety="held"),))
     with tempfile.TemporaryDirectory() as out:

@@ -122,18 +122,21 @@ def bench(agents: Sequence[int] = SIZES, seconds: int = 10) -> Iterator[BenchFig
 
 
 def _consensus_figures(state: str, speed: ConsensusSpeed) -> Iterator[BenchFigure]:
+    """Yield a consensus benchmark's messages per CPU second and peak memory."""
     name = f"consensus, {speed.validators} validators, {state}"
     yield BenchFigure(f"{name}: delivered", speed.messages_per_cpu_s, "messages/CPU-s")
     yield BenchFigure(f"{name}: peak memory", speed.peak_memory_bytes >> 20, "MiB")
 
 
 def _agent_model_figures(model: AgentModelSpeed) -> Iterator[BenchFigure]:
+    """Yield an agent model benchmark's messages per CPU second and peak memory."""
     name = f"agent model, {model.agents:,} agents"
     yield BenchFigure(f"{name}: delivered", model.messages_per_cpu_s, "messages/CPU-s")
     yield BenchFigure(f"{name}: peak memory", model.peak_memory_bytes >> 20, "MiB")
 
 
 def _bare_figures(model: Speed, bare: Speed) -> Iterator[BenchFigure]:
+    """Yield the CPU time per message in the agent model and in the bare loop, and their ratio."""
     name = f"a message, {MAIN_AGENTS:,} agents"
     yield BenchFigure(f"{name}: in the agent model", model.message_ns, "CPU-ns")
     yield BenchFigure(f"{name}: in the bare loop", bare.message_ns, "CPU-ns")
@@ -157,6 +160,7 @@ class _Tally(NullRecorder):
         self.delivered: dict[str, int] = {}
 
     def append_rows(self, table: str, names: Sequence[str], rows: Sequence[Sequence[Any]]) -> None:
+        """Count the delivered messages in `traffic` rows by kind, and ignore other tables."""
         if table != "traffic":
             return
         kind, outcome, count = (names.index(name) for name in ("kind", "outcome", "messages"))
@@ -291,6 +295,7 @@ def measure_beside_bare_loop(seconds: int = 40) -> tuple[Speed, Speed]:
 
 
 def _cpu_ns(work: Callable[..., None], *arguments: Any) -> int:
+    """Call `work` and return the CPU time that this process spent on it."""
     start_ns = time.process_time_ns()
     work(*arguments)
     return time.process_time_ns() - start_ns
@@ -316,12 +321,14 @@ def whole_run_figures(agents: int, seconds: int) -> list[BenchFigure]:
 
 
 def _with_agents(count: int) -> Scenario:
+    """Return the main benchmark scenario with `count` agents."""
     job = main_job()
     assert job.agents is not None
     return replace(job, agents=replace(job.agents, count=count))
 
 
 def _drive(model: AgentModel, from_s: int, to_s: int) -> None:
+    """Step the agent model from `from_s` to `to_s` without consensus, committing periodically."""
     for now_ns in range(from_s * SECOND_NS + GRID_NS, to_s * SECOND_NS + 1, GRID_NS):
         model.advance(now_ns)
         if now_ns % COMMIT_NS == 0:
@@ -335,7 +342,7 @@ def _drive(model: AgentModel, from_s: int, to_s: int) -> None:
 
 @cache
 def main_job() -> Scenario:
-    """Return `bench.yaml`: 150 validators and agents of `million_agents`, undisturbed."""
+    """Load `bench.yaml`: the 150 validators and the agents of `million_agents`, fault-free."""
     return load_scenario(Path(__file__).with_name("bench.yaml"))
 
 

@@ -155,7 +155,7 @@ def publish(dht: DhtArrays, keys: Any) -> DhtArrays:
 
 
 def counts(out: Any) -> dict[str, int]:
-    """Return the totals of lookups; delays are those of successful lookups."""
+    """Return lookup counts by outcome and summed costs by name; `delay_ns` sums successes only."""
     found = out["outcome"] == routing.FOUND
     names = ("depth", "rounds", "rpcs", "messages", "bytes", "crossings", "timeouts")
     return {
@@ -281,6 +281,7 @@ def hierarchy(plan: StudySize) -> pl.DataFrame:
 
 
 def _draw_from_same_region(rng: np.random.Generator, region: Any, sources: Any) -> Any:
+    """Return, for each source node, a uniformly sampled node of its region (possibly itself)."""
     order = np.argsort(region, kind="stable")
     first = np.searchsorted(region[order], region[sources])
     size = np.bincount(region)[region[sources]]
@@ -539,6 +540,7 @@ def _sessions(stated: Mapping[str, Any]) -> WeibullSessions:
 
 
 def _parse_duration_ns(name: str, text: str, shortest: str, longest: str) -> int:
+    """Parse a duration within the given limits, or raise ValueError that names the argument."""
     marker = duration(shortest, longest)
     try:
         return marker.parse(marker.spelled(text))

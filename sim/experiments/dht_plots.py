@@ -103,6 +103,7 @@ def draw_cost(data: pl.DataFrame) -> Figure:
 
 
 def show_cost(data: pl.DataFrame) -> TextTable:
+    """Tabulate the CPU time, depth, RPCs and memory of lookups by style and network size."""
     return short_table(
         data.sort("style", "nodes"),
         {
@@ -149,6 +150,7 @@ def draw_depth(data: pl.DataFrame) -> Figure:
 
 
 def show_depth(data: pl.DataFrame) -> TextTable:
+    """Tabulate measured against exact lookup depth, for the smallest and the largest network."""
     rows = []
     ends = data.filter(pl.col("bits").is_in([data["bits"].min(), data["bits"].max()]))
     for (bits, k), part in ends.sort("bits", "k").group_by("bits", "k", maintain_order=True):
@@ -182,6 +184,7 @@ def draw_hierarchy(data: pl.DataFrame) -> Figure:
 
 
 def show_hierarchy(data: pl.DataFrame) -> TextTable:
+    """Tabulate flat against hierarchical lookups, by the share that stays in its own region."""
     rows = []
     for (percent,), part in data.sort("own_percent").group_by("own_percent", maintain_order=True):
         share = f"{percent} %"
@@ -221,6 +224,7 @@ def draw_churn(data: pl.DataFrame) -> Figure:
 
 
 def show_churn(data: pl.DataFrame) -> TextTable:
+    """Tabulate stale contacts, success rate, delay and timeouts of lookups under churn."""
     rows = []
     keys = ("style", "refresh_min", "paths")
     wanted = data.filter(pl.col("paths").is_in([1, 8])).sort(*keys)
@@ -270,6 +274,7 @@ def draw_attack(data: pl.DataFrame) -> Figure:
 
 
 def show_attack(data: pl.DataFrame) -> TextTable:
+    """Tabulate the lookup success rate by attack, malicious share and number of paths."""
     rows = []
     keys = ("style", "malice", "malicious_percent")
     wanted = data.filter(pl.col("malicious_percent").is_in([10, 20, 30, 50])).sort(*keys)

@@ -70,6 +70,7 @@ def live_answer(links: str, footer: str, both: SideBySide) -> PlainAnswer:
 
 
 def _warnings(both: SideBySide) -> Iterator[str]:
+    """Yield reasons to distrust the comparison: a short run, CPU contention or dropped messages."""
     if lost := sorted(name for path, name in both.twin.late_items().items() if path[0] != "expect"):
         yield f"the run ended too early for {', '.join(lost)}"
     if both.others > _BUSY:

@@ -75,6 +75,7 @@ class GrowingPause:
         return out
 
     def _backed_off_timer(self, timer: SetTimer, fired: TimerFired) -> SetTimer:
+        """Lengthen a timer that re-arms the fired one by exponential backoff, up to a cap."""
         if timer.timer_id != fired.timer_id:
             return timer
         view, pause_ns = self._pause
@@ -101,6 +102,7 @@ def measure_healing(seed: int = 1, lengths_ns: Sequence[int] = LENGTHS_NS) -> pl
 
 
 def _measure_waits(lengths_ns: Sequence[int], seed: int) -> Iterator[dict[str, object]]:
+    """Yield the time from healing to the next commit, per crash set, partition length and pace."""
     for down in DOWN:
         for number, length_ns in enumerate(lengths_ns):
             scenario = _healing_scenario(length_ns, down, seed + number)
@@ -129,6 +131,7 @@ def bound_ns(down: int) -> int:
 
 
 def _healing_scenario(length_ns: int, down: tuple[int, ...], seed: int) -> Scenario:
+    """Return a scenario whose partition lasts `length_ns`, with `down` crashing as it begins."""
     healed_ns = CUT_NS + length_ns
     cut = Partition(kind="partition", groups=(IdsEnd(ids=SIDE),), at_ns=CUT_NS, until_ns=healed_ns)
     scenario = Scenario(

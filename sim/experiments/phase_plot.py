@@ -116,6 +116,7 @@ def draw(data: pl.DataFrame, seed: int) -> Figure:
 
 
 def _draw_level(axis: Axes, part: pl.DataFrame, limit: str) -> None:
+    """Draw one quorum level's row: a cell per Byzantine share, and a marker at the limit."""
     level, validators, line_ppm = part.select("level", "validators", "line_ppm").row(0)
     for ppm, hits, runs, expected in part.select("share_ppm", "hits", "runs", "expected").rows():
         colour = (COLOURS[1], 0.2 + 0.6 * hits / runs) if hits else (COLOURS[0], 0.15)

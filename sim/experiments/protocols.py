@@ -97,6 +97,7 @@ class CommitTimes(NullRecorder):
             self.commits.append((finished_ns, *self.replicate.traffic.offered_totals()))
 
     def append_row(self, table: str, **values: Any) -> None:
+        """Record each block's latency from proposal to quorum commit, keyed by its commit time."""
         if table == "blocks" and values["quorum_committed_ns"] >= 0:
             taken = values["quorum_committed_ns"] - values["proposed_ns"]
             self.quorum_ns[values["committed_ns"]] = taken

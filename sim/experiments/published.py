@@ -256,6 +256,7 @@ def compare(
 def _compare_figure(
     name: str, figure: str, published: Sequence[int], runs: Mapping[str, list[dict[str, float]]]
 ) -> PublishedRow:
+    """Pair a metric's published values with its simulated mean after each modelling step."""
     plain, *_, last = runs.values()
     steps = {step: fmean(run[figure] for run in found) for step, found in runs.items()}
     if figure == "interval":
@@ -290,6 +291,7 @@ def measure_published(*names: str) -> pl.DataFrame:
 
 
 def _frame(rows: Sequence[PublishedRow]) -> pl.DataFrame:
+    """Return the published and the simulated mean in ms for each deployment and metric."""
     return pl.DataFrame(
         {
             "deployment": row.deployment,
@@ -323,6 +325,8 @@ def published_answer(rows: Sequence[PublishedRow], *, stepwise: bool) -> PlainAn
 
 
 def _cells(row: PublishedRow) -> list[str]:
+    """Return a table row: the published and the simulated mean and range, and their ratio."""
+
     def mean_and_range(values: Sequence[float]) -> tuple[str, str]:
         low, high = f"{min(values):.0f}", f"{max(values):.0f}"
         return f"{fmean(values):.0f}", f"{low}-{high}" if low != high else ""

@@ -160,6 +160,7 @@ class Model:
             self._close(node)
 
     def _close(self, node: _ModelNode) -> None:
+        """Seal the node's current batch, broadcast it, and schedule the next one."""
         batch = len(self._spans)
         self._spans.append((node.closed_ns, self._now))
         node.closed_ns = self._now
@@ -185,6 +186,7 @@ class Model:
             self._awake(self._resume, node)
 
     def _serve(self, node: _ModelNode, to: _ModelNode, batches: list[int]) -> None:
+        """Send the requested batches from `node` to `to`."""
         link = "answers" if self._chain == 2 else "batches"
         for batch in batches:
             self._at(self._arrival_ns(node, to, link, self._bytes(batch)), self._store, to, batch)
@@ -205,6 +207,7 @@ class Model:
         return self._up.get(self._order[view % len(self._order)])
 
     def _enter(self, node: _ModelNode, view: int, certified: _Block) -> None:
+        """Update the node's highest certified block, and enter `view` with a timer if it is new."""
         if certified.view > node.high.view:
             node.high = certified
         if view > node.view:
@@ -219,6 +222,7 @@ class Model:
                 self._awake(self._propose, node, node.view, node.high)
 
     def _propose(self, node: _ModelNode, view: int, parent: _Block) -> None:
+        """Build a block on `parent` from the node's pooled batches, and broadcast it."""
         if (
             self._chain == 3
             and "unfilled" in self._quirks
@@ -248,6 +252,7 @@ class Model:
             )
 
     def _receive(self, node: _ModelNode, block: _Block) -> None:
+        """Handle a proposal: enter its view, fetch missing batches if enabled, and queue it."""
         self._enter(node, block.view, block.ancestors[0])
         if "fetch" in self._quirks and (missing := set(block.batches) - node.held - node.asked):
             node.asked |= missing
@@ -258,12 +263,14 @@ class Model:
         self._resume(node)
 
     def _resume(self, node: _ModelNode) -> None:
+        """Accept each queued block whose parent and batches the node now has."""
         for block in list(node.waiting):
             if block.ancestors[0] in node.blocks and node.held.issuperset(block.batches):
                 node.waiting.remove(block)
                 self._accept(node, block)
 
     def _accept(self, node: _ModelNode, block: _Block) -> None:
+        """Store a block, apply the two- or three-chain commit rule, and vote if it is current."""
         node.blocks.add(block)
         chain = block.ancestors[: self._chain]
         for each in (block, *chain):
@@ -281,18 +288,21 @@ class Model:
                 self._tell(node, leader, self._count_vote, block)
 
     def _count_vote(self, node: _ModelNode, block: _Block) -> None:
+        """Count a vote, and at a quorum certify the block and lead the next view."""
         block.votes += 1
         if block.votes == self._quorum and block.view >= node.view:
             node.high = block
             self._lead(node, block.view + 1)
 
     def _give_up(self, node: _ModelNode, view: int) -> None:
+        """Broadcast a timeout and stop voting in `view`, if the node is still in it."""
         if node.view == view:
             node.voted = view
             for to in self._up.values():
                 self._tell(node, to, self._count_timeout, view, node.high)
 
     def _count_timeout(self, node: _ModelNode, view: int, high: _Block) -> None:
+        """Count a timeout message, and at a quorum move every node to the next view."""
         if view < node.view:
             return
         self._enter(node, high.view + 1, high)

@@ -68,7 +68,7 @@ def _places_of(scenario: Scenario, scope: str) -> list[Loss]:
 
 
 def _telling(agents: AgentExposure, trials: Trials, some: Sequence[Loss]) -> list[Loss]:
-    """Return the places from whose runs the agents' time at all others follows.
+    """Return the places to simulate, from which the agents' recovery time at all others follows.
 
     These are the one that cuts off most agents and, of those that cut off none, one that serves
     agents and one that does not. Among equals, the heaviest is taken, since it is run anyway.
@@ -142,7 +142,7 @@ class _Move(NamedTuple):
 
 
 def _moves(agents: AgentExposure, survivals: Survivals) -> dict[Loss, _Move]:
-    """Return each place's failover: from its run, or else scaled from the run with most agents.
+    """Map each place to its failover: simulated, or scaled from the run with most agents.
 
     Among equally crowded places that is the slowest run, so that one lucky run decides nothing.
     """
@@ -186,7 +186,7 @@ def _slowest_alike_ns(agents: AgentExposure, place: Loss, survivals: Survivals) 
 def _draw(
     scenario: Scenario, trials: Trials, place: Loss, survival: LossSurvival, move: _Move, count: int
 ) -> Iterator[dict[str, object]]:
-    """Yield the rows of some losses of one place."""
+    """Sample `count` outages of one place, and yield a row with the recovery times of each."""
     has_standby = scenario.clouds is not None and scenario.clouds.recovery.standby != "none"
     weights = trials.weights
     lost = place.validators
@@ -305,7 +305,7 @@ def _without_replica(scenario: Scenario, place: Loss) -> frozenset[int]:
 
 
 def _behind(scenario: Scenario) -> frozenset[int]:
-    """Return the validators whose standby falls behind without bound, and so has no usable copy."""
+    """Return the validators whose replication lag is unbounded, leaving no usable replica."""
     slow = {stream.region for stream in slow_streams(scenario)}
     return frozenset(node for node, at in enumerate(validator_regions(scenario)) if at in slow)
 
@@ -323,7 +323,7 @@ def lost_ages_ns(rows: pl.DataFrame) -> list[int]:
 
 
 def meets(row: Mapping[str, int]) -> bool:
-    """Return True if a recovery meets the RTO and RPO targets; without a copy it does not."""
+    """Return True if a recovery meets the RTO and RPO targets; without a replica it does not."""
     return _meets_rto(row) and _meets_rpo(row)
 
 
@@ -367,6 +367,7 @@ def rankings(data: pl.DataFrame) -> list[Ranking]:
 
 
 def _rank_topologies(scope: str, drawn: pl.DataFrame) -> Ranking:
+    """Rank topologies by the share of sampled incidents that meet each criterion, with ties."""
     shares: dict[str, dict[str, Interval]] = {criterion: {} for criterion in _CRITERIA}
     for (name,), rows in drawn.group_by("scenario", maintain_order=True):
         for criterion, is_met in _CRITERIA.items():

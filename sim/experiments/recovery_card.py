@@ -94,6 +94,7 @@ def recovery_answer(
 
 
 def _survival_frame(survivals: Mapping[str, Survivals]) -> pl.DataFrame:
+    """Return a row for each scenario and lost place, with the outcome of its outage."""
     rows = [
         {"scenario": name, "scope": place.scope, "place": place.name, "chain": found.chain}
         | asdict(found)
@@ -144,7 +145,7 @@ def _tables(scenario: Scenario, survivals: Survivals, data: pl.DataFrame) -> Ite
 
 
 def _if_served_again(scenario: Scenario, survivals: Survivals, data: pl.DataFrame) -> pl.DataFrame:
-    """Return the same losses as in `data`, with every recovery that is open turning out well."""
+    """Resample the outages in `data`, assuming that every undecided recovery succeeds."""
     if not any(each.is_recovery_open for each in survivals.values()):
         return data
     lucky = {place: found.if_served_again() for place, found in survivals.items()}
@@ -325,6 +326,7 @@ def _failover_text(found: LossSurvival) -> str:
 
 
 def _moving_agents_text(agents: int, back_ns: int | None) -> str:
+    """Say how long the agents take to fail over, where None means not within the run."""
     if back_ns is None:
         return f"{agents:,} agents lost their gateways and had not failed over when the run ended"
     return f"{agents:,} agents need {_minutes(back_ns)} to fail over"
@@ -367,7 +369,7 @@ def _choice(ranked: Sequence[Ranking]) -> str:
 def _beside_model(
     scenario: Scenario, survivals: Survivals, data: pl.DataFrame, run: tuple[str, str, int]
 ) -> list[str]:
-    """Format a simulated recovery time beside the range of the drawn ones."""
+    """Return a table row with a simulated recovery time and the 99 % range of sampled ones."""
     name, region, waited_ns = run
     found = next(e for at, e in survivals.items() if (at.scope, at.name) == ("region", region))
     has_site = scenario.clouds is not None and region in scenario.clouds.recovery.sites

@@ -288,6 +288,7 @@ class Resilience(Answer):
 
     @property
     def _has_load(self) -> bool:
+        """Whether agents or clients submit transactions."""
         agents = self.scenario.agents
         transactions = agents is not None and agents.workload.transactions is not None
         return transactions or self.scenario.clients is not None
@@ -306,6 +307,7 @@ class Resilience(Answer):
         return tuple(shown)
 
     def _all_losses(self) -> Iterator[tuple[Grouping | None, Group]]:
+        """Yield the fault-free baseline (no grouping), then each group with its grouping."""
         yield None, _NOBODY
         for grouping in self.groupings:
             yield from ((grouping, group) for group in grouping.groups)
@@ -334,6 +336,7 @@ class Resilience(Answer):
         return total - quorum_weight(total, level, self.scenario.quorum.levels_ppm)
 
     def _share(self, weight: int) -> str:
+        """Format a weight as a percentage of the total, never rounding to 0 % or 100 %."""
         percent = 100 * weight / self.total_weight
         if 0 < percent < 0.05 or 99.95 <= percent < 100:
             return "< 0.1 %" if percent < 1 else "> 99.9 %"
@@ -409,6 +412,7 @@ class Resilience(Answer):
         return is_light and self._trials.prediction(lost).chain == HALTS
 
     def _loss_table(self) -> TextTable:
+        """Tabulate the outcome of losing each of the largest groups of every grouping."""
         heads = ["lost", "chain", "nodes", "weight"]
         heads += ["blocks/s", *["tx/s"] * self._has_load, "p50", "p99"] if self.measured else []
         rows = [["nothing", self._idle_outcome, *self._cells(_NOBODY)]] if self.measured else []
@@ -424,6 +428,7 @@ class Resilience(Answer):
         return TextTable(heads, rows, labels=2, notes=[*self._notes(), *self._of_outcomes(shown)])
 
     def _cells(self, group: Group) -> list[str]:
+        """Format a group's size and weight, plus its rates and latencies if it was simulated."""
         cells = [f"{len(group.validators):,}", self._share(group.weight)]
         found = self.measured.get(group.key)
         if found is None:
@@ -441,6 +446,7 @@ class Resilience(Answer):
         return f"{self.scenario.name}: {runs} of {duration} per outage"
 
     def _notes(self) -> Iterator[str]:
+        """Yield the footnotes of the outage table: its method and caveats."""
         if self.measured:
             what = "transaction submission" if self._has_load else "block proposal"
             yield (
@@ -550,6 +556,7 @@ class Resilience(Answer):
 
 
 def _mean_of_runs(results: Sequence[ReplicateResult], is_loaded: bool) -> LossMeasurement:
+    """Average the block and transaction counts and the latencies of an outage's replicates."""
     runs = [each.metrics for each in results]
 
     def mean(name: str) -> float:

@@ -58,6 +58,7 @@ class ExperimentWork(Work):
         return self.path.parent if self._is_copied else self.path
 
     def _store(self, search: dict[str, Any]) -> None:
+        """Store the experiment's record, and also copy it to the parent folder if configured."""
         super()._store(search)
         if self._is_copied:
             copy_to_parent(self.path, search)

@@ -189,6 +189,7 @@ def write_exposition(run: Run, found: Figures, file: Path | None = None) -> Path
 
 
 def _metadata_lines(metric: Metric, note: str) -> list[str]:
+    """Return a metric's TYPE, UNIT and HELP lines, with `note` appended to the help."""
     name = exported_name(metric.name).removesuffix("_total") if metric.counter else ""
     family = name or exported_name(metric.name)
     kind = "counter" if metric.counter else "gauge"

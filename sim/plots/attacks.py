@@ -266,6 +266,7 @@ def _is_lower_bound(row: dict[str, Any], column: str) -> bool:
 
 
 def _attackers_text(count: int, validators: int, weight_percent: float) -> str:
+    """Describe how many validators attack, and their share of the voting weight."""
     if not count:
         return "agents only, no validators"
     return f"{count} of {validators} validators, {number_text(weight_percent, 3)} % of the weight"

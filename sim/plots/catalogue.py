@@ -126,6 +126,7 @@ def plot_of(
 def _plot_named(
     run: Run, name: str, point: int, replicate: int, confidence: float, kind: str | None
 ) -> Plot:
+    """Resolve the name of a plot or a metric to a plot of the run, or raise RunError."""
     if kind is not None and (kind not in METRIC_PLOTS or name in (*RUN_PLOTS, "verdicts")):
         raise RunError(
             f"`kind` applies only to metrics and must be one of {', '.join(METRIC_PLOTS)}"

@@ -107,6 +107,7 @@ def plot_curves(lines: Sequence[Line], statistic: str, ax: Axes | None = None) -
 
 
 def _draw_curve(axes: Axes, line: Line, scale: float) -> None:
+    """Draw measured points, or a simulated line with its knee, with latencies in `scale` ms."""
     colour = SERIES[line.look % len(SERIES)]
     marker = MARKERS[line.look % len(MARKERS)]
     x, y = [mark.per_s for mark in line.marks], [mark.ms / scale for mark in line.marks]

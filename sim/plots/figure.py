@@ -41,6 +41,7 @@ class NotebookFigure(Figure):
             super().savefig(*given, **named)
 
     def _repr_mimebundle_(self, **_: Any) -> tuple[dict[str, bytes], dict[str, Any]]:
+        """Return the figure as a high-resolution PNG and its display width, for notebooks."""
         image = io.BytesIO()
         dpi = _SCREEN_DPI * _SHARPNESS
         self.savefig(image, format="png", dpi=dpi, facecolor="white", transparent=False)

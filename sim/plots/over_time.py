@@ -66,6 +66,7 @@ def figure_over_time(data: RunData, panels: int, ax: Axes | None) -> tuple[Figur
 
 
 def _mark_halt(data: RunData, axes: Sequence[Axes]) -> None:
+    """Draw a vertical line on every axis at the time when the chain halted, if it did."""
     stored = data.run.stored_result(data.point, data.replicate)
     kind, since_ns = stop_of({} if stored is None else stored.result.metrics)
     if kind == "halt" and since_ns is not None:
@@ -76,6 +77,7 @@ def _mark_halt(data: RunData, axes: Sequence[Axes]) -> None:
 
 
 def _draw_event_strip(strip: Axes, rows: Sequence[Sequence[tuple[EventLane, float]]]) -> None:
+    """Draw rows of event lanes as bars, each lane paired with its label's position in seconds."""
     strip.set_ylim(len(rows), 0)
     strip.set_axis_off()
     for place, row in enumerate(rows):

@@ -66,6 +66,7 @@ def slowdowns(frame: pl.DataFrame, *, ax: Axes | None = None) -> Figure:
 
 
 def _draw_slowdown_bar(axis: Axes, place: int, cell: dict[str, Any]) -> None:
+    """Draw an attack's slowdown factor as a bar in row `place`, and a crash's as a marker."""
     slowdown = cell["slowdown"]
     crash = cell["crash_slowdown"]
     text = f"none in {cell['tried']} attacks"

@@ -49,6 +49,7 @@ def _split_in_two(place: Any) -> list[Any]:
 
 
 def _draw_shares(axes: Axes, groupings: Sequence[pl.DataFrame], spare_percent: float) -> None:
+    """Draw each grouping's voting weight as a stacked bar, with the smallest halting set in red."""
     names = []
     for y, groups in enumerate(groupings):
         shares = groups["weight_percent"]
@@ -75,6 +76,7 @@ def _draw_shares(axes: Axes, groupings: Sequence[pl.DataFrame], spare_percent: f
 
 
 def _draw_losses(left: Axes, right: Axes, rows: Sequence[Mapping[str, Any]]) -> None:
+    """Draw the block rate (left) and median latency (right) after each outage, baseline first."""
     loaded = rows[0]["transactions_per_s"] is not None
     what = "a transaction" if loaded else "a block"
     for axes, column in ((left, "blocks_per_s"), (right, "latency_p50_s")):

@@ -319,6 +319,7 @@ def region_tails(data: RunData, ax: Axes | None = None) -> Figure | None:
 
 @style()
 def _draw_region_matrix(data: RunData, ax: Axes | None, percent: int, title: str) -> Figure | None:
+    """Draw a latency percentile by region pair, or return None for too few or too many regions."""
     rows = series.pair_quantiles(data, percent).rows()
     regions = sorted({region for *pair, _ in rows for region in pair})
     if not 2 <= len(regions) <= MOST_REGIONS:

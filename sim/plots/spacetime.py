@@ -121,6 +121,7 @@ def _lines(axis: Axes, shown: Scene, rank: dict[int, int]) -> None:
 
 
 def _draw_lifeline(axis: Axes, place: int, ends: tuple[int, int], up: bool, wide: float) -> None:
+    """Draw a validator's line in row `place` between two times in ns, dotted while it is down."""
     began, ended = ends
     if ended > began:
         look: dict[str, Any] = {"color": FAINT, "alpha": 0.6, "lw": wide}
@@ -130,6 +131,7 @@ def _draw_lifeline(axis: Axes, place: int, ends: tuple[int, int], up: bool, wide
 
 
 def _draw_messages(axis: Axes, rows: pl.DataFrame, rank: dict[int, int]) -> None:
+    """Draw messages between the rows that `rank` gives validators, with dropped ones dashed."""
     from matplotlib.collections import LineCollection
     from matplotlib.patches import FancyArrowPatch
 
@@ -193,6 +195,7 @@ def _look(seen: ReplayEvent) -> tuple[str, str, str] | None:
 
 
 def _draw_event_marks(axis: Axes, events: Sequence[ReplayEvent], rank: dict[int, int]) -> None:
+    """Draw a marker for each event on the row that `rank` gives its validator."""
     size = 4.5 if len(rank) <= 30 else 2.2
     points: dict[tuple[str, str, str], list[tuple[float, float]]] = {}
     for seen in events:

@@ -110,6 +110,7 @@ def probe(plain: Mapping[str, Any]) -> ProbeResult:
 
 
 def _breach(violation: Violation, stall: str) -> BrokenInvariant:
+    """Convert a violation to a report, appending the `stall` description to one of liveness."""
     text = str(violation)
     if stall and violation.monitor == LivenessMonitor.name:
         text += f". At the end, {stall}"

@@ -90,6 +90,7 @@ def is_scenario(protocol: ProtocolLike) -> bool:
 
 
 def _load_protocol(protocol: ProtocolLike) -> ProtocolLike:
+    """Load the scenario that a name or path refers to; return other protocols without loading."""
     if not isinstance(protocol, str | os.PathLike):
         return protocol
     name = os.fspath(protocol)

@@ -22,6 +22,7 @@ def scenario_text(plain: Mapping[str, Any], comments: Sequence[str] = ()) -> str
 
 
 def _section(key: str, value: Any) -> list[str]:
+    """Return the YAML lines of one key: a single flow-style line if it fits, or else several."""
     line = f"{key}: {flow(value)}"
     if len(line) <= WIDTH or not isinstance(value, Mapping | list) or not value:
         return [line]

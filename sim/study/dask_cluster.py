@@ -54,6 +54,7 @@ class DaskSlot(WorkerSlot):
         return type(error).__name__ in lost
 
     def rebuild(self) -> None:
+        """Close the slot, and take no more tasks until its worker has been checked again."""
         # The cluster replaces its own workers. Whichever has this address now is checked again.
         self.close()
         self.needs_check = True

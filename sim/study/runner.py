@@ -321,6 +321,7 @@ def intact_replicates(run: Run, scenario: Scenario) -> dict[tuple[int, int], Sto
 
 
 def _result_if_intact(run: Run, point: int, number: int, expected: str) -> StoredResult | None:
+    """Return a stored result, or None if it is missing, damaged or not of identity `expected`."""
     from sim.record.folder.compare import damaged_tables
 
     try:

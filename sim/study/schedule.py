@@ -113,7 +113,7 @@ class Sweep:
             self._want(point, scenario.replicates)
 
     def _want(self, point: int, replicates: int) -> None:
-        """Raise the number of replicates that a point is to have."""
+        """Raise a point's target number of replicates, and queue the additional ones."""
         ended, wanted = self._counts[point]
         for number in range(wanted, replicates):
             heappush(self._waiting, (point, number))
@@ -142,6 +142,7 @@ class Sweep:
         return any(place not in self.results for place in self._waiting)
 
     def next(self) -> StudyTask | None:
+        """Dequeue the next replicate without a result as a task, or return None if none waits."""
         while self._waiting:
             point, number = heappop(self._waiting)
             if (point, number) not in self.results:
@@ -155,6 +156,7 @@ class Sweep:
         return None
 
     def on_result(self, task: StudyTask, result: StoredResult) -> None:
+        """Record a replicate's result, or queue the replicate again if it was interrupted."""
         place = (task.place.point, task.place.replicate)
         state = result.result.state
         task.claim_file.unlink(missing_ok=True)

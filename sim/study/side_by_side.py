@@ -100,6 +100,7 @@ class StudyQueue:
             self._finish_study(study)
 
     def next(self) -> StudyTask | None:
+        """Return the most urgent study's next task, or None if none waits or there is no room."""
         for study in self._wanted:
             if study.has_ended or study.is_stopping:
                 continue
@@ -114,17 +115,20 @@ class StudyQueue:
         return None
 
     def on_result(self, task: StudyTask, result: StoredResult) -> None:
+        """Pass a result to its study, and finish the study if it has nothing left to run."""
         study, opened = self._take_back_task(task)
         opened.sweep.on_result(task, result)
         self._close_if_idle(study)
 
     def on_failure(self, task: StudyTask, reason: str) -> None:
+        """Pass a failure to its study unless that is stopping, and finish the study if idle."""
         study, opened = self._take_back_task(task)
         if not study.is_stopping:
             opened.sweep.on_failure(task, reason)
         self._close_if_idle(study)
 
     def _take_back_task(self, task: StudyTask) -> tuple[QueuedStudy, OpenStudy]:
+        """Remove a task from those in flight, and return its study's queue entry and open state."""
         study = next(each for each in self._open if task in each.in_hand)
         study.in_hand.remove(task)
         assert study.opened is not None
@@ -139,6 +143,7 @@ class StudyQueue:
         return running < min(each.width() for each in (opened, *busy))
 
     def _open_study(self, study: QueuedStudy) -> OpenStudy:
+        """Create or resume a study's run folder, keeping its intact replicates."""
         before = study.run
         writer = (
             RunWriter.resume(before) if before else new_directory(study.scenario, study.out, ())
@@ -154,17 +159,20 @@ class StudyQueue:
         return opened
 
     def _ask_to_stop(self, study: QueuedStudy) -> None:
+        """Signal a study's running tasks to stop, and finish the study if there are none."""
         assert study.opened is not None
         study.is_stopping = True
         study.opened.session.ask_to_stop()
         self._close_if_idle(study)
 
     def _close_if_idle(self, study: QueuedStudy) -> None:
+        """Finish a study that has no task in flight and is stopping or has none waiting."""
         assert study.opened is not None
         if not study.in_hand and (study.is_stopping or not study.opened.sweep.has_waiting):
             self._finish_study(study)
 
     def _finish_study(self, study: QueuedStudy) -> None:
+        """Close an open study's session, finalise its run folder, and record whether it ended."""
         opened = study.opened
         assert opened is not None
         self._open.remove(study)

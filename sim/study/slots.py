@@ -58,6 +58,7 @@ class InProcessSlot(WorkerSlot):
     """This process: a task has ended when `submit` returns. Nothing can be stopped or rebuilt."""
 
     def submit(self, work: Callable[[Any], Any], task: Any) -> Future[Any]:
+        """Run the task synchronously, and return a future that holds its result or exception."""
         future: Future[Any] = Future()
         try:
             future.set_result(work(task))
@@ -134,6 +135,7 @@ class ProcessSlot(WorkerSlot):
         self._start_process()
 
     def _start_process(self) -> None:
+        """Spawn the worker process, and begin its warm-up without waiting for it."""
         context = multiprocessing.get_context("spawn")
         with _safe_import_path(), _hangups_blocked():
             self._pool = ProcessPoolExecutor(max_workers=1, mp_context=context, initializer=_begin)
@@ -153,6 +155,7 @@ class ProcessSlot(WorkerSlot):
         return isinstance(error, BrokenExecutor)
 
     def rebuild(self) -> None:
+        """Replace the worker process, or raise ExecutorLost after repeated start-up failures."""
         began = self._pid.done() and self._pid.exception() is None
         self._failed_starts = 0 if began else self._failed_starts + 1
         self.close()
@@ -164,6 +167,7 @@ class ProcessSlot(WorkerSlot):
         self._start_process()
 
     def close(self) -> None:
+        """Kill the worker process, and cancel its pending tasks."""
         with suppress(BrokenExecutor):
             # A busy worker would end only with its task. Kill it through its process object,
             # because its id may belong to another process by now.

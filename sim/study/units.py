@@ -223,6 +223,7 @@ class _Attempt:
         self._old_checkpoint: bytes | None = None
 
     def run(self) -> StoredResult:
+        """Claim the unit and simulate its replicate, unless a complete result is already stored."""
         unit = self.unit
         # The claim comes first: after a stop, the supervisor waits only for claimed units.
         unit.claim_file.write_text(self.id, encoding="ascii")
@@ -247,6 +248,7 @@ class _Attempt:
         return found
 
     def _check_modules(self) -> None:
+        """Raise TaskError if a worker's custom module is stale or differs from the study's."""
         for kind, digest in self.unit.installed.items():
             if installed_digest(kind) != digest:
                 raise TaskError(
@@ -320,6 +322,7 @@ class _Attempt:
             self._write_progress()
 
     def _write_progress(self) -> None:
+        """Replace the unit's progress file atomically, ignoring I/O errors."""
         self._reported_s = time.monotonic()
         temporary = self.unit.staging_path("tmp")
         with suppress(OSError):  # A full disk must not end a run that needs no space right now.

@@ -135,6 +135,7 @@ class Supervisor(Generic[T, R]):
             self.busy_s += sum(seconds for _, seconds in self.in_hand)
 
     def _count_slot_time(self, started: float) -> None:
+        """Update the elapsed wall time, and add the slot-seconds available since the last call."""
         wall_s = time.monotonic() - started
         self.open_s += (wall_s - self.wall_s) * len(self.slots)
         self.wall_s = wall_s
@@ -191,6 +192,7 @@ class Supervisor(Generic[T, R]):
         self.busy_s += time.monotonic() - each.since
 
     def _collect_result(self, ended: _Running[T]) -> None:
+        """Report a task's result or error, or retry it if its worker died; re-raise I/O errors."""
         self._mark_not_running(ended)
         task = ended.task
         slot = ended.slot
@@ -224,6 +226,7 @@ class Supervisor(Generic[T, R]):
             self.source.on_failure(task, f"its worker died {self._deaths[place]} times")
 
     def _restart_dead_worker(self, slot: WorkerSlot) -> None:
+        """Restart a slot's worker, or raise ExecutorLost if too many have died in a row."""
         self.broken += 1
         self._in_a_row += 1
         if self._in_a_row > _HOPELESS * self.attempts * self.most_slots:
@@ -231,6 +234,7 @@ class Supervisor(Generic[T, R]):
         slot.rebuild()
 
     def _end_overdue_tasks(self) -> None:
+        """Fail each task that is past its time limit and grace period, and restart its worker."""
         if self.time_limit_s is None:
             return
         now = time.monotonic()

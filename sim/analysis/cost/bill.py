@@ -333,6 +333,7 @@ def price_usage(
 
 
 def _unpriced_notes(lines: Sequence[BillLine], groups: Sequence[MachineGroup]) -> Iterator[str]:
+    """Yield warnings about line items without a price and regions without an instance type."""
     lacking = [line for line in lines if line.usd is None]
     if lacking:
         what = ", ".join(dict.fromkeys(line.item for line in lacking))

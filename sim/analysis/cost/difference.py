@@ -56,6 +56,7 @@ class CostDifference(Displayed):
         )
 
     def _paired_lines(self, by: str) -> dict[str, tuple[list[BillLine], list[BillLine]]]:
+        """Map each group name under `by` to its line items in bill A and in bill B."""
         a, b = self.a.grouped(by), self.b.grouped(by)
         names = sorted(a | b, key=ITEMS.index) if by == "item" else list(a | b)
         return {name: (a.get(name, []), b.get(name, [])) for name in names}

@@ -26,7 +26,7 @@ def beyond_limits(account: MachineAccount, stated: Scenario, load: float = 1.0) 
 
 
 def first_limit(account: MachineAccount, stated: Scenario, most: float) -> tuple[float, str] | None:
-    """Return the highest factor on a run's load that keeps to all limits, and the one that binds.
+    """Return the highest load factor within all limits, and a sentence on the limit that binds.
 
     Returns None if even the factor `most` does. The factor is 1 if the run itself exceeds a limit.
     """

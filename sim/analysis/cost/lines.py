@@ -120,6 +120,7 @@ def _priced_line(
 
 
 def _volume_line(region: str, role: str, count: int, bought: Volumes, prices: Prices) -> BillLine:
+    """Return the line item for `count` machines that each have the volumes `bought`."""
     detail = f"{role}: {bought.number} x {bought.kind}"
     gib = count * bought.number * bought.gib
     line = _priced_line(DISKS, region, detail, gib, "disk", prices)
@@ -151,6 +152,7 @@ def machine_lines(
 def _machine_line(
     item: str, region: str, group: MachineGroup, role: str, prices: Prices
 ) -> BillLine:
+    """Return the line item for a month of instance hours of a group of machines."""
     machine = group.machine
     hours = group.count * HOURS_PER_MONTH
     name, kind = (machine.name, machine.type) if machine else ("unknown type",) * 2
@@ -229,6 +231,7 @@ def storage_lines(
 def _disk_lines(
     region: str, whose: str, count: int, chain: Volumes | None, prices: Prices
 ) -> Iterator[BillLine]:
+    """Yield line items for `count` machines' system disks, chain disks and extra throughput."""
     system = volumes_for(region, sizing.SYSTEM_DISK_GIB)
     yield _volume_line(region, f"{whose}system", count, system, prices)
     if chain is not None:

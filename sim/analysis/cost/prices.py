@@ -216,6 +216,7 @@ def kept_prices(file: PriceSource) -> PriceSource:
 
 
 def _price_table_file(file: PriceSource) -> TableFile:
+    """Validate a price source and return it as a table file, or raise TableErrors."""
     keys: dict[str, Any] = file if isinstance(file, dict) else {"file": file}
     valid, findings = read_fields(TableFile, keys | {"file": "table"} if "file" in keys else keys)
     if findings:
@@ -238,6 +239,7 @@ def candidates(scenario: Scenario, region: str, prices: Prices | None = None) ->
 
 
 def _index_prices(prices: Iterable[Price]) -> _Rows:
+    """Map (item, lower-case type, origin, destination) to its price tiers, by rising volume."""
     rows: dict[tuple[str, str, str, str], Tiers] = {}
     for price in sorted(prices, key=lambda price: price.above_gib):
         key = (price.item, price.type.lower(), price.origin, price.destination)

@@ -125,6 +125,7 @@ def complete_replicates(run: Run, point: int) -> list[int]:
 
 
 def _mean_by_key(maps: Sequence[Mapping[K, float]]) -> dict[K, float]:
+    """Average the maps key by key, counting a missing key as 0."""
     total = defaultdict[K, float](float)
     for each in maps:
         for key, value in each.items():
@@ -152,6 +153,7 @@ def _sums(rows: pl.LazyFrame, column: str, seconds: float, *keys: str) -> dict[A
 
 
 def _replicate_usage(data: RunData) -> Usage:
+    """Return a replicate's resource usage over its billed window, scaled to the mean load."""
     account = MachineAccount(data.scenario, data.table)
     first, end_ns = billed_window(data, account)
     seconds = end_ns / SECOND_NS - first
@@ -219,7 +221,7 @@ def _sustained_rates(
 def _flows(
     scenario: Scenario, traffic: pl.LazyFrame, seconds: float, load: MeanLoad
 ) -> dict[tuple[str, str, str], float]:
-    """Return the recorded bytes per second, scaled to the mean load of their senders."""
+    """Map (lane, source region, destination region) to bytes per second at the mean load."""
     to_agents = pl.col("lane") == TO_AGENTS
     outcome = pl.col("outcome")
     delivered = to_agents & (pl.col("kind") == "message") & (outcome == "delivered")

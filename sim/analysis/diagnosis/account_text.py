@@ -130,6 +130,7 @@ def predicate(failure: FailureKind, causes: Sequence[Cause], validators: int) ->
 
 
 def _lost_quorum_text(account: Account, names: Names) -> str:
+    """Return a clause that says when no quorum was available, and why."""
     (from_ns, _), *others = account.without_quorum
     to_ns = account.without_quorum[-1][1]
     when = f"from {instant_text(from_ns)} to {instant_text(to_ns)}"
@@ -142,6 +143,7 @@ def _lost_quorum_text(account: Account, names: Names) -> str:
 
 
 def _absences_text(absences: Sequence[Absence], names: Names) -> str:
+    """Return a list in prose of which validators were absent and why, cut to the first few."""
     clauses = [
         f"{validators_text(nodes, share, names)} {predicate(failure, causes, len(nodes))}"
         for failure, causes, nodes, share in absences[:_MOST_REASONS]

@@ -183,6 +183,7 @@ class _ViewFailures:
         self._proposals = rows.select("leader", "proposed_ns")
 
     def _has_failed(self, view: _View) -> bool:
+        """Return whether a view timed out in this period, or was overdue when the run ended."""
         if view.timed_out:
             # A certificate that ends this pause leaves any timeout of its view to the next one.
             return view.to_ns < self._to_ns if view.is_certified else view.to_ns <= self._to_ns
@@ -224,7 +225,7 @@ class _ViewFailures:
         return is_brief and deciding.timed_out and not deciding.is_certified
 
     def _hindrances(self, view: _View, leader: int) -> Iterator[tuple[Role, int, Hindrance | None]]:
-        """Yield what may have hindered a view. What no view survives comes first."""
+        """Yield (role, validator, hindrance or None) for a failed view, fatal causes first."""
         yield "leader", leader, self._without_timely_block(view, leader)
         proposed_ns = self._proposed_ns(view)
         if proposed_ns is None:

@@ -39,7 +39,7 @@ class ValidatorActivity:
                 self._values[event, what][node] += value
 
     def value(self, event: str, what: str) -> F64:
-        """Return a value of the table for each validator."""
+        """Return each validator's value for (`event`, `what`) in `pauses`, or zeros if absent."""
         return self._values.get((event, what), np.zeros(self._size))
 
     def copies(self, *events: str) -> F64:

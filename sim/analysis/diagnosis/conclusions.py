@@ -82,6 +82,7 @@ class Conclusion:
 
     @property
     def causes(self) -> tuple[Cause, ...]:
+        """The entries and settings found to cause the effect, or () if it was not tested."""
         if isinstance(self.answer, str):
             return ()
         return *self.answer.entries, *self.answer.settings
@@ -102,7 +103,7 @@ class Conclusion:
 
     @property
     def _form(self) -> ReasonForm:
-        """The form of a plain `reason`."""
+        """The form of `reason`: a "clause" on causes or suspects, "inherent" or "unknown"."""
         if self.causes:
             return "clause"
         if not self.entries:
@@ -165,6 +166,7 @@ class Conclusion:
         return "; ".join(filter(None, [text, relation_text(self.sets)]))
 
     def _suspects_text(self, obstacle: Obstacle) -> str:
+        """Name the untested suspects, and say how to test them or that they cannot be tested."""
         if not self.suspects and not self.entries:
             return UNKNOWN
         text = suspects_text(self.suspects)
@@ -210,6 +212,7 @@ class Conclusion:
             yield _DOUBTS[finding.doubt]
 
     def _finding_sentences(self, finding: Finding) -> Iterator[str]:
+        """Yield a sentence on which entries the reruns showed to be necessary or sufficient."""
         if not finding.sets:
             if self.entries and not finding.bystanders:
                 yield "It also happens without any faults or attacks."

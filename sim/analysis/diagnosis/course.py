@@ -275,6 +275,7 @@ class RunCourse:
         return weights, (epochs["quorum"] / epochs["total_weight"]).to_numpy()
 
     def _mask(self, group: NodeGroup) -> Mask:
+        """Return the cached boolean mask of the validators in a group."""
         if group not in self._members:
             self._members[group] = np.array(group.members(self._census.regions))
         return self._members[group]
@@ -297,6 +298,7 @@ class RunCourse:
                     yield replace(each, index=index)
 
     def _caused_link_rules(self) -> Iterator[tuple[Cause, LinkRule]]:
+        """Yield each link rule with the firewall, network rule, attack or fault behind it."""
         stated = enumerate(self.scenario.network.rules)
         for rule in link_rules(self.scenario, self._census, ()):
             if rule.cause == "firewall":

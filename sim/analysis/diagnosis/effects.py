@@ -98,6 +98,7 @@ class Gap:
         return min(self.horizon_ns, self.from_ns + self.slack_ns + self.shift_ns)
 
     def shown_by(self, seen: Observed) -> bool | None:
+        """Return whether a rerun has a similarly long commit gap, or None if undecided so far."""
         least_ns = self.to_ns - self.from_ns - self.slack_ns
         first_ns = max(0, self.from_ns - self.shift_ns)
         last_ns = min(seen.now_ns, self.horizon_ns)
@@ -111,11 +112,12 @@ class Gap:
         return False if edges[-2] + least_ns > self.horizon_ns else None
 
     def strictly(self) -> Gap:
-        """Return the gap for a chain that has one of half this length anyway."""
+        """Return the gap with less slack, for a chain that has gaps of half this length anyway."""
         length_ns = self.to_ns - self.from_ns
         return replace(self, slack_ns=length_ns // 8) if self.slack_ns > length_ns // 4 else self
 
     def with_other_luck(self) -> Gap:
+        """Return the gap to look for under another seed, where a short one may shift in time."""
         length_ns = self.to_ns - self.from_ns
         if self.lacks_quorum or length_ns > _LUCKY_TIMERS * self.timer_ns:
             return self
@@ -140,7 +142,7 @@ class Halt:
 
     @classmethod
     def of(cls, from_ns: int, end_ns: int, timer_ns: int, usual_gap_ns: int) -> Halt:
-        """Return a halt that may come a few views later, or as much later as a gap may."""
+        """Return the halt to look for in reruns, later by up to a few views or a gap's slack."""
         views_ns = _RECOVERY_TIMERS * max(timer_ns, usual_gap_ns)
         slack_ns = max(views_ns, Gap.of(from_ns, end_ns, end_ns, timer_ns).slack_ns)
         return cls(from_ns, end_ns, timer_ns, min(end_ns, from_ns + slack_ns))
@@ -154,6 +156,7 @@ class Halt:
         return max(self.to_ns, self.from_ns + _FINAL_TIMERS * self.timer_ns)
 
     def shown_by(self, seen: Observed) -> bool | None:
+        """Return whether a rerun halts too, or None if undecided so far."""
         if seen.commits_ns[-1] > self.busy_ns:
             return False
         if seen.has_halted:
@@ -179,7 +182,7 @@ class SafetyBreach:
 
     @classmethod
     def of(cls, monitors: tuple[str, ...], at_ns: int, end_ns: int, timer_ns: int) -> SafetyBreach:
-        """Return a breach that may take twice as long to come about."""
+        """Return the violation to look for in reruns, where it may take about twice as long."""
         return cls(monitors, at_ns, min(end_ns, 2 * at_ns + _MOST_TIMERS * timer_ns))
 
     @property
@@ -191,6 +194,7 @@ class SafetyBreach:
         return self.horizon_ns
 
     def shown_by(self, seen: Observed) -> bool | None:
+        """Return whether a rerun violates one of the invariants, or None if undecided so far."""
         if seen.broken.intersection(self.monitors):
             return True
         return False if seen.now_ns >= self.horizon_ns else None
@@ -224,6 +228,7 @@ class Shortfall:
         return self.to_ns
 
     def shown_by(self, seen: Observed) -> bool | None:
+        """Return whether a rerun has a similar shortfall, or None until it has metrics."""
         if seen.metrics is None:
             return None
         if self.unserved:

@@ -173,6 +173,7 @@ class Experiments:
     # -- whether to repeat the run ------------------------------------------------------------
 
     def _why_not_repeat(self, effect: Effect) -> Obstacle | None:
+        """Return what prevents rerunning the replicate to test an effect, or None."""
         if self._run.is_collected:
             return "collected"
         if self._test is False or (self._run.declines_causes and not self._test):
@@ -234,6 +235,7 @@ class Experiments:
 
     @cached_property
     def _repetitions(self) -> Repetitions:
+        """The runner of this replicate's reruns, whose first use calls `announce`."""
         from sim.analysis.diagnosis.repetitions import Repetitions
 
         if self._announce is not None:
@@ -242,6 +244,7 @@ class Experiments:
         return Repetitions(stored.points()[self._result.point].scenario, self._result.replicate)
 
     def _test_causes(self, question: Question) -> Finding:
+        """Find an effect's causes by reruns, logging errors unless the test was requested."""
         try:
             question = self._refine_question(question)
             finding = self._of_lost_quorum(question) or self._of_the_whole_effect(question)
@@ -316,7 +319,7 @@ class Experiments:
         return replace(better, runs=inherent.runs + found.runs)
 
     def _best(self, question: Question) -> Finding:
-        """Leave entries out from the start, or only late where luck could decide.
+        """Find causes by removing entries from the start, or late where randomness could decide.
 
         Late removal keeps the leaders as they were, but cannot show that an earlier event mattered.
         It is therefore the second choice if other seeds can tell luck from a cause.
@@ -355,6 +358,7 @@ class Experiments:
         return min(_MOST_RUNS, int(budget_s / self._cost_s(effect)))
 
     def _remove_suspects(self, question: Question, from_ns: int) -> Finding:
+        """Rerun without subsets of the suspects to find the minimal sets that cause the effect."""
         affordable = self._affordable_runs(question.effect)
         search = RemovalSearch(
             question.suspects,
@@ -405,7 +409,7 @@ class Experiments:
         from_ns: int = 0,
         changed: tuple[Cause, ...] = (),
     ) -> bool:
-        """Repeat the run with the entries `kept`; return whether the effect occurs under `luck`."""
+        """Rerun with the entries `kept` and seed number `luck`; return if the effect recurs."""
         before = self._repetitions.count
         shows = self._repetitions.shows(effect, kept, luck, from_ns, changed)
         if not self._test and self._repetitions.count > before:
@@ -432,6 +436,7 @@ class Experiments:
         return _Stored({}, {})
 
     def _stored_finding(self, question: Question) -> Finding | None:
+        """Return the cached or stored finding for a question, or None if absent or invalid."""
         if remembered := _REMEMBERED.get(self._cache_key(question.effect)):
             return remembered
         stored = self._stored_answers().findings.get(repr(question.effect))

@@ -212,6 +212,7 @@ class Diagnosis:
     def _safety_incident(
         self, kind: Literal["fork", "conflict"], parted_ns: int, at_ns: int, what: str, opening: str
     ) -> Incident:
+        """Diagnose a fork or conflicting certificates, and return the incident with its causes."""
         from sim.analysis.diagnosis.effects import SafetyBreach
         from sim.analysis.diagnosis.forks import ForkEvidence
 
@@ -366,6 +367,7 @@ class Diagnosis:
         return Experiments(self.recorded, self.result, self._test, self._progress, self._announce)
 
     def _conclude_causes(self, effect: Effect, suspects: Sequence[Cause]) -> Conclusion:
+        """Determine an effect's causes, naming only suspects that were active before its end."""
         from sim.analysis.diagnosis.experiments import Question
 
         acting = self.course.acting_between(0, effect.to_ns)
@@ -404,14 +406,14 @@ class Diagnosis:
 
     @cached_property
     def user_troubles(self) -> list[tuple[str, str]]:
-        """The lines `stranded`, `unserved` and `overloaded`, from the records alone."""
+        """The (label, text) lines on stranded agents, unserved requests and overload, if any."""
         if not has_stranded(self.result.metrics):
             return self.load_troubles()
         stranded = stranded_text(self.run, self.scenario, self.result)
         return [("stranded", stranded), *self.load_troubles()]
 
     def load_troubles(self) -> list[tuple[str, str]]:
-        """Return the lines `unserved` and `overloaded`, as far as they apply."""
+        """Return the (label, text) lines on unserved requests and overload, if there are any."""
         found = ServiceEvidence(self.run, self.result, self.limits, lambda: self.course)
         load = self.load
         lines = {"unserved": found.unserved_text(load), "overloaded": found.overload_text(load)}

@@ -97,7 +97,7 @@ class RemovalSearch:
         self._known: dict[tuple[Entries, int], bool] = {}
 
     def find(self, *, checks_original: bool = False, is_certain: bool = False) -> Finding:
-        """Return the sets that matter.
+        """Return the minimal sets of entries that cause the effect, found by reruns.
 
         With `checks_original`, the effect must first come back with all entries. `is_certain` says
         that luck cannot make a single entry bring about this effect.
@@ -165,6 +165,7 @@ class RemovalSearch:
         return all(self._shows_effect(kept, luck) for luck in self._lucks)
 
     def _shows_effect(self, kept: Iterable[Cause], luck: int = 0) -> bool:
+        """Return whether the effect recurs with only `kept` (cached), or raise OutOfRuns."""
         question = frozenset(kept), luck
         if question not in self._known:
             if len(self._known) >= self._most_runs:
@@ -226,7 +227,7 @@ class RemovalSearch:
         return sum(self._shows_effect(kept, luck) for luck in range(1, OTHER_SEEDS + 1))
 
     def _confirm_sets(self, sets: list[Entries]) -> Finding:
-        """Check the sets with other seeds, and drop the members that only changed the luck."""
+        """Check the sets with other seeds, and drop members that only perturbed the randomness."""
         kept = {self._without_bystanders(each) for each in sets}
         smallest = [each for each in kept if not any(other < each for other in kept)]
         is_sure = all(map(self._is_confirmed, smallest))
@@ -256,6 +257,8 @@ class RemovalSearch:
 
 
 def _sort_sets(sets: Iterable[Entries]) -> tuple[tuple[Cause, ...], ...]:
+    """Sort the sets, and the entries in each, by scenario section and index."""
+
     def places(entries: tuple[Cause, ...]) -> list[tuple[int, int]]:
         return [(_SECTIONS.index(each.section), each.index) for each in entries]
 

@@ -136,6 +136,7 @@ class _RepetitionWatch:
         replicate.chain_rows.certificates.times_ns = self.seen.certificates_ns
 
     def is_decided(self, replicate: Replicate) -> bool:
+        """Update the observations, and return whether the effect is confirmed or ruled out."""
         seen = self.seen
         seen.now_ns = replicate.now_ns
         seen.broken = frozenset(each.name for each in replicate.monitors.active if each.violation)
@@ -219,7 +220,7 @@ def _without_limit(scenario: Scenario, setting: Cause) -> Scenario:
 
 
 def _enlarge(replicate: Replicate, *, is_link: bool) -> None:
-    """Make the links of all validators faster, or else their CPUs."""
+    """Speed up all validators' links if `is_link`, or else their CPUs, by `UPGRADE_FACTOR`."""
     for node in replicate.nodes:
         if is_link:
             replicate.faults.throttle(node.id, UPGRADE_FACTOR * PPM, on=True)

@@ -130,6 +130,7 @@ def _is_idle(limits: RunLimits) -> bool:
 
 
 def _refusals_text(refusals: LoadFinding, whose: str) -> str:
+    """Return a clause on when limits refused requests, what share, and under which setting."""
     share = SHARE.approximate(int(refusals.share * PPM), DIGITS)
     return (
         f"from {refusals.from_ns // SECOND_NS:,} s to {refusals.to_ns // SECOND_NS:,} s, limits "

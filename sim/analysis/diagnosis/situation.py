@@ -98,6 +98,7 @@ class Situation:
         return [each for each in self._periods if node in each.nodes]
 
     def _mask(self, nodes: Sequence[int]) -> Mask:
+        """Return a boolean array over all validators that is true at `nodes`."""
         mask = np.zeros(len(self.weights), np.bool_)
         mask[list(nodes)] = True
         return mask
@@ -109,6 +110,7 @@ class Situation:
         period: ActivePeriod | None = None,
         factor: float = 1,
     ) -> Observation:
+        """Build an observation on `nodes`, whose harm is their voting weight times `factor`."""
         clause = f"{self.who(nodes)} {text.format('were' if nodes[1:] else 'was')}"
         harm = factor * float(self.weights[list(nodes)].sum())
         return Observation(clause, harm, tuple(nodes), None if period is None else period.span_ns)
@@ -167,6 +169,7 @@ class Situation:
         return ~groups[0] if groups else self.down
 
     def _connected_groups(self, members: Mask) -> list[Mask]:
+        """Return the strongly connected components of `members` as masks, heaviest first."""
         parts = strong_components(self._course.open_links(self.at_ns), members)
         found = [self._mask(nodes.tolist()) for nodes in parts]
         return sorted(found, key=lambda group: -self.weights[group].sum())
@@ -187,6 +190,7 @@ class Situation:
         return mask
 
     def _two_way_links(self, members: Mask) -> Mask:
+        """Return a boolean matrix of the pairs of `members` that can reach each other."""
         if self._course.has_graph:
             peers = np.zeros((len(self.weights),) * 2, np.bool_)
             for group in self._connected_groups(members & self._is_present):
@@ -346,6 +350,7 @@ class Situation:
         return {each.cause for each in begun if each.is_attack and any(self._jailings(each))}
 
     def _first_anomaly(self, period: ActivePeriod) -> list[Observation]:
+        """Return a period's first anomaly, if any, without a span if it predates the activity."""
         found = list(self._anomalies(period))[:1]
         if period.to_ns > self.activity.from_ns:
             return found
@@ -359,6 +364,7 @@ class Situation:
         return [node for node in period.nodes if self.weights[node]]
 
     def _observe_absence(self, period: ActivePeriod) -> Iterator[Observation]:
+        """Yield one observation if a fault or attack period makes voters absent."""
         absences = [text for effect, text in _ABSENCES.items() if effect in period.effects]
         if absences and (nodes := self._voters_in(period)):
             yield self._observation(nodes, absences[0], period)
@@ -418,6 +424,7 @@ class Situation:
         return not period.is_attack or self._course.views.filter(is_theirs).is_empty()
 
     def _observe_link_effect(self, cause: Cause, effect: EffectOnLinks) -> Iterator[Observation]:
+        """Yield an observation on how a cause delayed, dropped or cut traffic on links, if so."""
         passes, delays, span_ns = effect
         lossy = passes < 1
         changed = lossy if lossy.any() else delays > 0

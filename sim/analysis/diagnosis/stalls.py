@@ -378,6 +378,7 @@ class StallEvidence:
                 yield from self._describe_observation(cause, observation)
 
     def _describe_observation(self, cause: Cause, observation: Observation) -> Iterator[str]:
+        """Yield sentences on what a cause did, when, and to which validators."""
         part = self.situation([cause])
         text = cause.behind(observation.clause)
         if observation.span_ns is not None:
@@ -409,6 +410,7 @@ class StallEvidence:
         return f"Of these validators, {list_text(parts, len(parts))}."
 
     def _consequence_sentences(self, part: Situation, causes: Sequence[Cause]) -> Iterator[str]:
+        """Yield sentences on a partitioned peer graph and an unreachable quorum, if they apply."""
         if part.has_fallen_apart and GRAPH not in causes:
             largest = np.flatnonzero(part.groups[0]).tolist()
             yield (
@@ -488,6 +490,7 @@ class StallEvidence:
                 yield f"Every validator sent signed messages {period}."
 
     def _blocks_text(self) -> str:
+        """Return a sentence that counts the blocks proposed and certified during the stall."""
         inside = pl.col("proposed_ns").is_between(self._from_ns, self._to_ns)
         blocks = few(self._recorded.table("blocks").filter(inside).select("certified_ns"))
         certified = blocks.filter(pl.col("certified_ns").is_between(0, self._to_ns)).height

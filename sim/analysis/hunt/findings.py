@@ -92,6 +92,7 @@ def hunt_in(
 
 
 def _ground_truth(run: Run, validators: Iterable[int], point: int, replicate: int) -> pl.DataFrame:
+    """Return a row per validator with its first attack's kind (or "none") and adversary index."""
     rows = table_frame(run, "faults", point=point, replicate=replicate).filter(source="adversary")
     attacks = rows.sort("time_s", "index").group_by(validator="node")
     first = attacks.agg(attack=col("kind").cast(pl.String).first(), index=pl.first("index"))

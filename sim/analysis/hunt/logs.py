@@ -55,6 +55,7 @@ class Logs:
         return f"Logs({', '.join((*_COLLECTED, *_DERIVED))})"
 
     def _read_log(self, name: str) -> pl.DataFrame:
+        """Read a table without the columns hidden from operators, or raise if they lack it."""
         if name == "link_failures":
             # Operators see that running gateways failed to reach each other, but not why.
             traffic = table_frame(self._run, "traffic", **self._place)

@@ -38,6 +38,7 @@ def _has_link_failures(logs: Logs) -> pl.Expr:
 
 
 def _slow_senders(logs: Logs, role: str) -> pl.DataFrame:
+    """Return the senders whose batches in `role` are late unusually often, barring partitions."""
     delays = logs["batch_delays"].filter(role=role).rename({"sender": "validator"})
     delays = _with_vote_delays(logs, delays.with_columns(usual_s=pl.median("median_s")))
     delays = delays.filter(~_IS_CUT_OFF)

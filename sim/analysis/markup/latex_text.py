@@ -102,6 +102,7 @@ def _letter_source(letter: str) -> str:
 
 
 def _add_accents(base: str, accents: list[str]) -> str:
+    """Return the LaTeX for a letter with combining accents, or "" if it is unsupported."""
     text = _letter_source(base)
     if not text or not base.isalpha() or any(accent not in _ACCENTS for accent in accents):
         return ""

@@ -49,6 +49,7 @@ def markdown_table(table: TextTable) -> str:
 
 
 def _caption(table: TextTable) -> str:
+    """Join a table's title and notes as sentences."""
     notes = [capitalise(note) for note in table.notes]
     sentences = filter(None, [table.title, *notes])
     return " ".join(text if text.endswith((".", "?", "!")) else f"{text}." for text in sentences)

@@ -102,6 +102,7 @@ def t_quantile(probability: float, degrees: float) -> float:
 
 
 def _finite_vector(values: ArrayLike) -> F64:
+    """Convert to a float array, raising ValueError unless it is 1-D, non-empty and finite."""
     flat = np.asarray(values, dtype=np.float64)
     if flat.ndim != 1 or flat.size == 0 or not np.isfinite(flat).all():
         raise ValueError("values must be a non-empty 1-D array of finite numbers")
@@ -122,6 +123,7 @@ def mean_interval(values: ArrayLike, confidence: float = 0.95) -> Interval:
 
 
 def _as_bounds(values: ArrayLike) -> list[Bounded]:
+    """Validate the values, and return each with its lower and upper bound."""
     flat = _finite_vector(values)
     given: Any = values if isinstance(values, list | tuple) else flat.tolist()
     return [Bounded.of(value) for value in given]
@@ -143,6 +145,7 @@ def bounded_interval(values: Sequence[Bounded], confidence: float = 0.95) -> Int
 
 
 def _t_interval(flat: F64, confidence: float) -> Interval:
+    """Return the Student's t interval of the mean, with NaN ends for a single value."""
     checked(confidence)
     mean = float(flat.mean())
     if flat.size == 1:

@@ -112,6 +112,7 @@ def exact_shortfall(weights: ArrayLike, late: ArrayLike, more_than: int) -> floa
 
 
 def _check_inputs(weights: ArrayLike, late: ArrayLike) -> tuple[F64, F64]:
+    """Return the weights and lateness probabilities as float arrays, or raise ValueError."""
     masses = np.asarray(weights, dtype=np.float64)
     chances = np.asarray(late, dtype=np.float64)
     if masses.ndim != 1 or masses.shape != chances.shape or masses.size == 0:

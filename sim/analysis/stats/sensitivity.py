@@ -104,7 +104,7 @@ def _widen_intervals(low: F64, high: F64, error: float) -> tuple[F64, F64]:
 
 
 def _possible(indices: F64) -> F64:
-    """Clip indices to their bounds. The first-order index yields, as it scatters more."""
+    """Clip Sobol indices to [0, 1], and cap the noisier first-order index at the total one."""
     first, total = np.clip(indices, 0, 1)
     return np.array([np.minimum(first, total), total])
 

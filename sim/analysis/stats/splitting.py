@@ -71,7 +71,7 @@ class LateWeight:
                 raise ValueError("a probability must lie between 0 and 1")
 
     def start(self, paths: int, random: np.random.Generator) -> States:
-        """Begin with everybody on time."""
+        """Return a boolean array by path and validator in which no validator is late."""
         return np.zeros((paths, self.weights.size), dtype=np.bool_)
 
     def step(self, states: States, random: np.random.Generator) -> States:
@@ -155,7 +155,7 @@ def pilot_levels(
 def _once(
     process: Process, stages: Sequence[float], steps: int, effort: int, random: np.random.Generator
 ) -> float:
-    """Return one unbiased estimate."""
+    """Return one unbiased splitting estimate of the probability of exceeding all `stages`."""
     estimate = 1.0
     states = process.start(effort, random)
     times = np.zeros(effort, dtype=np.int64)

@@ -229,6 +229,7 @@ def _reason_for_pause(pause: Incident, names: Names) -> str:
 
 
 def _cause_text(incident: Incident) -> str:
+    """Return a clause that states an incident's cause, hedged if it is only probable."""
     is_probable = incident.certainty == "probable"
     noun = "stall" if incident.kind == "pause" else incident.kind
     if incident.form == "unknown":
@@ -245,7 +246,7 @@ def _cause_text(incident: Incident) -> str:
 
 
 def _limit(lines: Headlines) -> str:
-    """Return the cause of unserved users or of a failed expectation, or else the limit."""
+    """Return a clause on why users went unserved or an expectation failed, or on the bottleneck."""
     found = dict(lines.troubles)
     limits = lines.diagnosis.limits
     for each in lines.diagnosis.shortfalls[:1]:

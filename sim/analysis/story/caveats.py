@@ -50,6 +50,7 @@ def point_caveats(run: Run, *, only_grave: bool = False) -> list[str]:
 
 
 def _caveats(result: ReplicateResult, *, has_forked: bool) -> list[str]:
+    """Return a replicate's status words: its verdict, "halted" or "stalled", or both if grave."""
     states = ("halted", "stalled")
     stops = [each for each in states if result.metrics.get(f"{each}_since_ns") is not None][:1]
     verdict = FORKED if has_forked else _OF_VERDICTS.get(result.verdict, result.verdict)

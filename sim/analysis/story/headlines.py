@@ -64,7 +64,7 @@ class Headlines:
 
     @cached_property
     def troubles(self) -> list[Line]:
-        """What went wrong, the most serious first."""
+        """The (label, text) lines on forks, halts, stalls and service failures, the worst first."""
         return list(troubles_of(self.diagnosis))
 
     @cached_property
@@ -87,7 +87,7 @@ class Headlines:
         return rate_text(rate_per_s(tables, metrics, counted, result.simulated_ns))
 
     def in_full(self) -> list[Line]:
-        """Return all lines."""
+        """Return all non-empty (label, text) lines of the replicate's summary, failures first."""
         metrics = self.result.metrics
         lasted_ns = self.result.simulated_ns
         outcomes = honest_outcomes(self.run, self.result)[0]
@@ -148,6 +148,7 @@ class Headlines:
 
     @property
     def _service_line(self) -> Line:
+        """The labelled line on how many requests were served within the deadline."""
         text = in_time_text(self.result.metrics, self.scenario.deadline_ns)
         if self.confirms_on_rival_branch:
             text += f", {ON_ANY_BRANCH}"
@@ -171,6 +172,7 @@ class Headlines:
 
     @property
     def _busiest_resource_text(self) -> str:
+        """A description of the bottleneck, or else of the most utilised resource."""
         limits = self.diagnosis.limits
         if limits.limit is not None:
             return limits.described(limits.limit)
@@ -178,6 +180,7 @@ class Headlines:
 
     @property
     def _attackers_line(self) -> Line:
+        """The labelled line on the attackers' requests, or a note that they were not told apart."""
         metrics = self.result.metrics
         is_mixed = "served_in_time_ppm" not in metrics and honest_outcomes(self.run, self.result)[1]
         return "attackers", _NOT_APART if is_mixed else attackers_text(metrics)
@@ -189,6 +192,7 @@ def headlines(run: Run, scenario: Scenario, result: ReplicateResult) -> list[Lin
 
 
 def _blocks(metrics: Metrics, pace: str) -> str:
+    """Describe the block rate, the block latency and the longest gap between commits."""
     text = f"{pace} committed, latency {latency_text(metrics, 'block_latency')}"
     gap_ns = metrics.get("longest_commit_gap_ns")
     return text if gap_ns is None else f"{text}\nlongest gap between commits: {time_text(gap_ns)}"

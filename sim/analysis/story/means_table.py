@@ -62,6 +62,7 @@ def _column(metric: RunMetric, rows: Sequence[PointRow], results: Results) -> li
 
 
 def _cell(row: PointRow, name: str, size: float, mark: str) -> str:
+    """Format a metric's mean and interval in units of `size`, with [n] if some runs lack it."""
     mean = row.means[name]
     if mean is None:
         return mark or "-"

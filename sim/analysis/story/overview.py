@@ -175,6 +175,7 @@ def _wider_than_asked(run: Run) -> int:
 
 
 def _mean_cell(row: PointRow, name: str, mark: str) -> str:
+    """Format a metric's mean at one sweep point, with [n] if only n replicates measured it."""
     mean = row.means[name]
     if mean is None:
         return mark or "-"
@@ -217,7 +218,7 @@ def sobol_table(run: Run, metrics: Sequence[str], confidence: float) -> TextTabl
 
 
 def result_card(run: Run, verdict: str) -> Card:
-    """Return the summary of a run or a study: its answer, troubles, figures and evidence."""
+    """Return the summary of a run or a study: its answer, warnings, metrics and evidence."""
     scenario = readable_scenario(run)
     warnings = []
     if run.state != "complete":
@@ -254,6 +255,7 @@ def result_card(run: Run, verdict: str) -> Card:
 
 
 def _first_row_of_runs(run: Run) -> list[dict[str, int]]:
+    """Return the first row of the `runs` table in a list, or [] if it was not recorded."""
     with suppress(NotRecorded):
         return run.table("runs").head(1).collect().to_dicts()
     return []

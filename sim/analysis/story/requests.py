@@ -179,6 +179,7 @@ def _counts(metrics: Metrics, group: str, requests: RequestCounts | None) -> lis
 
 
 def _expiry_clause(metrics: Metrics) -> str:
+    """Return a clause on how many messages will expire, or "" if that was not measured."""
     expiring = metrics.get("messages_expiring")
     if expiring is None:
         return ""

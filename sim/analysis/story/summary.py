@@ -48,14 +48,14 @@ def status_lines(lines: Headlines) -> list[Line]:
 
 
 def study_lines(run: Run, scenario: Scenario, stored: StoredResult) -> list[Line]:
-    """Return the verdicts and troubles of a study's runs, and which run the status lines show."""
+    """Return labelled lines on a study's verdicts and failures, and on which run is shown."""
     troubles = [(label.capitalize(), text) for label, text in study_troubles(run, scenario)]
     place = answer.place_of(run, stored)
     return [("Runs", answer.verdict_counts(run)), *troubles, ("Shown below", place)]
 
 
 def failures(diagnosis: Diagnosis) -> dict[str, str]:
-    """Return the trouble of each status line that reports a failure of the chain."""
+    """Map "Liveness" to "halted" or "stalled" and "Safety" to "violated", where they failed."""
     found = {} if diagnosis.stop is None else {"Liveness": f"{diagnosis.stop.kind}ed"}
     return {**found, "Safety": "violated"} if _violation(diagnosis) else found
 
@@ -72,6 +72,7 @@ def _violation(diagnosis: Diagnosis) -> str:
 
 
 def _liveness_text(lines: Headlines, waited: Incident | None) -> str:
+    """Summarise liveness: a halt or final stall, transient stalls, or the longest commit gap."""
     diagnosis = lines.diagnosis
     if waited is not None and waited.kind != "pause":
         return f"{waited.kind}ed {waited.when}: {waited.what}"

@@ -24,7 +24,7 @@ TROUBLES = ("forked", "halted", "stalled", "stranded", "unserved", "overloaded")
 
 
 def troubles_of(diagnosis: Diagnosis) -> Iterator[tuple[str, str]]:
-    """Yield (label, text) for each trouble of a diagnosed replicate."""
+    """Yield (label, text) for a replicate's fork, final halt or stall, and service failures."""
     for incident in filter(None, (diagnosis.fork, diagnosis.stop)):
         yield f"{incident.kind}ed", incident.brief
     if not diagnosis.user_troubles:
@@ -39,7 +39,7 @@ def troubles_of(diagnosis: Diagnosis) -> Iterator[tuple[str, str]]:
 
 
 def study_troubles(run: Run, scenario: Scenario) -> list[tuple[str, str]]:
-    """Return (label, text) for each trouble in a study: how many runs had it, and the first."""
+    """Return (label, text) for each kind of failure in a study: how many runs had it, and where."""
     results = results_of(run).by_place
     forks = forked_runs(run)
     points = scenario.points()

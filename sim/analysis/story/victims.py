@@ -53,6 +53,7 @@ def may_have_unserved_victims(attack: object, metrics: Metrics, deadline_ns: int
 
 
 def _request_clauses(metrics: Metrics, whose: str) -> Iterator[str]:
+    """Yield a clause on the share of requests to the victims that met the deadline."""
     count = metrics.get("victim_requests")
     if (share_ppm := metrics.get("victim_served_in_time_ppm")) is not None:
         requests = plural(count or 0, "request")
@@ -64,6 +65,7 @@ def _request_clauses(metrics: Metrics, whose: str) -> Iterator[str]:
 
 
 def _transaction_clauses(metrics: Metrics) -> Iterator[str]:
+    """Yield a clause on the victims' committed transactions and longest wait, if measured."""
     if (committed := metrics.get("victim_transactions_committed")) is None:
         return
     wait_ns = metrics["victim_transaction_wait_ns"]
@@ -72,6 +74,7 @@ def _transaction_clauses(metrics: Metrics) -> Iterator[str]:
 
 
 def _validator_clauses(metrics: Metrics, who: str) -> Iterator[str]:
+    """Yield clauses on the victim validators' weight, blocks, lag, jailing and operation delays."""
     if (weight_ppm := metrics.get("victim_weight_ppm")) is None:
         return
     text = f"{who} ended with {share_text(weight_ppm)} of the voting weight"

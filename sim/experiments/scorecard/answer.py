@@ -163,6 +163,7 @@ class TargetsAnswer(PlainAnswer):
     scorecard: Scorecard
 
     def _page(self, more: Sequence[TextTable] = ()) -> str:
+        """Render the scorecard as an HTML page, ignoring `more`."""
         from sim.export.report.page import render_template
 
         found = self.scorecard
@@ -184,6 +185,7 @@ class TargetsAnswer(PlainAnswer):
 
 
 def _page_row(found: Scorecard, row: JudgedFigure) -> dict[str, object]:
+    """Return the template values for one row of the scorecard's HTML page."""
     return {
         "cells": found.cells(row),
         "look": "inconclusive" if row.verdict == "open" else row.verdict,
@@ -194,6 +196,7 @@ def _page_row(found: Scorecard, row: JudgedFigure) -> dict[str, object]:
 
 
 def _checks_table(rows: Sequence[JudgedFigure]) -> TextTable:
+    """Tabulate every measured variant of each target, with its basis and verdict."""
     cells = []
     for row in rows:
         figure = row.figure
@@ -208,6 +211,7 @@ def _checks_table(rows: Sequence[JudgedFigure]) -> TextTable:
 
 
 def _margin_bar(row: JudgedFigure) -> MarginBar:
+    """Return the chart bar for a target's headroom, or for its verdict if it has no margin."""
     if (margin := row.margin) is None:
         return MarginBar(row.target.title, 1, verdict_text(row.verdict), row.verdict == "met")
     label = margin_text(row.target, margin)

@@ -224,6 +224,7 @@ def limits_of(stated: Mapping[str, str | int] | None = None) -> TargetLimits:
 
 
 def _parse_limit(key: str, value: str | int) -> int:
+    """Parse a target's limit as a positive count, nanoseconds or bytes, or raise QuantityError."""
     if key in ("agents", "validators"):
         limit = spellings.count(value)
     else:

@@ -129,13 +129,14 @@ def _doubt(scenario: Scenario, survivals: Survivals, notes: str) -> str:
 
 
 def _at_best(found: LossSurvival) -> LossSurvival:
-    """Return a loss in which whatever the runs left open turns out well."""
+    """Return an outage's best-case outcome: a possible halt is avoided, and service recovers."""
     if found.chain == MAY_HALT:
         found = replace(found, down=GOES_ON, cut_off="")
     return found.if_served_again()
 
 
 def _rpo_figure(scenario: Scenario, drawn: list[pl.DataFrame]) -> Figure:
+    """Return the p95 RPO of the sampled incidents, or the reason why it is unknown or unbounded."""
     ages_ns = _worst(map(recovery.lost_ages_ns, drawn))
     age_ns = recovery.quantile(ages_ns, _P95)
     figure = Figure(key="recovery_point", part="RPO", value=None, statistic="p95", is_assumed=True)

@@ -71,6 +71,7 @@ def run_figures(run: Run, stated: Scenario | None = None) -> Iterator[Figure]:
 
 
 def _figures(run: Run, scenario: Scenario, stated: Scenario | None) -> Iterator[Figure]:
+    """Yield a run's scorecard figures: consensus round, agents served, queries and messages."""
     sizes = [point.scenario for point in scenario.points()]
     rounds = _percentile(run, "consensus_round", scenario)
     yield replace(rounds, validators=min(each.validators.count for each in sizes))
@@ -139,6 +140,7 @@ def _queries(run: Run, scenario: Scenario, routing: str) -> Iterator[Figure]:
 
 
 def _with_lookup_times(figure: Figure, found: LookupTimes | None) -> Figure:
+    """Return the figure with the lookups' p99 latency, or with a doubt if none completed."""
     if found is None:
         return replace(figure, doubt="no lookup of this kind completed")
     figure = replace(figure, value=found.p99_ns, bounds=range_of(found.p99_ns))

@@ -38,6 +38,7 @@ class JudgedReplicate:
 
     @cached_property
     def _honest_outcomes(self) -> Outcomes:
+        """The outcomes of honest requests, or of all if they were not recorded separately."""
         tables = self.limits.account.tables
         with suppress(NotRecorded):
             return Outcomes(tables, honest=True)
@@ -134,7 +135,7 @@ def _why_unsettled(scenario: Scenario, ended_ns: int, share: float, needed_ppm: 
 
 
 def _trouble(run: Run, scenario: Scenario) -> tuple[str, str]:
-    """Return why a run fails its load or its expectations, or else why it cannot tell."""
+    """Return (why a run fails its load or expectations, why it is inconclusive), each maybe ""."""
     load = judge_study(run, scenario)
     if load.state == "overloaded":
         why = in_words(str(load))

@@ -56,6 +56,7 @@ def signature_figures(scenario: Scenario) -> Iterator[Figure]:
 
 
 def _why_not_timed(scenario: Scenario) -> str | None:
+    """Return why the scenario's signature scheme cannot be benchmarked, or None if it can."""
     if scenario.signatures is not None:
         return "the scenario sets `signatures`, but only ML-DSA-87 is benchmarked"
     if scenario.crypto.suite not in available_suites():
@@ -86,6 +87,7 @@ def _on_all_workers(library: str, found: timings.AggregationTimings, workers: in
 
 
 def _timing_figure(part: str, found: timings.AggregationTimings, timed: int, note: str) -> Figure:
+    """Return the median CPU time of vote aggregation as a figure that covers `timed` signers."""
     return Figure(
         key="aggregation",
         part=part,

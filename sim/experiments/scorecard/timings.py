@@ -131,6 +131,7 @@ def aggregate(name: str, way: Way, threads: int = 1, rounds: int = ROUNDS) -> Ag
 
 
 def _count(collector: VoteCollector, vote: Vote, valid: bool) -> None:
+    """Add a vote to the collector, raising RuntimeError unless it is accepted."""
     answer = collector.add(vote, valid)
     if not isinstance(answer, Accepted):
         raise RuntimeError(f"a valid vote was not counted: {answer}")

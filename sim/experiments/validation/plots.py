@@ -37,6 +37,7 @@ def _caption(text: str, seed: int = SEED) -> str:
 
 
 def _draw_rows(axes: Axes, rows: pl.DataFrame, colour: str, label: str | None = None) -> None:
+    """Draw the simulated values as points, with error bars if they have any error."""
     bars = _REACH * rows["error"].to_numpy()
     x = rows["x"].to_numpy()
     found = rows["found"].to_numpy()

@@ -27,6 +27,7 @@ _TOPICS: dict[str, tuple[Callable[..., Figure], tuple[Callable[[], pl.DataFrame]
 
 
 def _check_topic(topic: str) -> str:
+    """Return the topic unchanged, or raise ValueError if it is unknown."""
     if topic not in _TOPICS:
         raise ValueError(f"unknown topic {topic!r}; choose one of {', '.join(_TOPICS)}")
     return topic

@@ -25,7 +25,7 @@ CHECKS: dict[str, Check] = {}
 
 
 def inspect(deployment: CloudDeployment, plans: Plans) -> list[tuple[str, str]]:
-    """Return (check, finding) of everything that is wrong."""
+    """Run every check on the plans, and return (check name, message) for each violation."""
     return [(name, found) for name, check in CHECKS.items() for found in check(deployment, plans)]
 
 
@@ -179,6 +179,7 @@ def keys_rotate(deployment: CloudDeployment, site: Site, plan: Plan) -> Iterator
 
 
 def _rotates_every(key: Mapping[str, Any], days: int) -> bool:
+    """Return whether an AWS or Azure key definition rotates automatically every `days` days."""
     actions = key.get("rotationPolicy", {}).get("lifetimeActions", ())
     return (
         key.get("EnableKeyRotation") is True and key.get("RotationPeriodInDays") == days

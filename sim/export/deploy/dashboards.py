@@ -63,6 +63,7 @@ def dashboards(scenario: Scenario) -> dict[str, dict[str, Any]]:
 def _dashboard(
     scenario: Scenario, name: str, rules: Iterable[AlertRule], parts: tuple[Part, ...]
 ) -> dict[str, Any]:
+    """Return a Grafana dashboard as JSON data, with a panel for each metric of `parts`."""
     metrics = [metric for metric in METRICS if metric.part in parts]
     metrics.sort(key=lambda metric: metric.name not in SERVED)
     rules = tuple(rules)

@@ -176,6 +176,7 @@ def sizes(scenario: Scenario, groups: Fleet = ()) -> dict[str, list[str]]:
 
 
 def _signing_custody(clouds: Clouds, region: str) -> Custody | None:
+    """Return a region's key custody, if any, raising ValueError if it cannot sign votes."""
     custody = custody_of(clouds, region)
     if custody is not None and not custody.offer.signs:
         raise ValueError(

@@ -195,6 +195,7 @@ def _fit_lanes(lanes: Sequence[EventLane]) -> list[EventLane]:
 
 
 def _merge_excess_lanes(lanes: list[EventLane], rows: int) -> list[EventLane]:
+    """Return at most `rows` lanes, merging those that do not fit into the last."""
     if len(lanes) <= rows:
         return lanes
     rest = lanes[rows - 1 :]
@@ -207,6 +208,7 @@ def _merge_lanes(lanes: Sequence[EventLane], name: str) -> EventLane:
 
 
 def _timeline_row(lane: EventLane, end_ns: int) -> TimelineRow:
+    """Convert a lane to a row of bars, merging spans that are too close to tell apart."""
     # Periods that are closer than a pixel or two become one, which bounds the size of the page.
     gap_ns = end_ns // _SAMPLES
     padded = merge_spans((at, to + gap_ns) for at, to in lane.spans)
@@ -215,6 +217,7 @@ def _timeline_row(lane: EventLane, end_ns: int) -> TimelineRow:
 
 
 def _timeline_bar(name: str, kind: str, from_ns: int, to_ns: int, end_ns: int) -> Bar:
+    """Return a labelled bar for a time span, positioned in percent of the run's duration."""
     from_ns = min(from_ns, end_ns)
     to_ns = min(to_ns, end_ns)
     when = f"at {instant_text(from_ns)}"

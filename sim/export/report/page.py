@@ -195,7 +195,7 @@ def content(run: Run) -> dict[str, Any]:
 
 
 def _opening(diagnosis: Diagnosis) -> dict[str, Any]:
-    """Return the picture and the incidents."""
+    """Return the template values for the report's timeline picture and its table of incidents."""
     # This replicate ends where the run did, also if that was interrupted.
     lasted = diagnosis.recorded.data
     blocks = _if_recorded(block_curves, lasted) or []
@@ -208,7 +208,7 @@ def _opening(diagnosis: Diagnosis) -> dict[str, Any]:
 
 
 def _sorted_lines(lines: Sequence[Line], of_study: list[Line] | None) -> dict[str, Any]:
-    """Give the headlines of a replicate to the parts of the page. `of_study` are its troubles."""
+    """Split headlines into template values by section, using a study's failures if given."""
     elsewhere = [EVIDENCE, "unlimited"]
     if of_study is None:
         troubles = [line for line in lines if line[0] in TROUBLES]
@@ -448,6 +448,7 @@ def biases() -> tuple[list[str], list[list[str]]]:
 
 
 def _run_facts(scenario: Scenario, run: Run) -> list[tuple[str, str]]:
+    """Return (label, text) pairs for a run's duration, size, folder, detail and CPU time."""
     agents = scenario.agents
     validators = f"{scenario.validators.count:,}"
     if joined := sum(

@@ -51,6 +51,7 @@ def study_section(run: Run, *, with_figures: bool = True) -> dict[str, Any] | No
 
 
 def _draw_figures(study: Study) -> list[Figure]:
+    """Draw every plot that applies to each of the study's metrics, and one of its verdicts."""
     ways = (study_figures.curves, study_figures.heat_map, study_figures.differences)
     drawn = [draw(study, metric) for metric in study.metrics for draw in ways]
     return [figure for figure in (*drawn, study_figures.met(study)) if figure is not None]
@@ -71,6 +72,7 @@ def _indices(study: Study) -> tuple[list[Figure], str]:
 
 
 def _point_row(study: Study, row: PointRow, label: str) -> dict[str, Any]:
+    """Return the template values for a sweep point's row: its verdict counts and metric means."""
     verdicts = ", ".join(f"{count} {word}" for word, count in sorted(row.verdicts.items()))
     return {
         "number": row.point,
@@ -83,6 +85,7 @@ def _point_row(study: Study, row: PointRow, label: str) -> dict[str, Any]:
 
 
 def _mean_cell(study: Study, row: PointRow, name: str) -> str:
+    """Format a metric's mean at one sweep point, or its mark or "-" if it was not measured."""
     mark = study.results.mark(row.point, name)
     mean = row.means[name]
     return (mark or "-") if mean is None else mean_text(name, mean, mark)
@@ -103,6 +106,7 @@ def _pairs(study: Study, labels: dict[Settings, str]) -> list[dict[str, Any]]:
 
 
 def _change_cell(found: Difference) -> str:
+    """Format a paired difference with its sign and confidence interval."""
     if found.possible or found.difference.is_lopsided:
         return found.change_text()
     name = found.metric.name

@@ -60,6 +60,7 @@ class Viewer:
     __str__ = __fspath__
 
     def _repr_html_(self) -> str:
+        """Embed the viewer's page in a sandboxed iframe for notebooks."""
         page = escape(self.path.read_text("utf-8"))
         look = "width:100%;height:900px;border:0"
         return f'<iframe sandbox="allow-scripts" style="{look}" srcdoc="{page}"></iframe>'

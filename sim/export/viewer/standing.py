@@ -104,6 +104,7 @@ def standing_of(
 
 
 def _validator_state_in(period: ActivePeriod) -> int:
+    """Return the viewer's state code for a validator during a fault or attack period."""
     if period.is_attack:
         return ATTACKING
     if FaultEffect.DOWN in period.effects:

@@ -351,6 +351,7 @@ class Capacity(SearchResult, Answer):
         return super()._page([trial_table(self)])
 
     def _limit_text(self) -> str:
+        """State the limit as the amounts that passed and failed, or say why none was found."""
         of = self.plan.of
         edge = self.bracket
         if edge.held is None:
@@ -365,6 +366,7 @@ class Capacity(SearchResult, Answer):
         return f"{held} passes, {amount_text(of, edge.failed)} {beyond}"
 
     def _recovery_limit_text(self, edge: Bracket) -> str:
+        """State which amount recovered from the disturbance and which did not."""
         if edge.held is None:
             return f"no trial recovered: {edge.why}"
         text = f"{amount_text(self.plan.of, edge.held)} recovers"

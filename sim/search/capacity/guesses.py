@@ -50,10 +50,11 @@ class GuessingSearch:
     _limits: dict[int, float | None] = field(default_factory=dict)
 
     def run(self) -> Bracket:
-        """Return the bracket that the search finds."""
+        """Run the search, and return the passing and the failing amount around the limit."""
         return self.search(self._try_amount, predict=self._predict_limit)
 
     def _try_amount(self, amount: int) -> bool:
+        """Announce the likely next amounts, test this one, and record and return if it passed."""
         self.expect(self._guesses())
         try:
             self._outcomes[amount] = has_held = self.holds(amount)
@@ -88,12 +89,15 @@ class GuessingSearch:
         return next(reversed(self._limits.values()), None)
 
     def _probability_to_hold(self, amount: int) -> float:
+        """Estimate the probability that an amount passes, or 0.5 without a usable prediction."""
         limit = self._last_limit()
         if limit is None or False in self._outcomes.values():
             return 0.5
         return _AS_PREDICTED if amount <= limit else 1 - _AS_PREDICTED
 
     def _replay_search(self, guessed: dict[int, bool]) -> Bracket:
+        """Replay the search on known and guessed outcomes, raising _Unknown at the first gap."""
+
         def holds(amount: int) -> bool:
             outcome = self._outcomes.get(amount, guessed.get(amount))
             if outcome is None:

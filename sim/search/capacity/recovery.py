@@ -109,6 +109,7 @@ class Disturbance:
         return valid_scenario(plain, f"the scenario is invalid at {self.description}")
 
     def _fault_values(self, scenario: Scenario) -> dict[str, Any]:
+        """Return the fault's keys: a load spike, a region outage or a crash of all validators."""
         if self.factor is not None:
             return {"kind": "overload_burst", "factor": Decimal(str(self.factor))}
         if self.region is not None:

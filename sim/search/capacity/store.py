@@ -101,6 +101,7 @@ def _read_recovery(where: Path) -> RecoveryBracket:
 
 
 def _read_upgrade(row: dict[str, Any], found: Capacity) -> Relieved:
+    """Rebuild the result of doubling a bottleneck resource from its stored row."""
     assert found.bracket.failed is not None
     suspects = {(load.station, load.lane): load for load in reversed(found.suspects)}
     places = [(row["station"], row["lane"]), *map(tuple, row["others"])]
@@ -177,6 +178,7 @@ def write_capacity(capacity: Capacity) -> None:
 
 
 def _upgrade_row(relieved: Relieved) -> dict[str, Any]:
+    """Return the result of doubling a bottleneck resource as a row to store."""
     upgrade = relieved.relief
     load = relieved.load
     doubled = {"setting": upgrade.setting, "from": upgrade.before, "to": upgrade.after}
@@ -186,6 +188,7 @@ def _upgrade_row(relieved: Relieved) -> dict[str, Any]:
 
 
 def _trial_rows(capacity: Capacity) -> Iterator[dict[str, Any]]:
+    """Yield a row for each replicate of each trial."""
     for trial in capacity.trials:
         place = {"setting": trial.setting, "amount": trial.amount}
         for each in trial.runs:
@@ -194,6 +197,7 @@ def _trial_rows(capacity: Capacity) -> Iterator[dict[str, Any]]:
 
 
 def _station_rows(capacity: Capacity) -> Iterator[dict[str, Any]]:
+    """Yield a row for each trial and resource class, with its utilisation."""
     for trial in capacity.trials:
         place = {"setting": trial.setting, "amount": trial.amount}
         for load in trial.loads:

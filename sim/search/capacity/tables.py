@@ -43,6 +43,7 @@ def utilisation_table(found: SearchResult) -> TextTable:
 
 
 def _busiest_validator(load: ClassLoad) -> str:
+    """Return the name and region of a resource's busiest validator, or "-" if it has none."""
     if load.node < 0:
         return "-"
     place = place_text(load.region)
@@ -77,6 +78,7 @@ def forecast_table(found: SearchResult) -> TextTable | None:
 
 
 def _forecast_cell(each: Forecast) -> str:
+    """Format an extrapolated value with its confidence half-width, in the unit that suits it."""
     value = each.value.estimate
     half = round(each.value.half_width, 9)  # An exact line leaves only rounding errors.
     if each.figure == "memory_bytes":
@@ -90,6 +92,7 @@ def _forecast_cell(each: Forecast) -> str:
 
 
 def _plus_minus(value: float, half: float, unit: str) -> str:
+    """Format `value ± half` to two significant digits."""
     shown = as_printed(value, "", 2)
     reach = printed_reach(half, round(value, 9), shown)
     return f"{amount(shown, '', 2)}{unit} ± {amount(reach, '', 2)}"

@@ -210,6 +210,7 @@ def trial_of(
 
 
 def _closed_loop_per_s(run: Run, scenario: Scenario, replicate: int) -> float | None:
+    """Return the closed-loop requests served per second in a run's second half, if it has any."""
     if run.state != "complete" or not (kinds := closed_loop_kinds(scenario)):
         return None
     served = Outcomes(partial(run.table, replicate=replicate), honest=True).of(*kinds).entered

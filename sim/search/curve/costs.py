@@ -123,6 +123,7 @@ class CostSolver:
         return min(errors, key=lambda each: abs(errors[each]))
 
     def _fit_costs(self) -> tuple[dict[str, int], list[Trace]]:
+        """Fit the costs by least squares, and return them by name with their simulated curves."""
         capacities = np.array([_knee_per_s(each) / NEAR_KNEE for each in self._kneed])
         values = self._guess(capacities)
         slopes = None
@@ -170,6 +171,7 @@ class CostSolver:
         return dict.fromkeys(self.names, 0) | dict(zip(self._cpu, rounded, strict=True))
 
     def _trace_testbeds(self, costs: dict[str, int], *, to_knee: bool = True) -> list[Trace]:
+        """Simulate every testbed's curve with the given costs, and return the finished traces."""
         traces = [each.trace(costs, self.replicates, to_knee=to_knee) for each in self.testbeds]
         self.runs.complete(traces)
         return traces
@@ -295,6 +297,7 @@ def _knee_per_s(testbed: Testbed) -> float:
 
 
 def _add_delay(point: CurvePoint, delay_ms: float) -> CurvePoint:
+    """Return the point with `delay_ms` added to every latency statistic of its samples."""
     samples = (
         replace(each, latency_ms={name: ms + delay_ms for name, ms in each.latency_ms.items()})
         for each in point.samples

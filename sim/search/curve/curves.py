@@ -61,6 +61,7 @@ def milliseconds(value: float) -> str:
 
 
 def _plot_mark(point: CurvePoint) -> Mark | None:
+    """Return a point's throughput and latency with their intervals, or None without a latency."""
     if (latency := point.latency_ms()) is None:
         return None
     rate = point.throughput
@@ -259,6 +260,7 @@ def _knee_sentence(per_s: float, latency_ms: float) -> str:
 
 
 def _knee_text(points: Sequence[CurvePoint], tests: Sequence[UpgradeTest]) -> str:
+    """Describe a curve's knee, peak throughput and bottleneck, or say why it has no knee."""
     peak = max(points, key=lambda point: point.committed)
     most = f"The highest throughput observed is {significant(peak.committed)} per second."
     if points[0].overload:

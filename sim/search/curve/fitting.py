@@ -182,6 +182,7 @@ def _rows(check: Check) -> Iterator[tuple[str, ...]]:
 
 
 def _ranges_text(checks: Sequence[Check]) -> str:
+    """Say how many measured knees lie inside, or within tolerance of, their predicted range."""
     errors = [abs(each.range_error) for each in checks if each.range_error is not None]
     near = sum(error <= TOLERANCE for error in errors)
     return (
@@ -191,11 +192,12 @@ def _ranges_text(checks: Sequence[Check]) -> str:
 
 
 def _copies(checks: Sequence[Check]) -> list[Check]:
-    """Return checks in which copying the seen measurements takes the place of simulating."""
+    """Return the checks of a naive baseline, which predicts by copying in-sample measurements."""
     return [each._replace(simulated=each.copied) for each in checks]
 
 
 def _errors_text(checks: Sequence[Check]) -> str:
+    """Say how many values are within tolerance, and give the median and the largest error."""
     if not checks:
         return "none: the table has no other points to validate the fit"
     within = sum(each.within for each in checks)
@@ -236,6 +238,7 @@ def split_testbeds(
 
 
 def _cautions(costs: dict[str, int], checks: Sequence[Check]) -> Iterator[str]:
+    """Yield warnings about costs fitted to 0 and about in-sample values that the fit misses."""
     for name in [name for name, value in costs.items() if not value]:
         yield f"The fitted `{name}` is 0, because any higher value makes the fit worse."
     if any(each.seen and not each.within for each in checks):

@@ -104,7 +104,7 @@ class CurvePoint:
 
     @property
     def judgement(self) -> LoadState:
-        """Whether the load is carried. The gravest judgement of the replicates counts."""
+        """The worst load state of the replicates: "carried", "unclear" or "overloaded"."""
         states: tuple[LoadState, ...] = ("carried", "unclear", "overloaded")
         return max((each.judgement for each in self.samples), key=states.index)
 
@@ -202,7 +202,7 @@ def is_knee_coarse(points: Sequence[CurvePoint]) -> bool:
 
 
 def _is_vague(points: Sequence[CurvePoint]) -> bool:
-    """Return whether no point lies just below the highest throughput."""
+    """Return whether no point before the plateau reaches 93 % of the highest throughput."""
     peak = max(point.committed for point in points)
     kept = (
         point for point, behind in zip(points, _plateau_flags(points), strict=True) if not behind

@@ -121,6 +121,7 @@ def kept_points(source: Any, where: Mapping[str, object] | None) -> dict[str, An
 
 
 def _filtered_table(source: Any, where: Mapping[str, object] | None) -> TableFile:
+    """Return the source as a table file, with `where` added to its row filters."""
     file = table_file(source)
     lists = {
         key: each if isinstance(each, list | tuple) else [each]
@@ -251,6 +252,7 @@ def _rates(table: CellTable, column: str | None) -> F64:
 
 
 def _count_column(table: CellTable, role: str, least: int) -> list[int | None]:
+    """Read a column of integers, with None where missing, and report any below `least`."""
     if (column := table.find(role)) is None:
         return [None] * len(table)
     values = table.floats(column)

@@ -161,6 +161,7 @@ def _rate(rows: pl.DataFrame, first: int, seconds: int) -> float:
 
 
 def _latencies_ms(settled: Tables) -> dict[str, Bounded]:
+    """Return the transaction latency keyed by "mean", "p50" and "p99", or {} without samples."""
     latencies = latency_histogram(settled, "latency", pl.col("kind") == "transaction")
     if not latencies.total:
         return {}

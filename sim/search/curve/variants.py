@@ -62,6 +62,7 @@ def _variants(
 
 
 def _setting_label(path: str, value: str) -> str:
+    """Return a short legend label for a setting's value, such as "50 validators"."""
     if path == "validators.count":
         return f"{value} validators"
     return value if path.endswith(".kind") else f"{path.rpartition('.')[2]} {value}"

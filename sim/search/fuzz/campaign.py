@@ -266,6 +266,7 @@ class _Campaign:
         return max(0.0, self.budget.seconds - spent_s)
 
     def next(self) -> Task | None:
+        """Return a new failure to shrink, else the next batch of scenarios, or None if neither."""
         for monitor in self.found.keys() - self.shrinking:
             self.shrinking.add(monitor)
             return self.found[monitor]
@@ -281,6 +282,7 @@ class _Campaign:
         return FuzzTask(self.seed, self.first + start, end - start, self.parts)
 
     def _note_end(self, task: FuzzTask) -> None:
+        """Mark a batch's scenarios as finished, and advance the contiguous finished prefix."""
         start = task.first - self.first
         self.ended_later.update(range(start, start + task.count))
         while self.ended_in_order in self.ended_later:
@@ -288,6 +290,7 @@ class _Campaign:
             self.ended_in_order += 1
 
     def on_result(self, task: Task, result: Result) -> None:
+        """Record a shrunk failure or a finished batch, and write the campaign's progress file."""
         if isinstance(result, Failure):
             self.found[result.monitor] = result
         elif isinstance(task, FuzzTask):
@@ -306,6 +309,7 @@ class _Campaign:
         self.file.write({"counts": counts, "ended_scenarios": ended, "failures": failures})
 
     def on_failure(self, task: Task, reason: str) -> None:
+        """Record that a batch or a shrinking task could not be executed."""
         what = (
             f"shrinking {task.monitor}"
             if isinstance(task, Failure)

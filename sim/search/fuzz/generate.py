@@ -280,6 +280,7 @@ def _long_enough(consensus: Settings, heal_ms: int) -> int:
 
 
 def _consensus(rng: Rng, on: list[str], count: int, *, over: bool) -> Settings:
+    """Sample a `consensus` section that uses the features named in `on`."""
     base_ms = rng.pick((300, 400, 600, 1_000))
     consensus: Settings = {
         "timer_base": time_text(base_ms),
@@ -308,6 +309,7 @@ def _consensus(rng: Rng, on: list[str], count: int, *, over: bool) -> Settings:
 
 
 def _validators(rng: Rng, on: list[str], count: int) -> Settings:
+    """Sample a `validators` section of `count` validators that uses the features in `on`."""
     regions = rng.some(REGIONS, 2, 3) if "regions" in on else [rng.pick(REGIONS[:2])]
     validators: Settings = {"count": count, "placement": regions}
     if "stakes" in on:
@@ -324,6 +326,7 @@ def _validators(rng: Rng, on: list[str], count: int) -> Settings:
 
 
 def _weights(rng: Rng) -> Settings:
+    """Sample the voting weight rule: its stake, reputation and uptime shares, cap and formula."""
     stake = rng.pick((20, 40, 60, 80))
     reputation = rng.pick((0, 10, 20))
     return {
@@ -434,7 +437,7 @@ def _crash(rng: Rng, everyone: Sequence[int], heal_ms: int) -> Settings:
 
 
 def absence(rng: Rng, everyone: list[int], heal_ms: int) -> Settings:
-    """Draw a validator that crashes for good, and remove it from `everyone`."""
+    """Sample a permanent crash of one validator, and remove that validator from `everyone`."""
     who = everyone.pop(rng.whole(0, len(everyone) - 1))
     return {"kind": "crash", "nodes": {"ids": [who]}, "at": time_text(rng.time_ms(0, heal_ms))}
 
@@ -564,6 +567,7 @@ def _censor(rng: Rng, members: list[int], others: list[int]) -> Settings:
 
 
 def _twins(rng: Rng, members: list[int], others: list[int]) -> Settings:
+    """Sample the options of a Twins attack, such as how it partitions `others`."""
     asked: Settings = {}
     if rng.flip(40):
         first = rng.some(others, 1, len(others) - 1)

@@ -26,7 +26,7 @@ _RECOVERY_TIMERS = 4
 
 
 def is_lasting(seed: int, number: int) -> bool:
-    """Return whether scenario `number` of a campaign is one of these."""
+    """Return whether scenario `number` of a campaign is one whose attack never stops."""
     return Rng(Chance(seed, number).stream("fuzz/lasting")).flip(LASTING_PERCENT)
 
 
@@ -83,6 +83,7 @@ def _draw_scenario(rng: Rng, seed: int, number: int, *, of_rules: bool) -> Setti
 
 
 def _consensus(rng: Rng, base_ms: int, longest_ms: int) -> Settings:
+    """Sample a `consensus` section with the given timers and the liveness mitigations enabled."""
     consensus: Settings = {
         "timer_base": time_text(base_ms),
         "timer_max": time_text(longest_ms),

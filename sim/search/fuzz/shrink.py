@@ -376,12 +376,14 @@ def _lists(plain: Plain) -> list[tuple[Place, list[Any]]]:
 
 
 def _without(plain: Plain, place: Place) -> Plain:
+    """Return a deep copy of the scenario data without the item at the path `place`."""
     changed = copy.deepcopy(plain)
     del reduce(getitem, place[:-1], cast("Any", changed))[place[-1]]
     return changed
 
 
 def _with(plain: Plain, place: Place, value: Any) -> Plain:
+    """Return a deep copy of the scenario data with `value` at the path `place`."""
     changed = copy.deepcopy(plain)
     reduce(getitem, place[:-1], cast("Any", changed))[place[-1]] = copy.deepcopy(value)
     return changed

@@ -47,7 +47,10 @@ def confirmed_upgrade(option: Option) -> UpgradeTest | None:
 
 
 def binding(option: Option) -> tuple[Limit, str]:
-    """Return the confirmed limit, or else the busiest bought one that grows with the agents."""
+    """Return (limit, lost place) of the confirmed bottleneck, or of the busiest paid resource.
+
+    Resources whose load grows with the agents are preferred.
+    """
     found = [pair for pair in limits_of(option) if pair[0].is_bought]
     if (test := confirmed_upgrade(option)) is not None:
         found = [pair for pair in found if pair[0].resource == test.resource] or found
@@ -67,7 +70,7 @@ class BindingTrial:
     bench: PlanBench
 
     def run(self, steady: Collection[str]) -> BindingTest:
-        """Run the test. A short run may show the overload of resources that are `steady`."""
+        """Confirm the bottleneck by overloading it; a short run may do for `steady` resources."""
         if why := self._why_not_extrapolate():
             return BindingTest(why=why)
         more = self._agents_beyond_limit()
@@ -98,6 +101,7 @@ class BindingTrial:
             yield from self.bench.studies(doubled.scenario, "rehearsal", self._places_to_lose())
 
     def _why_not_extrapolate(self) -> str:
+        """Return why the bottleneck's utilisation cannot be extrapolated, or "" if it can."""
         limit, _ = binding(self.option)
         if limit.used < WORTH_EXTRAPOLATING:
             return "utilisation is too low to identify the bottleneck"

@@ -253,7 +253,7 @@ class Catalogue:
             self.rejected.append(shape.rejection("arithmetic", why, made[-1].obstacle))
 
     def _estimate(self, plain: Scenario, needs: MachineNeeds, usage: Usage) -> None:
-        """Pass on the cheapest candidate that has the scenario's block interval, if any fits."""
+        """Call `on_estimate` with the cheapest candidate that fits at the stated block interval."""
         types = offers(plain, self.prices, needs.memory_bytes)
         found = needs.candidates(types, needs.paces_ns()[0], self._non_machine_usd(plain, usage))
         best = min((c for c in found if not c.shortage), key=lambda c: c.usd, default=None)
@@ -271,7 +271,7 @@ class Catalogue:
         return self.bench.test(scenario, "pilot", str(shape))
 
     def _lose(self, scenario: Scenario, shape: Shape, places: list[str]) -> list[TestedPoint]:
-        """Run the pilots with places lost, and again if leader reputation could save them."""
+        """Run pilots with each place lost, and retry with leader reputation if that may help."""
         asked = skipping_lost_leaders(scenario) if self._skips(shape.validators) else scenario
         tests = self.bench.test(asked, "pilot", str(shape), places)
         is_asked = any(test.evidence.asks_for_reputation for test in tests)

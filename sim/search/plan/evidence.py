@@ -74,7 +74,7 @@ class PointEvidence:
         return agents_of(self.whole).count / agents_of(self.scenario).count
 
     def add(self, run: Run, stored: StoredResult) -> None:
-        """Take the evidence of one replicate."""
+        """Accumulate one replicate's metrics, load judgement and resource utilisation."""
         scenario = self.scenario
         result = stored.result
         tables = partial(run.table, point=result.point, replicate=result.replicate)
@@ -99,7 +99,7 @@ class PointEvidence:
         self._keep_worst({"connections": max(use.connections for use in machines)})
 
     def _is_shown(self, name: str) -> bool:
-        """The commit latency after a loss is measured without the disturbance."""
+        """Return False only for commit latency after an outage, measured past the disturbance."""
         return not self.blank.lost or name != "commit_latency_p99_ns"
 
     def _add_lines(self, stored: StoredResult, judged: Sequence[Check]) -> None:
@@ -112,7 +112,7 @@ class PointEvidence:
                 self._broken.append(LoadFinding(reason, detail=line, setting=setting))
 
     def _add_loss(self, account: MachineAccount, stored: StoredResult) -> int:
-        """Judge the service after the loss apart from its damage. Return when the first begins."""
+        """Judge an outage's damage and the later service; return the second when that begins."""
         loss_ns = self.scenario.faults[0].at_ns
         after = after_loss(account, loss_ns, self.whole.expect, MARGIN)
         self._aftermaths.append(after)
@@ -140,6 +140,7 @@ class PointEvidence:
         return after.first
 
     def _keep_worst(self, values: dict[str, int | None]) -> None:
+        """Raise each recorded metric to the given value if that is higher, ignoring None."""
         for name, value in values.items():
             if value is not None:
                 self._metrics[name] = max(int(value), self._metrics.get(name, 0))
@@ -191,7 +192,10 @@ class PointEvidence:
 
 
 def _fails(judgement: LoadJudgement) -> bool:
-    """A run that is merely too short for a trend passes, since every resource keeps its margin."""
+    """Return whether the load is or may be too high; a run merely too short for a trend passes.
+
+    Such a run is safe to pass, since every resource keeps its margin.
+    """
     return judgement.state == "overloaded" or judgement.is_suspect
 
 

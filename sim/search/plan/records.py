@@ -154,7 +154,7 @@ class TestedLoad:
 
     @property
     def asks_for_reputation(self) -> bool:
-        """Whether skipping the lost leaders might mend what went wrong."""
+        """Whether leader reputation, which skips failed leaders, might fix the failure."""
         return self.pauses_too_long or (self.blames_leaders and not self.spares_chain)
 
     @property
@@ -201,7 +201,7 @@ class Option:
 
     @property
     def is_untested(self) -> bool:
-        """Whether only arithmetic speaks for the deployment, and no run."""
+        """Whether the deployment has only been sized analytically, and never simulated."""
         return all(each.stage == "arithmetic" for each in self.evidence)
 
     @property
@@ -286,7 +286,7 @@ class DemandPlan:
 
     @property
     def next_cheaper(self) -> Option | None:
-        """The dearest deployment that costs less than the best one, and failed."""
+        """The most expensive failed deployment that costs less than the best one, or None."""
         return None if self.best is None else next_cheaper(self.best, self.failed)
 
 

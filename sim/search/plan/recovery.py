@@ -54,6 +54,7 @@ def plan_to_recover(
 def _test_recovery(
     disturbance: Disturbance, scenario: Scenario, title: str, bench: PlanBench
 ) -> TestedLoad:
+    """Run the scenario with the disturbance, report progress, and return whether it recovered."""
     title = f"full run, {title}, {disturbance.description}"
     disturbed = disturbance.apply_to(scenario)
     run = bench.run(disturbed, title)

@@ -105,6 +105,7 @@ def with_headroom(request: PlanRequest, agents: int) -> int:
 
 
 def _recovery_errors(scenario: Scenario, recover_from: str | None) -> list[str]:
+    """Return why the disturbance `recover_from` cannot be applied to the scenario, or []."""
     try:
         if recover_from and scenario.agents is not None:
             Disturbance.parse(recover_from).apply_to(scenario)
@@ -114,6 +115,7 @@ def _recovery_errors(scenario: Scenario, recover_from: str | None) -> list[str]:
 
 
 def _scenario_problems(scenario: Scenario) -> list[str]:
+    """Return an error message for each feature of the scenario that prevents planning."""
     found = {
         "a plan requires `agents` in the scenario": scenario.agents is None,
         "a plan chooses the runs itself: remove `sweep` and `until`": bool(

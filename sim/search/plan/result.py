@@ -154,6 +154,7 @@ class Plan(Answer):
         return found
 
     def _plan_rows(self, plan: DemandPlan) -> Iterator[dict[str, Any]]:
+        """Yield a row for each ranked, failed or rejected deployment for one demand."""
         ranked = zip(RANKS, (plan.best, *plan.others), strict=False)
         demand = {"demand": plan.name, "agents": plan.agents}
         for rank, option in (*ranked, *(("failed", each) for each in plan.failed)):
@@ -169,6 +170,7 @@ class Plan(Answer):
             }
 
     def _option_row(self, option: Option) -> dict[str, Any]:
+        """Return a deployment's settings, monthly cost, bottleneck and fault tolerance as a row."""
         deployment = option.deployment
         cost = option.cost
         limit = None if option.is_untested else binding(option)[0]

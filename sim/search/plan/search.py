@@ -176,7 +176,7 @@ class _PlanSearch:
         self._start((), None)
 
     def _start(self, suspects: Sequence[str], skipping_from: int | None) -> None:
-        """Make the candidates anew, sized also for the loss of the `suspects`."""
+        """Rebuild the catalogue of candidates, sized also for outages of the places `suspects`."""
         asked = self.design, self.usual, self.request.validators, suspects, self.prices, self.bench
         self.catalogue = Catalogue(*asked, skipping_from, self.request.edge_gateways)
         self.catalogue.on_estimate = self._report
@@ -397,7 +397,7 @@ class _PlanSearch:
         return True
 
     def _smaller(self, found: Candidate) -> Candidate | None:
-        """Return the dearest untested candidate that differs by one cheaper machine type."""
+        """Return the costliest candidate that differs by one cheaper machine type, if untested."""
         own = found.deployment
         like = (
             each
@@ -410,7 +410,7 @@ class _PlanSearch:
         return None if dearest is None or dearest.deployment in self.options else dearest
 
     def _rehearse(self, found: Candidate, *, is_doubtful: bool = False) -> bool:
-        """Run a candidate thinned, first as it is and then with the likeliest losses.
+        """Return whether a candidate passes thinned runs, as it is and with likely outages.
 
         One that `is_doubtful` gets a short run first.
         """
@@ -439,7 +439,7 @@ class _PlanSearch:
         return self._record(found, [each.evidence for each in tests])
 
     def _lose_each_place(self, found: Candidate) -> bool:
-        """Rehearse the loss of all other places. One that overloads it is tested from now on."""
+        """Return whether a candidate survives all other outages; resize for an overloading one."""
         scenario = deployed(self.design, found.deployment)
         # The runs below end before the quorum has settled, and cut no place off.
         if halt := tolerance.worst_halt(scenario, self.request.survive):
@@ -458,7 +458,7 @@ class _PlanSearch:
         return holds
 
     def _confirm(self, found: Candidate) -> bool:
-        """Run a candidate in full with another seed: with one loss, without, and to bill."""
+        """Return whether a candidate passes full runs with fresh seeds; if so, record its cost."""
         deployment = found.deployment
         title = label(found.deployment)
         scenario = self._with_fresh_seeds(deployment, self.request.replicates)

@@ -95,6 +95,7 @@ def as_stated(scenario: Scenario) -> Deployment:
 
 
 def _edges_by_region(scenario: Scenario) -> tuple[tuple[str, int], ...]:
+    """Return (region, number of edge gateways) for each validator region that has any."""
     regions = dict.fromkeys(scenario.validators.regions())
     agents = agents_of(scenario)
     return tuple((region, n) for region in regions if (n := agents.edges_in(region)))
@@ -200,6 +201,7 @@ class MachineNeeds:
         self._sent_bits = _bits_to_a_quorum(scenario)
 
     def _add_workload(self, work: list[MachineWork]) -> None:
+        """Raise the peak CPU, memory and bandwidth requirements to cover a measured workload."""
         cores = defaultdict[tuple[int, str], float](float)
         memory = memory_needed(self.scenario, gateway_share(work))
         self.memory_bytes = max(self.memory_bytes, ceil(memory / FULL))
@@ -248,6 +250,7 @@ class MachineNeeds:
         return is_slow and candidate.shortage in ("", _SLOW_BLOCKS)
 
     def _candidate(self, machines: dict[str, Machine], pace_ns: int, usd: float) -> Candidate:
+        """Configure a deployment on each provider's machine type, noting its first shortage."""
         scenario = self.scenario
         agents = agents_of(self.scenario)
         cores = min(machine.cores for machine in machines.values())

@@ -94,7 +94,7 @@ def worst_halt(
 
 
 def _halt_with_another_deal(scenario: Scenario, survive: Survive) -> HaltingLoss | None:
-    """Return the place that stakes which are dealt at random may make too heavy, or None."""
+    """Return the place whose outage may halt the chain under another seed's stakes, or None."""
     if not isinstance(scenario.validators.stake, DEALT_STAKES):
         return None
     place, share = next(iter(places(scenario, survive).items()))

@@ -183,6 +183,7 @@ def with_shape(scenario: Scenario, validators: int, *, relays: bool) -> Scenario
 
 
 def _with_relays(scenario: Scenario, *, relays: bool, per_zone: bool) -> Scenario:
+    """Return the scenario with transaction relays off, on, or on in every zone."""
     agents = agents_of(scenario)
     if not relays:
         return replace(scenario, agents=replace(agents, transaction_relays=None))
@@ -302,7 +303,7 @@ def thin_scenario(scenario: Scenario) -> Scenario:
 def with_losses(
     scenario: Scenario, survive: Survive, places: Sequence[str], stretch: int = 1
 ) -> Scenario:
-    """Return a sweep in which each point loses one place for good, `stretch` times as long.
+    """Return a sweep in which each point permanently loses one place, `stretch` times as long.
 
     The loss replaces the scenario's own faults, attacks and operations, and the expectations about
     them. Spikes are load, and stay. So do the bounds on the damage of the loss. Service levels are

@@ -79,6 +79,7 @@ class GivenAttacks:
         return has_own and self.own is None
 
     def _run_own_attack(self) -> None:
+        """Run the scenario's own validator attack, if it can be priced, and store it in `own`."""
         goal = self._goal
         scenario = self._scenario
         attacks = [each for each in scenario.adversaries if isinstance(each, ValidatorAttack)]
@@ -116,6 +117,7 @@ class GivenAttacks:
                 plain = fewer
 
     def _run_as_stated(self, scenario: Scenario, goal: str) -> GivenAttack:
+        """Run the scenario's attacks unchanged, and judge them against `goal`."""
         how = "This is the scenario's own attack."
         if sections := [key for key in omitted_parts(scenario) if key not in _EVENTS]:
             how += f" It runs with the scenario's {' and '.join(sections)}."
@@ -160,6 +162,7 @@ class GivenAttacks:
             self._cut = self._judge_attack(how, strategy.job(full, attacked), attacked.plain)
 
     def _judge_attack(self, how: str, job: Job, plain: dict[str, Any]) -> GivenAttack:
+        """Run an attack's job, and return its outcome with its cost in stake and identities."""
         (outcome,) = self._strategy.runs.outcomes([job])
         if outcome.proof and outcome.ended_ns < job.until_ns:
             # What the scenario has scheduled for later is no error in the shorter one.
@@ -177,6 +180,7 @@ def _values_to_rerun(scenario: Scenario) -> dict[str, Any]:
 
 
 def _helping_conditions(scenario: Scenario) -> Conditions:
+    """Return the scenario's faults, link rules, operations and non-validator attacks by key."""
     lists = {
         "faults": scenario.faults,
         "network.rules": scenario.network.rules,

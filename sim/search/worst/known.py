@@ -120,6 +120,7 @@ class KnownAttacks:
                 yield Bisection(network, goal, strategy.runs, request.seeds, is_open, self._keep)
 
     def _find_cheapest_on(self, network: BaselineNetwork) -> None:
+        """Bisect each known attack's stake on a network, looking only below the best so far."""
         for bisection in self._bisections(network):
             best = self.cheapest_on(network)
             with self._noting_obstacles():

@@ -203,6 +203,7 @@ def _regions(scenario: Scenario) -> list[str]:
 
 
 def _shipped_moves(scenario: Scenario, request: WorstRequest) -> dict[str, Variants]:
+    """Map each built-in attack kind that the request allows to the option sets to try."""
     timer_ns = scenario.consensus.timer_base_ns
     soon, late = (DURATION.format(max(10**6, timer_ns * tenths // 10)) for tenths in (5, 15))
     aims: Variants = [{}, {"victims": VICTIM}]

@@ -75,6 +75,7 @@ class Replays:
 
     @cached_property
     def _attacks_to_replay(self) -> list[StatedAttack]:
+        """The catalogue's attacks, after the controls that apply: no attack, corruption alone."""
         request = self._request
         first = []
         if request.quick or "outage" in request.powers:
@@ -123,6 +124,7 @@ class Replays:
         self._run_replays(split_fully(self._attacks_to_replay), PPM)
 
     def _run_replays(self, replays: Sequence[StatedAttack], least_ppm: int) -> None:
+        """Test each attack and minimise the stake of those that succeed, until one needs none."""
         runs = self._strategy.runs
         for place, replay in enumerate(replays):
             self._strategy.status(f"replayed {place} of {len(replays)} known attacks")
@@ -189,7 +191,7 @@ class Replays:
         return runs
 
     def _test(self, runs: _Runs) -> Attempt | None:
-        """Return what became of an attack, or None if it is impossible or a run failed."""
+        """Run and record an attack; return its attempt, or None if impossible or a run failed."""
         outcomes = self._strategy.runs.outcomes_if_first_reaches([job for _, _, job in runs])
         if not outcomes or any(each.error for each in outcomes):
             return None

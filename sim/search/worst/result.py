@@ -70,6 +70,7 @@ class Attempt:
 
     @classmethod
     def of_given(cls, found: GivenAttack) -> Attempt:
+        """Build the attempt for an attack that was run as given, without a search."""
         cost = Share(found.stake_ppm / PPM), found.identities, found.validators
         attacks = found.plain["adversaries"]
         attempt = cls(*cost, attacks, (found.outcome,), how=found.how, is_seated=found.is_seated)
@@ -77,6 +78,7 @@ class Attempt:
 
     @classmethod
     def of_known(cls, trial: KnownTrial) -> Attempt:
+        """Build the attempt for one trial of a known attack."""
         offer = trial.offer
         cost = Share(trial.stake), offer.identities, trial.bisection.network.count
         attacks = trial.attacked.plain["adversaries"]
@@ -101,6 +103,7 @@ class Attempt:
 
     @classmethod
     def of(cls, tested: TestedAttack, strategy: Strategy) -> Attempt:
+        """Build the attempt for an attack plan that the search tested."""
         network = tested.network
         seed = strategy.seeds(network)[0]
         attacked = network.under_attack(strategy.space, tested.plan, tested.stake_ppm, seed)
@@ -298,6 +301,7 @@ class Worst(Answer):
         return self.slowdowns[0]
 
     def _answer_sentence(self) -> str:
+        """State the cheapest or worst attack found, or what was tried without success."""
         goal = GOALS[self.request.goal]
         best = self.best
         # The scenario's own attack may have succeeded with more stake than the request allows.
@@ -376,6 +380,7 @@ class Worst(Answer):
         return [won[p] for p in sorted(won) if not any(q != p and all(map(le, q, p)) for q in won)]
 
     def _curve_points(self) -> list[Attempt]:
+        """Return the distinct attempts to plot: the curve's, then refuted and best by stake."""
         best = [self.best] if self.best is not None and self.best not in self.curve else []
         points = [*self.curve, *sorted([*self.refuted, *best], key=lambda each: each.stake)]
         return [each for place, each in enumerate(points) if each not in points[:place]]
@@ -441,6 +446,7 @@ def _attempts_frame(attempts: Iterable[Attempt]) -> pl.DataFrame:
 
 
 def _price_text(attempt: Attempt) -> str:
+    """Describe an attack's resources: stake, identities, spamming agents and bandwidth."""
     stake, identities, spammers, gbit_per_s = attempt.price
     parts = f"{share_text(stake)} of the stake", identities_text(identities)
     traffic = f"{plural(spammers, 'agent')} and {number_text(gbit_per_s, 3)} Gbit/s"
@@ -509,6 +515,7 @@ def _replays_table(tried: Iterable[Attempt], goal: str) -> TextTable:
 
 
 def _how_text(attempt: Attempt, goal: str) -> str:
+    """Explain how an attack works, noting if one meant to slow or deny service halts the chain."""
     how = attempt.how or how_it_works(
         attempt.adversaries, attempt.validators, is_seated=attempt.is_seated
     )
@@ -517,6 +524,7 @@ def _how_text(attempt: Attempt, goal: str) -> str:
 
 
 def _attack_lines(attempt: Attempt, goal: str) -> list[tuple[str, str]]:
+    """Return (label, text) lines on how an attack works, what it needs and what stake it loses."""
     if not attempt.adversaries:
         return []
     notes = [

@@ -47,6 +47,7 @@ def scope_of(steps: SearchSteps) -> tuple[tuple[str, str], ...]:
 
 
 def _known_attack_lines(steps: SearchSteps) -> Lines:
+    """Return the labelled line on how the known attacks fared, or [] if they do not apply."""
     strategy = steps.strategy
     known = steps.known
     if not steps.request.trials or not steps.counts_halts:
@@ -133,6 +134,7 @@ def _replayed_lines(steps: SearchSteps) -> Lines:
 
 
 def _dht_text(tried: Sequence[Attempt]) -> str:
+    """Summarise the DHT attacks tried: their kinds, most identities and worst failure rate."""
     kinds = ", ".join(dict.fromkeys(each["kind"] for each in DHT_MOVES))
     most = identities_text(max(each.identities for each in tried), "DHT ")
     failed = share_text(max(each.mean("damage") for each in tried))

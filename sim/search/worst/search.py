@@ -150,6 +150,7 @@ def _misfits(loaded: Scenario, request: WorstRequest) -> list[Problem]:
 
 
 def _run_search(steps: SearchSteps, work: Work) -> Worst:
+    """Run the search's steps, reusing stored runs, then store and return the answer."""
     if stored := len(steps.runs.results):
         work.say(f"reusing {plural(stored, 'run')} from earlier searches in {steps.runs.file}")
     return _store_answer(steps, work, is_complete=steps.run())
@@ -179,6 +180,7 @@ def _parse_grants(grants: Sequence[str], problems: list[Problem]) -> dict[str, A
 
 
 def _parse_stake_ppm(stake: str | Share | None, problems: list[Problem]) -> int | None:
+    """Parse a stake share; return None if it is absent, or invalid and added to `problems`."""
     try:
         return None if stake is None else SHARE.parse(stake)
     except QuantityError:
@@ -242,6 +244,7 @@ def _unconfirmed_points(steps: SearchSteps) -> tuple[tuple[Attempt, ...], tuple[
 
 
 def _failed_run_notes(steps: SearchSteps) -> tuple[str, ...]:
+    """Return a note for each of the first few distinct errors in the search's runs."""
     errors = [each.error for each in steps.runs.used_outcomes if each.error]
     errors += [f"{text}, under {rules}" for text, rules in steps.rules.runs.errors.items()]
     return tuple(f"some runs failed: {text}" for text in dict.fromkeys(errors))[:_MOST_ERRORS]

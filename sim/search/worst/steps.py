@@ -149,11 +149,13 @@ class SearchSteps:
         return self._ends(self._draw_known_curve, deadline_s) and is_complete
 
     def _screen_once(self) -> None:
+        """Run the screening step unless it has already run."""
         if not self._has_screened:
             screen(self.strategy)
             self._has_screened = True
 
     def _draw_known_curve(self) -> None:
+        """Run the best known attack's curve over stakes, if that attack is the current answer."""
         answer = self.answer()
         best = self.known.best
         if answer is not None and best is not None and answer.attempt == self.attempt(best):
@@ -204,6 +206,7 @@ class SearchSteps:
         return found
 
     def _found_by_plans(self) -> list[FoundAttack]:
+        """Return the best attack from the search over plans in a list, or [] if there is none."""
         strategy = self.strategy
         best = strategy.best
         if best is None or not best.outcomes:
@@ -216,6 +219,7 @@ class SearchSteps:
         return [FoundAttack(self.attempt(best), attacked.plain, curve, refuted)]
 
     def _found_by_known_attacks(self) -> list[FoundAttack]:
+        """Return the best known attack in a list, or [] if there is none."""
         if (best := self.known.best) is None:
             return []
         small = self.strategy.small

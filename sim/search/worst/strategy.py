@@ -66,7 +66,7 @@ class TestedAttack:
 
 
 def _rung(stake_ppm: int) -> int:
-    """Return the first step of `STAKES_PPM` that is not below a stake."""
+    """Return the index of the first entry of `STAKES_PPM` that is not below a stake."""
     return bisect_left(STAKES_PPM, stake_ppm)
 
 
@@ -150,6 +150,7 @@ class Strategy:
         return max(as_asked, key=lambda each: (each.reached, each.damage), default=None)
 
     def _keep_tried(self, tested: TestedAttack) -> None:
+        """Remember a plan's test if it ran with the highest stake so far for that plan."""
         known = self._tried.get(repr(tested.plan))
         if tested.outcomes and (known is None or known.stake_ppm < tested.stake_ppm):
             self._tried[repr(tested.plan)] = tested
@@ -337,6 +338,8 @@ class Strategy:
     def _bisect_stake(
         self, reached: TestedAttack, step: int, precision: int, lowest: int
     ) -> TestedAttack:
+        """Return the cheapest success of a plan, bisecting `STAKES_PPM` down to index `lowest`."""
+
         def attempt(rung: int) -> TestedAttack | None:
             tested = self.test(reached.network, reached.plan, STAKES_PPM[rung])
             self._note(tested)
@@ -348,7 +351,7 @@ class Strategy:
     # -- full size --------------------------------------------------------------------------------
 
     def _note(self, tested: TestedAttack) -> None:
-        """Keep and report what a run at full size has shown."""
+        """Report a full-size test, and record it as refuted or as the cheapest confirmed attack."""
         if tested.network is not self.full or self.small is self.full or not tested.outcomes:
             return
         self._say(tested)

@@ -183,7 +183,10 @@ class _AttackRun:
         return 0.0, None
 
     def halt(self) -> tuple[float, Any]:
-        """Half the damage is the weight that could block a quorum, and half is what was done."""
+        """Run an attack on liveness; return (damage from 0 to 1, checks proving a halt or None).
+
+        Half the damage is the weight that could block a quorum, and half is what was done.
+        """
         self.go(lambda: self.has_outlasted() or self.has_halted())
         if self._is_final:
             return 1.0, [{"metric": "halted_since", "at_least": "0 s"}]
@@ -196,7 +199,10 @@ class _AttackRun:
         return _NEARLY * (self._nearest(lambda q: 1 - q, list(self._attacks)) + done) / 2, None
 
     def fork(self) -> tuple[float, Any]:
-        """The damage is the weight that could be in two quorums, and more if it signs twice."""
+        """Run an attack on safety; return (damage from 0 to 1, checks showing a fork or None).
+
+        The damage is the weight that could be in two quorums, and more if it signs twice.
+        """
         agreement = next(
             each for each in self.replicate.monitors.active if each.name == "agreement"
         )
@@ -214,6 +220,7 @@ class _AttackRun:
         return _NEARLY * sum(self._nearest(lambda q: 2 * q - 1, each) for each in groups) / 2, None
 
     def _double_signers(self) -> list[int]:
+        """Return the attackers that take part in an attack that signs conflicting messages."""
         return [
             who
             for who, attacks in self._attacks.items()
@@ -231,7 +238,7 @@ class _AttackRun:
         return self._chain.height - lowest > self.job.epoch_blocks // 2
 
     def slow(self) -> tuple[float, Any]:
-        """The damage is the share of the blocks that is lost, in twice the time that they take."""
+        """Run up to twice the baseline time; return (share of blocks lost, checks or None)."""
         job = self.job
         replicate = self.replicate
         self.go(lambda: self._chain.height >= job.blocks or replicate.now_ns >= 2 * job.baseline_ns)
@@ -245,7 +252,10 @@ class _AttackRun:
         return damage, [{"metric": "blocks_committed", "at_most": job.blocks}] if is_slow else None
 
     def censor(self) -> tuple[float, Any]:
-        """The damage is the wait of the scenario's operation. A halted chain censors nothing."""
+        """Run a censorship attack; return (damage from 0 to 1, checks proving it or None).
+
+        The damage is the wait of the scenario's operation. A halted chain censors nothing.
+        """
         replicate = self.replicate
         at_ns = self.replicate.scenario.operations[0].at_ns
         rows: list[dict[str, Any]] = []
@@ -274,7 +284,7 @@ class _AttackRun:
         return _NEARLY * self._nearest(lambda q: 1 - q, list(self._attacks))
 
     def isolate(self) -> tuple[float, Any]:
-        """The damage is how far a victim has fallen behind the chain, in epochs."""
+        """Run an isolation attack; return (the victim's lag in epochs up to 1, checks or None)."""
         length = self.job.epoch_blocks
         worst = [0]
 
@@ -291,6 +301,7 @@ class _AttackRun:
         return (1.0, proof()) if proof() else (_NEARLY * max(worst) / length, None)
 
     def outcome(self, damage: float, expect: Any, more: dict[str, Any]) -> AttackOutcome:
+        """Summarise the run; `expect` holds the checks that prove success, or None on failure."""
         replicate = self.replicate
         attackers = list(self._attacks)
         epochs = self._chain.epochs()
@@ -349,7 +360,7 @@ def _metrics(job: Job) -> Mapping[str, int | None]:
 
 
 def _run_denial(job: Job) -> AttackOutcome:
-    """The damage is the share of honest requests that is late or lost, of the kind worst hit."""
+    """Run a denial-of-service job; its damage is the worst late or lost share of a request kind."""
     metrics = _metrics(job)
     names = [f"{kind}_served_in_time" for kind in _SERVICES]
     shares = [
@@ -384,6 +395,7 @@ def _run_lookups(job: Job) -> AttackOutcome:
 
 
 def _run_attack(job: Job) -> AttackOutcome:
+    """Run and judge a job's attack; for censorship, a first run times the victim's operation."""
     run = _AttackRun(job, job.scenario)
     more = {}
     if job.goal == "censor":

@@ -102,6 +102,7 @@ def conditions_text(conditions: Mapping[str, Sequence[Mapping[str, Any]]]) -> st
 
 
 def _action_text(attack: Mapping[str, Any]) -> str:
+    """Describe one entry of `adversaries` as a verb phrase."""
     # An attack that states its start is the scenario's own, and may have any settings.
     if attack["kind"] not in _ACTION_TEXTS or "start" in attack:
         return f"runs `{attack['kind']}`"
@@ -120,6 +121,7 @@ def _action_text(attack: Mapping[str, Any]) -> str:
 
 
 def _trigger_text(trigger: Mapping[str, Any]) -> str:
+    """Describe when an attack is active, or return "" for an unrecognised trigger."""
     match trigger:
         case {"epochs": {"to": last}}:
             return f"until epoch {last} ends"

@@ -37,7 +37,7 @@ class Budget:
 
     @property
     def is_ample(self) -> bool:
-        """Whether the runs have been so cheap that further ones need no reason."""
+        """Whether so little of the budget is spent that optional runs are affordable."""
         return self._spent < self._spares * _SPARE
 
     def affords(self, scenario: Scenario, timeouts: float) -> bool:
@@ -59,6 +59,7 @@ def _work_per_message(scenario: Scenario) -> int:
 
 
 def _work_done(replicate: Replicate) -> int:
+    """Estimate a replicate's simulation cost so far, in machine-independent work units."""
     messages, _ = replicate.traffic.offered_totals()
     seconds = replicate.now_ns // SECOND_NS
     work = _PER_RUN + messages * _work_per_message(replicate.scenario) + seconds * _PER_SECOND

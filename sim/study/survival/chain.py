@@ -118,12 +118,13 @@ class CommitsAfter:
         self._rows.first_commits.append(self._on_commit)
 
     def _on_commit(self, block: Block, now_ns: int) -> None:
+        """Count a block proposed since `since_ns`, and record the delay of the first one."""
         if self._rows.blocks.proposed_ns(block.id) >= self.since_ns:
             self.first_ns = self.first_ns if self.blocks else now_ns - self.since_ns
             self.blocks += 1
 
     def has_any(self, _: Replicate) -> bool:
-        """Return whether there is one, as a condition on which a `Probe` ends."""
+        """Return whether any such block has been committed, as a stop condition for a `Probe`."""
         return self.blocks > 0
 
 
@@ -146,12 +147,13 @@ class _SurvivalWatch:
         """The stop that a standby site has ended."""
 
     def has_outcome(self) -> bool:
-        """Look at the run, and return whether its outcome is clear."""
+        """Update `outcome` once the outage has begun, and return whether it is decided."""
         if self._replicate.now_ns > self._at_ns:
             self.outcome = self._outcome_if_decided()
         return self.outcome is not None
 
     def _outcome_if_decided(self) -> LossSurvival | None:
+        """Update the chain's state, and return the outcome of the outage, or None if undecided."""
         replicate = self._replicate
         epoch = replicate.chain_rows.epochs()[-1].epoch
         is_new = epoch != self._epoch
@@ -199,7 +201,7 @@ class _SurvivalWatch:
         return self._risk if whole_epochs >= _MOST_EPOCHS else None
 
     def _unlucky_level(self, *, is_partial: bool) -> int:
-        """Return the level that the protocol would choose after the last epoch with bad luck.
+        """Return the next quorum level if the last epoch had had improbably many timeouts.
 
         An epoch within which the loss came follows calm ones, as in a network that has long run.
         """
@@ -237,6 +239,7 @@ class _SurvivalWatch:
         return min(self._state.signing_ppm, (weights.total - lost) * PPM // weights.total)
 
     def _outcome(self, chain: str) -> LossSurvival:
+        """Return the simulated outcome `chain`, with the surviving weight and the quorum."""
         assert self._state is not None
         quorum_ppm = self._state.quorum_ppm
         return LossSurvival(
@@ -244,6 +247,7 @@ class _SurvivalWatch:
         )
 
     def _stop_outcome(self, chain: str) -> LossSurvival:
+        """Return a stopped chain's outcome, with its stop time and whether the quorum had risen."""
         replicate = self._replicate
         found = self._outcome(chain)
         first = replicate.resolved.first

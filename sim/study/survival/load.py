@@ -177,7 +177,7 @@ class _Agents:
         self._cut_off = Counter[int]()
 
     def count(self, columns: Mapping[str, Any]) -> None:
-        """Take rows of the table `availability`."""
+        """Add the cut-off agents in rows of the table `availability` to the totals by time."""
         for time_ns, agents in zip(columns["time_ns"], columns["cut_off"], strict=True):
             self._cut_off[int(time_ns)] += int(agents)
 

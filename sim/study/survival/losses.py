@@ -72,7 +72,7 @@ class GraphSplit(Loss):
 
 
 def outage(scope: str, name: str, at_ns: int, *, cut_off: bool = False) -> Any:
-    """Return the fault that loses a zone, a region or a provider for good."""
+    """Return the fault for a permanent outage of a zone, a region or a provider."""
     place = {f"{scope}s": (name,)}
     return _OUTAGES[scope](kind=f"{scope}_outage", at_ns=at_ns, cut_off=cut_off, **place)
 

@@ -73,7 +73,7 @@ class LossSurvival:
 
     @property
     def chain(self) -> str:
-        """The worse of the two ways. A standby site helps only if down, and that is kept."""
+        """The worse outcome of a crash and a partition, unless a standby recovers the crash."""
         if self.down == RECOVERS:
             return RECOVERS
         return max(self.down, self.cut_off or GOES_ON, key=MILDEST_FIRST.index)
@@ -114,7 +114,7 @@ class LossSurvival:
         return self.stays_unserved and (self.load == UNSETTLED or self.is_intermittent)
 
     def if_served_again(self) -> LossSurvival:
-        """Return the answer in which a recovery that is open turns out well."""
+        """Return this outcome with an undecided recovery of the agents counted as successful."""
         if not self.is_recovery_open:
             return self
         return replace(self, stays_unserved=False, served_again_ns=self.longest_outage_ns)

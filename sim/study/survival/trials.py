@@ -82,7 +82,7 @@ class Trials:
         )
 
     def survives(self, loss: Loss, *, with_load: bool = True) -> LossSurvival:
-        """Lose some validators for good, down and cut off, and return what the runs show.
+        """Simulate a permanent outage as a crash and as a partition, and return the outcome.
 
         If the budget ends first, the answer is that of `expected`. With `with_load`, a further run
         with the scenario's clients and agents follows the backlog and the failover.
@@ -178,6 +178,7 @@ class Trials:
         return early.stops and early.left_ppm + epochs * gained_ppm < early.quorum_ppm
 
     def _judge_under_load(self, loss: Loss, found: LossSurvival) -> LossSurvival:
+        """Refine an outage's outcome by runs under load, where they apply and the budget allows."""
         scenario = self._loaded
         has_backlog = scenario.clients is not None and found.chain == GOES_ON
         if scenario.agents is None and not has_backlog:
@@ -207,7 +208,7 @@ def _both_times(early: LossSurvival, later: LossSurvival | None) -> LossSurvival
 
 
 def _both_ways(down: LossSurvival, cut_off: LossSurvival | None) -> LossSurvival:
-    """Join the two ways of a loss. The figures are those of the way that decides `chain`."""
+    """Merge an outage's crash and partition outcomes, with the figures of the deciding one."""
     if cut_off is None:
         return down
     is_decided = down.chain in (RECOVERS, cut_off.chain) and down.is_confirmed

@@ -107,6 +107,7 @@ def _of_pauses(made: Scenario, losses: list[TestedLoad], share: float) -> str:
 
 
 def _odds_text(probability: float) -> str:
+    """Express a probability as "most", "about 1 in N" or "fewer than 1 in 1,000"."""
     if probability > 2 / 3:
         return "most"
     return (

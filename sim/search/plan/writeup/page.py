@@ -57,6 +57,7 @@ def plan_page(
 
 
 def _summary_tiles(wording: Wording, best: Option) -> list[tuple[str, str, str]]:
+    """Return (label, value, detail) for each headline tile of the plan's page."""
     request = wording.request
     each = best.cost.per_million_transactions_usd
     down, _ = tolerance.fault_tolerance(wording.scenario, best.deployment.validators)

@@ -216,6 +216,7 @@ class Wording:
         )
 
     def _why_no_plan(self) -> Iterator[str]:
+        """Yield sentences that explain why no deployment was found, and what to try."""
         if (undecided := self.plan.undecided) is not None:
             which = label(undecided.deployment)
             yield f"The result for {which} is inconclusive: {undecided.reason}."
@@ -348,6 +349,7 @@ class Wording:
         return TextTable(("", *RANKS[: len(columns)]), rows, 1, [note])
 
     def _table_column(self, option: Option) -> dict[str, str]:
+        """Return a deployment's column of the comparison table, as text keyed by row label."""
         deployment = option.deployment
         down, bad = tolerance.fault_tolerance(self.scenario, deployment.validators)
         machines = {

@@ -106,6 +106,7 @@ class Market:
         return sum(table.weights[: len(own)]) / table.total
 
     def _price_under_cap(self, weight: float) -> float:
+        """Return the least stake share that gains the share `weight` under the weight cap."""
         total = sum(self._stakes)
         members = self._members
         best = 1.0
@@ -155,6 +156,7 @@ class Market:
         return 0.0, 0
 
     def _price_by_rule(self, weight: float) -> float:
+        """Return the least stake share that gains the share `weight` under the weight rule."""
         if not self.is_open:
             weights = voting_weights(self.scenario, self._stakes)
             order, _ = self.buy_members(1.0)

@@ -68,6 +68,7 @@ class Goal:
         return [attack.against(design) for attack in self.attacks if attack.suits(design)]
 
     def is_reached(self, outcome: AttackOutcome) -> bool:
+        """Return whether an attack succeeded and also meets this goal's conditions on slashing."""
         if not outcome.reached or (self.is_unslashed and outcome.burned):
             return False
         checks = [each.get("metric") for each in (outcome.proof or {})["expect"]]

@@ -114,10 +114,11 @@ class Bisection:
         return list(dict.fromkeys(each for each in offers if each.identities))
 
     def offer(self, stake: float) -> StakeOffer:
-        """Return what the attacker makes of a stake. It has no identities if that is too little."""
+        """Return the identities that a stake share pays for, which are none if it is too small."""
         return self._offer(Market(self.network.baseline), stake)
 
     def _offer(self, market: Market, stake: float) -> StakeOffer:
+        """Return how the attacker deploys a stake share: as bought members or as new identities."""
         if not self.is_open:
             ids, share = market.buy_members(stake)
             return StakeOffer(share, len(ids), tuple(ids))
@@ -157,6 +158,7 @@ class Bisection:
         return AttackedNetwork(attacked.plain, attacked.baseline, victim)
 
     def _job(self, attack: KnownAttack, attacked: AttackedNetwork) -> Job:
+        """Return the job that runs an attack for enough epochs to judge this goal."""
         goal = self.goal.judged_as
         fewest = _FEWEST_EPOCHS.get(goal, 0) + self.network.epochs_to_lead
         epochs = max(fewest, epochs_followed(self.network) + attack.more_epochs)

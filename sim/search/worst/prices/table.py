@@ -113,6 +113,7 @@ def price_attacks(
 
 
 def _network_for_goal(network: BaselineNetwork, goal: Goal) -> BaselineNetwork:
+    """Return the network with downtime slashing enabled if the goal needs it."""
     if not goal.needs_downtime_slashing or network.baseline.ledger.min_signed_ppm:
         return network
     ledger = {**network.plain.get("ledger", {}), "min_signed": MIN_SIGNED}

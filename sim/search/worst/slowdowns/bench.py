@@ -125,6 +125,7 @@ class SlowdownBench:
         self.usually_received = list(self.received)
 
     def _job(self, rules: Rules | None, seed: int) -> WaitJob:
+        """Return the job that measures users' latency under `rules` with one seed."""
         scenario = self.network.under(rules, seed, self.duration_ns)
         if self._is_quick:
             return WaitJob(scenario=scenario, rounds=2 * _ROUNDS)
@@ -135,6 +136,7 @@ class SlowdownBench:
         return replace(self._job(rules, seed), events=times * self.baseline[seed].events)
 
     def _run_jobs(self, jobs: Sequence[WaitJob]) -> list[UserWaits]:
+        """Run the jobs, and record which message kinds the attackers sent and received."""
         found = self._runs.waits(jobs)
         for each in found:
             self.sent |= dict.fromkeys(each.sent)
@@ -210,5 +212,5 @@ class SlowdownBench:
 
 
 def _service_ns(baseline: UserWaits, look: int, growth: float) -> int:
-    """Return the `service_ns` of a run in which the waits have grown by a share at some look."""
+    """Return the `service_ns` at sample `look` if latency exceeded the baseline's by `growth`."""
     return baseline.service_ns[look] - round(growth * baseline.mean_ns * baseline.committed[look])

@@ -107,6 +107,7 @@ class Climb:
         return []
 
     def _mutate_best_rules(self) -> None:
+        """Hill-climb by mutating the best rules until a stall, a plateau or the trial limit."""
         idle = 0
         while idle < _MOST_IDLE_BATCHES and len(self.tried) < self._trials:
             before = self._best_slowdown()
@@ -150,7 +151,7 @@ class Climb:
     def _score_attacks(
         self, attacks: list[Rules], seed: int, least: float = VISIBLE
     ) -> list[ScoredAttack]:
-        """Return what some attacks do under one seed."""
+        """Run attacks under one seed, and score each by its mean latency over the baseline's."""
         bench = self._bench
         baseline = bench.baseline[seed]
         quiet_ns = max(bench.network.timer_ns, 3 * baseline.longest_gap_ns // 2)
@@ -232,6 +233,7 @@ def _is_new(kind: Kind, slowdowns: dict[Kind, float]) -> bool:
 
 
 def _kind_of(rules: Rules, is_quiet: bool) -> Kind:
+    """Classify an attack by its rule's action, targets and message, or as having several rules."""
     if len(rules) > 1:
         return _SEVERAL
     (rule,) = rules

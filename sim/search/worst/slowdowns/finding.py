@@ -59,12 +59,12 @@ class Slowdown:
 
     @property
     def slowdown(self) -> float:
-        """The mean wait of honest users, as a multiple of that in a calm run."""
+        """The mean latency of honest users, as a multiple of that in a fault-free run."""
         return self.wait_ns / self.calm_wait_ns
 
     @property
     def crash_slowdown(self) -> float:
-        """The same if the attackers crash instead."""
+        """The mean latency if the attackers crash instead, as a multiple of the fault-free one."""
         return self.crash_wait_ns / self.calm_wait_ns
 
     @property

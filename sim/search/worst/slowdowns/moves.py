@@ -86,6 +86,7 @@ class Moves:
         return [(rule,) for rule in rules]
 
     def _replay_rule(self, kind: str, source: PeersByWeight | None) -> MessageRule:
+        """Return a rule that replays two copies of each message of a kind from `source`."""
         amount_ns = self._time_ns(_TIMERS[0])
         return MessageRule(
             action="replay", message=kind, source=source, amount_ns=amount_ns, copies=2

@@ -226,7 +226,7 @@ class RuleSearch:
         return full, confirming_ns
 
     def _searching(self, network: LoadedNetwork, duration_ns: int, first: int) -> SlowdownBench:
-        """Return a network under the seeds that best show the attacks which can be confirmed."""
+        """Return a bench with the seeds that best show the attacks which can be confirmed."""
 
         def under(seeds: Sequence[int]) -> SlowdownBench:
             return SlowdownBench(network, duration_ns, seeds, self.runs, is_quick=True)
@@ -264,6 +264,7 @@ class RuleSearch:
         return ceil(duration_ns * _TURNS / turns / network.timer_ns) * network.timer_ns
 
     def _tell(self, full: LoadedNetwork, small: LoadedNetwork, tried: int, run_ns: int) -> None:
+        """Add notes on the attackers' stake and on how many attacks were tried."""
         who = f"{plural(full.attackers, 'validator')} with {number_text(full.stake_ppm / 1e4, 3)} %"
         if full.is_cut:
             self._notes.append("The smallest validator's stake was reduced to fit the limit.")
@@ -281,17 +282,18 @@ class RuleSearch:
         return [("rules", " ".join(lines))] if lines else []
 
     def confirming(self, network: LoadedNetwork, duration_ns: int) -> SlowdownBench:
-        """Return a network under the scenario's own seeds, which the search has not used."""
+        """Return a bench with the scenario's own seeds, which the search has not used."""
         seeds = [(network.baseline.seed + number) % 2**63 for number in range(self._seeds)]
         return SlowdownBench(network, duration_ns, seeds, self.runs, is_quick=False)
 
     def _confirm(self, rules: Rules, bench: SlowdownBench, label: str) -> bool:
-        """Return whether an attack does harm under every seed, and if so keep it with its words."""
+        """Return whether an attack does harm under every seed, and if so record and announce it."""
         if (found := self._measure_attack(rules, bench, label)) is not None:
             self._keep_finding(found, rules)
         return found is not None
 
     def _keep_finding(self, found: Slowdown, rules: Rules) -> None:
+        """Record and announce a new slowdown, keeping the findings sorted by stake and severity."""
         if found in self.found:
             return
         self.found.append(found)

@@ -98,6 +98,7 @@ class _WaitRun:
         self._is_harmless = self.is_late = False
 
     def _on_commit(self, block: Block, now_ns: int) -> None:
+        """Update the proposer counts, leader changes and longest commit gap."""
         self._proposers[block.proposer] += 1
         if block.proposer != self._proposer:
             self._proposer = block.proposer
@@ -109,6 +110,7 @@ class _WaitRun:
         self._commit_ns = now_ns
 
     def ends(self, replicate: Replicate) -> bool:
+        """Sample progress, and return whether the run is late, harmless, long enough or halted."""
         job = self._job
         waits = self._waits
         now_ns = replicate.now_ns
@@ -124,11 +126,13 @@ class _WaitRun:
         return self.is_late or self._is_harmless or is_enough or has_halted
 
     def _served_ppm(self) -> int:
+        """Return the best-case share of transactions served on time, or 100 % if unmeasured."""
         metrics = self.probe.metrics if self._job.has_tables else {}
         share_ppm = metrics.get("transactions_served_in_time_ppm")
         return PPM if share_ppm is None else share_at_best(share_ppm)
 
     def outcome(self) -> UserWaits:
+        """End the run, and return its users' latency, progress and any invariant violation."""
         replicate = self.probe.world
         broken = [violation.monitor for violation in self.probe.end()]
         attack = next(iter(replicate.resolved.validator_attacks.values()))[0].attack
@@ -156,7 +160,7 @@ class _WaitRun:
 
 
 def measure_waits(job: WaitJob) -> UserWaits | None:
-    """Run a job, and return what honest users got; None if its deadline passed first."""
+    """Run a job, and return honest users' latency and progress; None if its deadline passed."""
     run = _WaitRun(job)
     try:
         run.probe.run(run.ends, every_ns=max(1, job.scenario.duration_ns // LOOKS))

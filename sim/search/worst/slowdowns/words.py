@@ -35,6 +35,7 @@ def rules_text(rules: Rules) -> str:
 
 
 def _action_text(rule: MessageRule) -> str:
+    """Describe a message rule as a verb phrase, such as "delay votes by 1 s"."""
     what = _THINGS.get(rule.message, f"`{rule.message}` messages")
     if rule.once:
         what = f"the first of the {what.removeprefix('all ')}"

@@ -53,6 +53,7 @@ def _run_searches(targets: Iterator[Target], cpu_s: int) -> pl.DataFrame:
             "seed": target.seed,
             "outcome": search.outcome,
             "finding": search.finding,
+            "strategy": search.strategy,
             "schedules": None if was_interrupted else search.schedules,
             "cpu_s": round(search.cpu_s, 1),
             "budget_cpu_s": cpu_s,

@@ -234,8 +234,13 @@ class Replica:
         return Replica(self.me, self.parameters, self.electorate, protocol, settings)
 
     def copy(self) -> Replica:
-        """Return a copy of this replica with new `Rules`. Valid only without transactions."""
+        """Return a copy of this replica with new `Rules`. Valid only without transactions.
+
+        The two share their tallies, and each copies a tally before it changes it.
+        """
         twin = self.twin()
+        for tally in self.heard.slots.values():
+            tally.shared = True
         twin.heard.become(self.heard)
         twin.blocks.become(self.blocks)
         twin.epoch = self.epoch

@@ -75,6 +75,12 @@ class _Count:
         self.choices: list[Any] = []
         self.weights: dict[Any, int] = {}
 
+    def copy(self) -> _Count:
+        own = _Count()
+        own.choices = self.choices.copy()
+        own.weights = self.weights.copy()
+        return own
+
 
 class Round:
     """The delivered blocks of one round."""
@@ -96,6 +102,18 @@ class Round:
         """The signed blocks that peers may fetch, including those that fell below the floor."""
         self.certificates: dict[BlockId, Certificate] = {}
         self.counts: dict[tuple[str, Any], _Count] = {}
+
+    def copy(self) -> Round:
+        own = Round(0)
+        own.blocks = self.blocks.copy()
+        own.first = self.first.copy()
+        own.row = self.row.copy()
+        own.weight = self.weight
+        own.unnamed = self.unnamed
+        own.words = self.words.copy()
+        own.certificates = self.certificates.copy()
+        own.counts = {key: count.copy() for key, count in self.counts.items()}
+        return own
 
 
 _EMPTY: Final = Round(0)
@@ -136,7 +154,18 @@ class RoundStore(BlockStore):
         """For each loose block, the number of parents that it waits for."""
 
     def become(self, other: BlockStore) -> None:
-        raise TypeError("`DagRules` depend on the order of arrival, so they are not `symmetric`")
+        assert isinstance(other, RoundStore)
+        super().become(other)
+        self.top = other.top
+        self.changed = other.changed
+        self.arrived = other.arrived.copy()
+        self.waiting = {parent: children.copy() for parent, children in other.waiting.items()}
+        self._floor = other._floor
+        self._pruned = other._pruned
+        self._rounds = {view: each.copy() for view, each in other._rounds.items()}
+        self._usable = other._usable.copy()
+        self._proposals = other._proposals.copy()
+        self._lacking = other._lacking.copy()
 
     # Queries by rules
 

@@ -69,7 +69,7 @@ __all__ = ["Explored", "explore"]
 _RANGES = {"nodes": SIZES, "faults": range(21), "views": range(1, 13), "epoch_blocks": range(3, 12)}
 _BEFORE_EXHAUSTING = 0.1
 """The share of the time before the exhaustive search begins."""
-_EXHAUSTING = 0.2
+_EXHAUSTING = 0.1
 """The exhaustive search's share of all cores' time."""
 _SHORTENING_S = 45
 
@@ -97,7 +97,8 @@ def explore(
 
     The search stops at the first violation, then shrinks and explains its schedule. Ctrl-C returns
     the result so far. Passing `faults`, `views`, `monitors` or `epoch_blocks` limits it to one
-    network and one strategy: exhaustive, or random if `strategies` selects it.
+    network and one strategy: "exhaustive", which tries every schedule of a few basic faults in one
+    message order, or "random" if `strategies` selects it.
 
     Args:
         protocol: "creto", a baseline such as "pbft", a class or "FILE.py:Class", a scenario or its
@@ -110,7 +111,7 @@ def explore(
         nodes: The number of validators: 4 to 13, or 3 for a program. The default is the smallest
             network that tolerates a fault plus larger ones, or four with a single strategy.
         paced: Whether leaders wait for a timer before proposing.
-        strategies: Any of "exhaustive", "random", "timed", "guided", "near_miss" and "held".
+        strategies: Any of "exhaustive", "random", "timed", "guided" and "clockless".
         faults: The maximum number of faults per schedule. The default is 2.
         views: How long faults may occur, in fault-free view durations. The default is 3.
         monitors: Whether to also check each schedule with all monitors, which is much slower.
@@ -374,7 +375,7 @@ class _PortfolioSearch:
         line = join(
             plural(sum(each.schedules.total() for each in self._covered), "schedule"),
             f"{exhaustive.states:,} states, round {exhaustive.round}" if exhaustive else "",
-            f"exhaustive up to {plural(own.complete, 'fault')}" if own.complete > 0 else "",
+            f"done with {plural(own.complete, 'basic fault')}" if own.complete > 0 else "",
             plural(self._cores, "core"),
             time_left(left_s if left_s < inf else None),
         )
@@ -414,7 +415,7 @@ class _PortfolioSearch:
             self._work.status("found a violation; shrinking its schedule")
             finding = in_simplest_network(self._request, finding, lambda: stop(2 * seconds / 3))
             finder.finding = finding
-        network = self._request.network(finding.shape, finding.views)
+        network = self._request.network_of(finding)
         schedule = finding.schedule
         if is_due:
             schedule = shrink_schedule(network, schedule, finding.broke, stop)

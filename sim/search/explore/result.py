@@ -21,6 +21,7 @@ from sim.paths import user_path
 from sim.plots.simple import bars
 from sim.protocol.rules import FaultModel
 from sim.search.explore.branches import LINE, NEVER_TRUE, CodeGap
+from sim.search.explore.clockless.search import applies
 from sim.search.explore.counterexample.counterexample import Counterexample, SavedCounterexample
 from sim.search.explore.rounds.network import SmallNetwork
 from sim.search.explore.rounds.schedule import fault_count
@@ -28,16 +29,14 @@ from sim.search.explore.rounds.script_rules import id_list
 from sim.search.explore.rounds.stakes import Weights, ratio_text
 from sim.search.explore.search import fault_kinds
 from sim.search.explore.workers import (
+    CLOCKLESS,
     EXHAUSTIVE,
     EXHAUSTIVE_VIEWS,
     GUIDED,
-    HELD,
-    NEAR_MISS,
     RANDOM,
     TIMED,
     ExploreRequest,
     WorkerCoverage,
-    applies,
 )
 from sim.settings.quantities import DURATION
 from sim.settings.user_code.own import is_own
@@ -49,12 +48,11 @@ NO_PROOF = "This is not a proof: known forks in real protocols require 3 to 8 fa
 _SCHEDULES = {"strategy": pl.String, "validators": pl.Int64, "schedules": pl.Int64}
 _EVENTS = {"round": pl.Int64, "is_fault": pl.Boolean, "event": pl.String}
 _NAMES = {
-    EXHAUSTIVE: "exhaustive",
+    EXHAUSTIVE: "every few faults",
     RANDOM: "random",
     TIMED: "timed by events",
     GUIDED: "guided by new states",
-    NEAR_MISS: "from near misses",
-    HELD: "with held messages",
+    CLOCKLESS: "clockless",
 }
 
 
@@ -318,9 +316,8 @@ class Explored(Answer):
         total = sum(counts.values())
         complete = self.complete
         if not total or (strategy == EXHAUSTIVE and complete < 0):
-            if strategy in (NEAR_MISS, HELD) and not applies(strategy, self._network):
-                needs = "a chain-based" if strategy == HELD else "a"
-                return f"skipped: requires {needs} `Rules` protocol without a synchrony bound"
+            if strategy == CLOCKLESS and not applies(self._network):
+                return "skipped: requires a `Rules` protocol without a synchrony bound"
             return "skipped: budget exhausted"
         if strategy == EXHAUSTIVE and not complete:
             some = f"{plural(total, 'schedule')}, not covering every single-fault schedule"
@@ -330,6 +327,10 @@ class Explored(Answer):
             faults = f"up to {plural(complete, 'fault')} in {views}"
             work = f"{plural(self.values()['states'], 'state')}, {total:,} schedules completed"
             return f"{id_list(counts)} validators: all schedules with {faults} ({work})"
+        if strategy == CLOCKLESS:
+            moves = sum(each.moves for each in self.lanes) / total
+            walks = f"{plural(total, 'schedule')} with {moves:.0f} moves on average"
+            return f"{id_list(counts)} validators: {walks}"
         mean = sum(each.faults[strategy] for each in self.lanes) / total
         text = f"{id_list(counts)} validators: {plural(total, 'schedule')} with {mean:.0f} faults"
         states = plural(sum(each.states for each in self.lanes), "state")
@@ -338,12 +339,13 @@ class Explored(Answer):
     def _exhaustive_text(self) -> str:
         """Return a sentence on the number of faults up to which all schedules were tried."""
         if self.complete < 1 and not (self.request.is_finite and self.is_complete):
-            return "The search was not exhaustive, even for single-fault schedules."
+            return "The search did not try every schedule of a single fault."
         views = plural(self.request.views or EXHAUSTIVE_VIEWS, "view")
         return (
-            f"The search was exhaustive up to {plural(self.complete, 'fault')} in the first {views}"
-            f", for {self.request.sizes[0]} validators with equal stakes. "
-            f"This covers only the basic faults: {', '.join(fault_kinds(self._network))}. "
+            f"The search tried every schedule of up to {plural(self.complete, 'fault')} in the "
+            f"first {views}, for {self.request.sizes[0]} validators with equal stakes. "
+            "This covers only one message order and the basic faults: "
+            f"{', '.join(fault_kinds(self._network))}. "
             "A search with a budget also samples others, such as extra messages and forged fields."
         )
 
@@ -407,7 +409,7 @@ class Explored(Answer):
         )
 
     def values(self) -> dict[str, Any]:
-        """Return the finding, the effort, and how many `states` the exhaustive search visited."""
+        """Return the finding, the effort, and how many `states` the enumeration visited."""
         names = ["finding", "strategy", "faults", "nodes", "schedules", "complete", "unfired"]
         names += ["unreached", "unwatched", "rival_certificates", "seconds", "cpu_s"]
         names += ["shortening_cpu_s"]

@@ -22,11 +22,11 @@ from sim.protocol.rules import AuthorError, FaultModel
 from sim.scenario.sections.script import Numbers, ScriptRule
 from sim.search.draws import Rng
 from sim.search.explore.branches import BranchCoverage, CodeGap
+from sim.search.explore.clockless.replay import ClocklessNetwork
+from sim.search.explore.clockless.search import ClocklessSearch, applies
 from sim.search.explore.counterexample.judging import breach, is_real
 from sim.search.explore.coverage import RuleCoverage, RuleSite
 from sim.search.explore.guided import TimedSearch
-from sim.search.explore.held.search import HeldSearch
-from sim.search.explore.near_misses.search import NearMissSearch
 from sim.search.explore.rounds.execution import ScheduleExecution
 from sim.search.explore.rounds.history import rival_phases
 from sim.search.explore.rounds.network import SmallNetwork
@@ -51,24 +51,17 @@ EXHAUSTIVE = "exhaustive"
 RANDOM = "random"
 TIMED = "timed"
 GUIDED = "guided"
-NEAR_MISS = "near_miss"
-HELD = "held"
-STRATEGIES = (EXHAUSTIVE, RANDOM, TIMED, GUIDED, NEAR_MISS, HELD)
-_STEERED: dict[str, type[NearMissSearch | HeldSearch]] = {
-    NEAR_MISS: NearMissSearch,
-    HELD: HeldSearch,
-}
-"""The strategies that deliver each message themselves, and write their schedules afterwards."""
+CLOCKLESS = "clockless"
+STRATEGIES = (EXHAUSTIVE, RANDOM, TIMED, GUIDED, CLOCKLESS)
 EXHAUSTIVE_VIEWS = 3
 RANDOM_VIEWS = 6
 RANDOM_FAULTS = 10
 _SHARES = {RANDOM: 0.1, TIMED: 0.35, GUIDED: 0.55}
-"""How the work that the exhaustive search and the two strategies below leave is divided."""
-_OF_DAGS = {NEAR_MISS: 0.25}
-_OF_PIPELINES = {NEAR_MISS: 0.7, HELD: 0.9}
-_OF_OTHER_CHAINS = {NEAR_MISS: 1.6, HELD: 0.2}
-"""The work of those two as multiples of that work. Held messages matter most where each block has a
-view of its own, because a commit then rests on several views."""
+"""How the work that the exhaustive and the clockless strategy leave is divided."""
+_CLOCKLESS = 1.8
+"""The work of the clockless strategy, as a multiple of that work."""
+_CLOCKLESS_ELSEWHERE = 0.5
+"""The factor on the share of a network that does not get a main share, in that strategy."""
 REPORT_EVERY_S = 0.5
 """The time between two reports of a worker."""
 _COUNTERS = ("schedules", "faults", "rotation_livelocks", "weighted", "rival_certificates")
@@ -111,12 +104,17 @@ class ExploreRequest:
         """Whether the search is to try all schedules of up to `faults` faults, and no others."""
         return self.faults is not None and self.strategies == (EXHAUSTIVE,)
 
-    def network(self, shape: NetworkShape | int, views: int = RANDOM_VIEWS) -> SmallNetwork:
+    def network(self, shape: NetworkShape | int, views: int = RANDOM_VIEWS) -> ClocklessNetwork:
         """Return a network of a shape, or of a size with equal stakes."""
         options = (NetworkShape(shape) if isinstance(shape, int) else shape)._asdict()
         options |= {"monitors": self.monitors, "epoch_blocks": self.epoch_blocks}
         options |= {"paced": self.paced, "views": self.views or views, "seed": self.seed}
-        return SmallNetwork(self.protocol, custom=self.custom, **options)
+        return ClocklessNetwork(self.protocol, custom=self.custom, **options)
+
+    def network_of(self, finding: FoundViolation) -> SmallNetwork:
+        """Return the network on which the schedule of a finding shows its violation."""
+        network = self.network(finding.shape, finding.views)
+        return network.arranged(finding.leaders, finding.timer_rounds)
 
 
 class FoundViolation(NamedTuple):
@@ -136,6 +134,10 @@ class FoundViolation(NamedTuple):
     """The network in which the search first met the violation, if it is another."""
     has_short_rounds: bool = False
     has_batches: bool = False
+    leaders: tuple[int, ...] = ()
+    """The order of leaders, unless all validators take turns."""
+    timer_rounds: int = 0
+    """The length of the first timer, unless it follows from the shape."""
 
     @property
     def shape(self) -> NetworkShape:
@@ -172,6 +174,8 @@ class WorkerCoverage:
     rival_certificates: Counter[str] = field(default_factory=Counter)
     """The number of schedules with certificates for two blocks of a view and height, by phase."""
     states: int = 0
+    moves: int = 0
+    """The number of moves in the walks of the clockless strategy."""
     false_alarms: int = 0
     rotation_livelocks: Counter[int] = field(default_factory=Counter)
     """The livelocks that end with more honest leaders in a row, by size of the network."""
@@ -223,12 +227,6 @@ def _step(number: int, kind: str, nodes: tuple[int, ...], detail: Any) -> Step:
     return Step(number, kind, nodes, detail)
 
 
-def applies(strategy: str, network: SmallNetwork) -> bool:
-    """Return whether a strategy that forges and holds any message applies to a protocol."""
-    is_free = network.has_rules and network.most_delay is None
-    return is_free and (network.chained or strategy == NEAR_MISS)
-
-
 def _shares_of(
     request: ExploreRequest, smallest: SmallNetwork
 ) -> dict[tuple[str, NetworkShape], float]:
@@ -242,13 +240,15 @@ def _shares_of(
         for shape in shapes
         if strategy in request.strategies
     }
-    main = [each for each in shapes if networks[each] >= MAIN / 2 and not each.changes]
-    of_chains = _OF_PIPELINES if smallest.has_view_per_block else _OF_OTHER_CHAINS
-    for strategy, multiple in (of_chains if smallest.chained else _OF_DAGS).items():
-        if strategy in request.strategies and applies(strategy, smallest):
-            share = multiple * sum(networks.values())
-            for shape in main:
-                shares[strategy, shape._replace(has_short_rounds=True)] = share / len(main)
+    if CLOCKLESS in request.strategies and applies(smallest):
+        walked = {
+            shape: share * (1 if share >= MAIN / 2 else _CLOCKLESS_ELSEWHERE)
+            for shape, share in networks.items()
+            if not (shape.changes or shape.has_batches or shape.has_long_timers)
+            and (share >= MAIN / 2 or shape.size <= request.sizes[0] + 2)
+        }
+        scale = _CLOCKLESS * sum(networks.values()) / sum(walked.values())
+        shares |= {(CLOCKLESS, shape): scale * share for shape, share in walked.items()}
     return shares
 
 
@@ -259,7 +259,7 @@ class Worker:
         self._request = request
         self._number = number
         self._searches: dict[NetworkShape, TimedSearch] = {}
-        self._steered: dict[tuple[str, NetworkShape], NearMissSearch | HeldSearch] = {}
+        self._clockless: dict[NetworkShape, ClocklessSearch] = {}
         self._rng = Rng(Chance(request.seed, number).stream("explore"))
         smallest = request.network(request.sizes[0], 1)
         self.coverage = RuleCoverage(smallest.rules)
@@ -279,7 +279,7 @@ class Worker:
                 most -= 1
                 turn = min(self._work, key=self._work.__getitem__)
                 strategy, shape = turn
-                work = self._steer(*turn) if strategy in _STEERED else self._play(*turn).work
+                work = self._walk(shape) if strategy == CLOCKLESS else self._play(*turn).work
                 self._work[turn] += (1 + work) * shape.size / self._shares[turn]
                 self._drawn += 1
                 if self._drawn in _RECOMPILE_AFTER:
@@ -296,8 +296,8 @@ class Worker:
     def _play(self, strategy: str, shape: NetworkShape) -> ScheduleExecution:
         is_first = shape not in self._searches
         if is_first:
-            network = self._request.network(shape)
-            self._searches[shape] = TimedSearch(network, self._rng_of(shape), self.coverage)
+            means = self._request.network(shape), self._rng_of(shape), self.coverage
+            self._searches[shape] = TimedSearch(*means)
         search = self._searches[shape]
         network = search.network
         is_plain = is_first and shape.has_batches
@@ -320,16 +320,23 @@ class Worker:
         self._count(strategy, network, schedule, broke)
         return execution
 
-    def _steer(self, strategy: str, shape: NetworkShape) -> int:
-        """Play one schedule of a strategy that delivers each message itself; return its work."""
-        if (strategy, shape) not in self._steered:
+    def _walk(self, shape: NetworkShape) -> int:
+        """Play one walk of the clockless strategy, and return its work."""
+        if shape not in self._clockless:
             means = self._request.network(shape), self._rng_of(shape), self.coverage
-            self._steered[strategy, shape] = _STEERED[strategy](*means)
-        search = self._steered[strategy, shape]
-        played = search.play()
-        self.covered.rival_certificates.update(played.rival_phases)
-        self._count(strategy, search.network, played.schedule, played.broke)
-        return played.work
+            self._clockless[shape] = ClocklessSearch(*means)
+        search = self._clockless[shape]
+        walked = search.play()
+        network = search.network.arranged(walked.leaders, walked.timer_rounds)
+        covered = self.covered
+        covered.rival_certificates.update(walked.rival_phases)
+        covered.moves += walked.moves
+        self._count(CLOCKLESS, network, walked.schedule, walked.broke)
+        if covered.finding is not None:
+            covered.finding = covered.finding._replace(
+                leaders=walked.leaders, timer_rounds=walked.timer_rounds
+            )
+        return walked.work
 
     def _rng_of(self, shape: NetworkShape) -> Random:
         name = tuple(shape[:5]) if any(shape[2:]) else shape.weights or shape.size

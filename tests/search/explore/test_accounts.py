@@ -127,7 +127,7 @@ def test_an_exhaustive_search_names_the_kinds_of_fault_that_it_has_tried():
     found = explore("simplex", faults=1, views=1, workers=0, out=None, progress=False)
     assert found.headline() == "no counterexample with up to 1 basic fault"
     printed = " ".join(str(found).split())
-    assert "basic faults: partitions, restarts, early timers, crashes" in printed
+    assert "one message order and the basic faults: partitions, restarts, early timers" in printed
 
 
 def test_a_stall_says_how_long_the_timer_was_and_sees_no_cycle_in_stuck_views():

@@ -1,4 +1,4 @@
-"""A search without a finding names the code that never ran, and says how far it was exhaustive."""
+"""A search without a finding names the code that never ran, and says which schedules it tried."""
 
 import json
 from itertools import count
@@ -114,7 +114,7 @@ def briefly(protocol, monkeypatch):
     turns = count()
     is_over = "sim.search.explore.portfolio._PortfolioSearch._is_over"
     monkeypatch.setattr(is_over, lambda *_: next(turns) >= 8)
-    return explore(protocol, nodes=4, strategies=["held", "random"], workers=0, progress=False)
+    return explore(protocol, nodes=4, strategies=["clockless", "random"], workers=0, progress=False)
 
 
 @pytest.mark.integration
@@ -123,7 +123,7 @@ def test_the_lines_and_branches_that_never_ran_are_named(kind, monkeypatch):
     found = briefly(kind, monkeypatch)
     assert [each.strip() for each in found.coverage() if "mine.py" in each] == GAPS
     assert {*GAPS} <= {*found.unreached}
-    assert "The search was not exhaustive, even for single-fault schedules." in found.coverage()
+    assert "The search did not try every schedule of a single fault." in found.coverage()
     assert load(kind).upon.__code__ is before
     (lane,) = found.lanes
     assert WorkerCoverage.of(json.loads(json.dumps(lane.plain()))).gaps == lane.gaps
@@ -178,7 +178,7 @@ def test_the_exhaustive_search_counts_too_and_names_its_network():
     found = explore("simplex", faults=0, progress=False)
     gaps = len(found.unreached)
     assert 0 < gaps < len(found.sites) / 2
-    reach = "exhaustive up to 0 faults in the first 3 views, for 4 validators with equal stakes"
+    reach = "up to 0 faults in the first 3 views, for 4 validators with equal stakes"
     assert any(reach in line for line in found.coverage())
 
 

@@ -138,7 +138,7 @@ def test_without_a_budget_schedules_are_sampled_before_all_are_tried(monkeypatch
     told = CliRunner().invoke(app, ["explore", "pbft", "--workers", "0", "--out", str(tmp_path)])
     assert (told.exit_code, "out of memory" in told.output) == (3, True)
     answers = [str(sim.open(folder)) for folder in tmp_path.glob("pbft-*")]
-    assert sorted("with held messages" in each for each in answers) == [False, True]
+    assert sorted("clockless" in each for each in answers) == [False, True]
 
 
 @pytest.mark.integration

@@ -63,6 +63,8 @@ class MutantSearch:
     finding: str = ""
     schedules: int = 0
     cpu_s: float = 0.0
+    strategy: str = ""
+    """The strategy that found the violation."""
 
     def holds_for(self, cpu_s: float) -> bool:
         """Return whether a search with this budget would have the same outcome."""
@@ -250,7 +252,9 @@ def _search(job: _MutantJob, overrun_s: float = _LONGEST_OVERRUN_S) -> MutantSea
         else:
             outcome = CAUGHT if found.schedule else OBVIOUS
     took = covered.schedules.total(), time.process_time() - began_s
-    return MutantSearch(outcome, found.broke if found else "", *took)
+    if found is None:
+        return MutantSearch(outcome, "", *took)
+    return MutantSearch(outcome, found.broke, *took, found.strategy)
 
 
 @contextmanager

@@ -1,1 +1,0 @@
-"""The search from near misses: hide a decision that the votes allow, and steer against it."""

@@ -9,7 +9,7 @@ import pytest
 from sim.protocol.dag_rules import DagRules
 from sim.scenario.loading.load import load_scenario
 from sim.search.explore.clockless import search as clockless
-from sim.search.explore.clockless.replay import Replay
+from sim.search.explore.clockless.replay import WalkReplay
 from sim.search.explore.clockless.states import TIMER, Transitions, outline_of
 from sim.search.explore.counterexample.counterexample import Counterexample
 from sim.search.explore.counterexample.judging import shrink_schedule
@@ -59,7 +59,7 @@ def test_the_written_schedule_makes_honest_validators_sign_and_commit_the_same(k
     commits = 0
     for walk in walks(search, 12, monkeypatch):
         small = search.network.arranged(walk.cast.leaders, 16 * len(walk.trail))
-        replay = Replay(small, walk.liar, walk.manners, walk.trail)
+        replay = WalkReplay(small, walk.liar, walk.manners, walk.trail)
         execution = small.execution(replay.schedule(()))
         while execution.number <= replay.round:
             assert not execution.play_round()

@@ -12,11 +12,11 @@ from sim.engine.validators.lockstep import Envelope
 from sim.protocol.messages import BlocksRequest, BlocksResponse
 from sim.protocol.types import Block
 from sim.protocol.words import Word
-from sim.search.explore.clockless.offers import Habits, Offer, Offers
+from sim.search.explore.clockless.offers import Habits, MoveOffer, Offers
 from sim.search.explore.clockless.signed import Statement
 from sim.search.explore.clockless.stages import fingerprint_of, rivalry_of, stage_of, top_view
 from sim.search.explore.clockless.states import RESTART, TIMER, Move, State
-from sim.search.explore.clockless.walk import Stage, Walk
+from sim.search.explore.clockless.walk import Walk, WalkStage
 
 # These numbers decide which walks are tried, and not how one is judged. Where a tuple lists
 # several, one is drawn, so a repeated value is more likely.
@@ -41,7 +41,7 @@ class ChainWalk(Walk):
     """The validators that are to leave a view without each certificate."""
     _outsiders: dict[int, list[int]]
 
-    def stages(self) -> Iterator[tuple[Stage, int]]:
+    def stages(self) -> Iterator[tuple[WalkStage, int]]:
         rng = self.rng
         habits = self._habits = Habits.draw(rng, may_restart=self.network.forgets)
         haste, restarts, spread = habits[:3]
@@ -59,7 +59,7 @@ class ChainWalk(Walk):
                 order.sort(key=lambda me: self.states[me].node.core.view)
             if self._habits.hides and self.chain and self.flip(0.9):
                 order.sort(key=lambda me: len(self.states[me].node.chain))
-            offer = Offer(rest=action) if action else offers.draw(self.states[order[0]])
+            offer = MoveOffer(rest=action) if action else offers.draw(self.states[order[0]])
             is_taken = offer is not None and self._give(order[0], offer)
             failures = 0 if is_taken or action else failures + 1
             if offer is None or not is_taken:
@@ -74,7 +74,7 @@ class ChainWalk(Walk):
                 return
             yield stage_of(self, top), fingerprint_of(self)
 
-    def _give(self, me: int, offer: Offer) -> bool:
+    def _give(self, me: int, offer: MoveOffer) -> bool:
         """Take a move, with the answers to any requests for blocks, if its receiver reacts."""
         before = self.states[me]
         move = offer.rest

@@ -14,7 +14,7 @@ from sim.protocol.words import Certificate, Word
 from sim.search.explore.clockless.forgery import new_block, vote_with
 from sim.search.explore.clockless.signed import Statement
 from sim.search.explore.clockless.states import RESTART, TIMER, Move, Posted
-from sim.search.explore.clockless.walk import Stage, Taken, Walk
+from sim.search.explore.clockless.walk import Taken, Walk, WalkStage
 from sim.search.explore.rounds.schedule import BUNDLES
 from sim.world.crypto.signing import MARK
 
@@ -39,7 +39,7 @@ class DagWalk(Walk):
 
     manners = ((BUNDLES, None),)
 
-    def stages(self) -> Iterator[tuple[Stage, int]]:
+    def stages(self) -> Iterator[tuple[WalkStage, int]]:
         rng = self.rng
         self._rules = self.network.rules
         self._equivocation = rng.choice(_EQUIVOCATION)
@@ -71,7 +71,7 @@ class DagWalk(Walk):
             undecided = min(8, view - decided)
             if is_hidden or self.flip(0.3):
                 tension = 5 * is_hidden + undecided / 2 - view / 2
-                yield Stage(tension, (is_hidden, undecided, view)), rng.getrandbits(40)
+                yield WalkStage(tension, (is_hidden, undecided, view)), rng.getrandbits(40)
 
     def _mute(self) -> None:
         """Cut off those who alone have committed a block, or now and then any validator."""

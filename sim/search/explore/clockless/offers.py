@@ -61,7 +61,7 @@ class Habits(NamedTuple):
         )
 
 
-class Offer(NamedTuple):
+class MoveOffer(NamedTuple):
     """A move for any validator: the honest `mail` that is on its way to it, and the `rest`."""
 
     mail: tuple[Posted, ...] = ()
@@ -83,7 +83,7 @@ class Offers:
         self._liar = walk.liar
         self._has_heights = any(height for _, height in walk.network.proposers)
 
-    def draw(self, state: State) -> Offer | None:
+    def draw(self, state: State) -> MoveOffer | None:
         """Draw messages that may matter to a validator in a state."""
         rng = self._rng
         replica = state.node.core
@@ -92,7 +92,7 @@ class Offers:
             view = rng.choice([view, *self._signed.places])
         draw = rng.random() / self._habits.forging if self._liar is not None else 1
         if draw < 0.75 and (proposal := self._proposal(state, self._view_to_lead(state))):
-            return Offer(rest=proposal)
+            return MoveOffer(rest=proposal)
         if 0.75 <= draw < 1:
             return self._invention(state, max(0, view))
         places = self._signed.places.get(view, ())
@@ -107,7 +107,7 @@ class Offers:
         latest = max([own, *self._signed.places]) if not state.node.core.epoch else own
         return self._rng.choice((own, own, own, own + 1, own + 1, latest, latest + 1))
 
-    def _messages(self, state: State, place: Place) -> Offer | None:
+    def _messages(self, state: State, place: Place) -> MoveOffer | None:
         """Draw some honest messages of one phase, view and height, which the liar may join."""
         rng = self._rng
         signed = self._signed
@@ -140,7 +140,7 @@ class Offers:
                 signed.mail[at][by] for at in places[1:] for by in signers if by in signed.mail[at]
             ]
         if self._liar is None or place[0].holds is Block or self._flip(0.15):
-            return Offer(tuple(mail))
+            return MoveOffer(tuple(mail))
         if is_vote and signed.can_name(value) and self._flip(0.75):
             own = [place[0](*place[1:], value, self._liar, (), MARK)]
         else:
@@ -152,7 +152,7 @@ class Offers:
             return self._from_liar(own[0]._replace(proof=tuple(bare)))
         return self._from_liar(*own)._replace(mail=tuple(mail))
 
-    def _invention(self, state: State, view: int) -> Offer | None:
+    def _invention(self, state: State, view: int) -> MoveOffer | None:
         """Draw a message of the liar in any phase, whether or not anybody else has sent one."""
         phases = [each for each in self._walk.network.phases if each.holds is not Block]
         if not phases:
@@ -244,6 +244,6 @@ class Offers:
     def _forgery(self, favourite: Block) -> Forgery:
         return Forgery(self._rng, self._signed, self._walk.network.phases, favourite)
 
-    def _from_liar(self, *words: Word) -> Offer:
+    def _from_liar(self, *words: Word) -> MoveOffer:
         sound = [each for each in words if fits(each.value, each.holds)]
-        return Offer(rest=Move(tuple([(each.by, each) for each in sound])))
+        return MoveOffer(rest=Move(tuple([(each.by, each) for each in sound])))

@@ -120,7 +120,7 @@ class _LiarScript:
         return self._names[block]
 
 
-class Replay:
+class WalkReplay:
     """Plays a trail on new validators of a network, to learn in which round each message is sent.
 
     Raises NamelessError if a script cannot express the trail.

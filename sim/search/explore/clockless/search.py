@@ -16,9 +16,9 @@ from sim.protocol.rules import AuthorError
 from sim.protocol.words import Certificate
 from sim.search.explore.clockless.chains import ChainWalk
 from sim.search.explore.clockless.dags import DagWalk
-from sim.search.explore.clockless.replay import ClocklessNetwork, NamelessError, Replay
+from sim.search.explore.clockless.replay import ClocklessNetwork, NamelessError, WalkReplay
 from sim.search.explore.clockless.states import FROZEN_ROUND, Move, Transitions
-from sim.search.explore.clockless.walk import Cast, Position, Stage, Taken, Walk
+from sim.search.explore.clockless.walk import Cast, Position, Taken, Walk, WalkStage
 from sim.search.explore.coverage import RuleCoverage
 from sim.search.explore.rounds.execution import ScheduleExecution
 from sim.search.explore.rounds.history import rival_phases
@@ -68,9 +68,9 @@ class _Archive:
 
     def __init__(self, rng: Random) -> None:
         self._rng = rng
-        self._shelves: dict[Stage, _Shelf] = {}
+        self._shelves: dict[WalkStage, _Shelf] = {}
 
-    def add(self, stage: Stage, fingerprint: int, walk: Walk) -> None:
+    def add(self, stage: WalkStage, fingerprint: int, walk: Walk) -> None:
         """Keep the position of a walk, in place of another if its stage has enough."""
         if stage not in self._shelves and len(self._shelves) >= _MOST_STAGES:
             del self._shelves[min(self._shelves)]
@@ -172,7 +172,7 @@ class ClocklessSearch:
             timer_rounds = rounds * len(walk.trail)
             network = self.network.arranged(leaders, timer_rounds)
             try:
-                replay = Replay(network, walk.liar, walk.manners, walk.trail)
+                replay = WalkReplay(network, walk.liar, walk.manners, walk.trail)
             except NamelessError:
                 break
             schedule = replay.schedule(crashed)

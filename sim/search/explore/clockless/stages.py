@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from itertools import pairwise
 
-from sim.search.explore.clockless.walk import Stage, Walk
+from sim.search.explore.clockless.walk import Walk, WalkStage
 
 
 def top_view(walk: Walk) -> int:
@@ -31,7 +31,7 @@ def rivalry_of(walk: Walk) -> int:
     return min(8, level + has_votes)
 
 
-def stage_of(walk: Walk, top: int) -> Stage:
+def stage_of(walk: Walk, top: int) -> WalkStage:
     """Return the stage of a walk whose highest view is `top`.
 
     It is tense if certificates have switched between branches, if few validators know of a commit
@@ -57,7 +57,7 @@ def stage_of(walk: Walk, top: int) -> Stage:
     kind = switches, rivalry, is_hidden, secrets, is_split, depth, phases, top, len(walk.chain)
     # A view that fails at the start gives the liar messages to misuse, and is worth its cost.
     tension += min(2, first) - top - len(walk.chain)
-    return Stage(tension, (*kind, first))
+    return WalkStage(tension, (*kind, first))
 
 
 def _secrets(walk: Walk, top: int) -> int:

@@ -41,7 +41,7 @@ class Position(NamedTuple):
     trail: tuple[Taken, ...]
 
 
-class Stage(NamedTuple):
+class WalkStage(NamedTuple):
     """How far a walk has come towards a fork. The search goes on more often from tense stages."""
 
     tension: float
@@ -83,7 +83,7 @@ class Walk:
         self.draws = 0
         """The number of moves that were considered."""
 
-    def stages(self) -> Iterator[tuple[Stage, int]]:
+    def stages(self) -> Iterator[tuple[WalkStage, int]]:
         """Make moves until `broke` is set or the walk ends.
 
         Yield the stages worth returning to, each with a hash that tells its positions apart.

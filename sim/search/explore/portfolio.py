@@ -97,8 +97,7 @@ def explore(
 
     The search stops at the first violation, then shrinks and explains its schedule. Ctrl-C returns
     the result so far. Passing `faults`, `views`, `monitors` or `epoch_blocks` limits it to one
-    network and one strategy: "exhaustive", which tries every schedule of a few basic faults in one
-    message order, or "random" if `strategies` selects it.
+    network, and to "random" or "exhaustive" (every schedule of a few faults in one message order).
 
     Args:
         protocol: "creto", a baseline such as "pbft", a class or "FILE.py:Class", a scenario or its

@@ -40,6 +40,8 @@ class ChainWalk(Walk):
     _withheld: dict[Statement, list[int]]
     """The validators that are to leave a view without each certificate."""
     _outsiders: dict[int, list[int]]
+    _late_views: dict[int, list[int] | None]
+    """For each late view, the validators whose timers are yet to fire. Other views have None."""
 
     def stages(self) -> Iterator[tuple[WalkStage, int]]:
         rng = self.rng
@@ -47,6 +49,7 @@ class ChainWalk(Walk):
         haste, restarts, spread = habits[:3]
         self._withheld = {}
         self._outsiders = {}
+        self._late_views = {}
         offers = Offers(self, habits, self._is_withheld)
         last_view = min(_LAST_VIEW, top_view(self) + rng.choice(_VIEWS))
         failures = 0
@@ -59,6 +62,7 @@ class ChainWalk(Walk):
                 order.sort(key=lambda me: self.states[me].node.core.view)
             if self._habits.hides and self.chain and self.flip(0.9):
                 order.sort(key=lambda me: len(self.states[me].node.chain))
+            action = TIMER if self._is_late(order[0]) else action
             offer = MoveOffer(rest=action) if action else offers.draw(self.states[order[0]])
             is_taken = offer is not None and self._give(order[0], offer)
             failures = 0 if is_taken or action else failures + 1
@@ -67,12 +71,26 @@ class ChainWalk(Walk):
             for me in order[1:]:
                 if not self.flip(spread if me != order[-1] else spread * 0.7):
                     break
+                if self._is_late(me) and action is not TIMER:
+                    self._give(me, MoveOffer(rest=TIMER))
                 self._give(me, offer)
             top = top_view(self)
             is_far = top > last_view or len(self.chain) > _MOST_BLOCKS + rivalry_of(self)
             if self.broke or is_far or len(self.trail) > _LONGEST_TRAIL:
                 return
             yield stage_of(self, top), fingerprint_of(self)
+
+    def _is_late(self, me: int) -> bool:
+        """Return whether a validator is to time out now. That holds once in each late view."""
+        view = self.states[me].node.core.view
+        if view not in self._late_views:
+            self._late_views[view] = (
+                self.honest.copy() if self.flip(self._habits.lateness) else None
+            )
+        waiting = self._late_views[view] or []
+        if is_late := me in waiting:
+            waiting.remove(me)
+        return is_late
 
     def _give(self, me: int, offer: MoveOffer) -> bool:
         """Take a move, with the answers to any requests for blocks, if its receiver reacts."""
@@ -145,6 +163,8 @@ class ChainWalk(Walk):
             return False
         if statement not in self._withheld:
             count = self.rng.randint(1, len(self.honest)) * self.flip(self._habits.withholding)
+            if self._late_views.get(statement.view) is not None and self.flip(0.7):
+                count = len(self.honest)
             outsiders = self._outsiders_of(statement.view)
             self._withheld[statement] = outsiders + self.rng.sample(self.honest, count)
         return me in self._withheld[statement]

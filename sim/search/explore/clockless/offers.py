@@ -43,6 +43,8 @@ class Habits(NamedTuple):
     """Whether validators that do not know of a commit are kept from building on it."""
     forging: float
     """The probability that a move is a proposal or another invention of the liar."""
+    lateness: float
+    """The probability that a view's first timers fire before any of its messages arrive."""
 
     @classmethod
     def draw(cls, rng: Random, *, may_restart: bool) -> Habits:
@@ -58,6 +60,7 @@ class Habits(NamedTuple):
             exclusion=rng.choice((0, 0.7, 1)),
             shuns_final=rng.random() < 0.75,
             forging=rng.choice((0.25, 0.4, 0.8)),
+            lateness=rng.choice((0, 0, 0.4, 0.8)),
         )
 
 
@@ -144,7 +147,7 @@ class Offers:
         if is_vote and signed.can_name(value) and self._flip(0.75):
             own = [place[0](*place[1:], value, self._liar, (), MARK)]
         else:
-            forgery = self._forgery(self._favourite())
+            forgery = self._forgery(signed.genesis if self._flip(0.5) else self._favourite())
             own = [forgery.word(at) for at in places if at[0].holds is not Block]
         bare = [signed.heard.get(place, {}).get(each.word.by) for each in mail]
         if len(places) == 1 and all(bare) and self._flip(0.5):

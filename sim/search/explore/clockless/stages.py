@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from itertools import pairwise
 
+from sim.search.explore.clockless.states import TIMER
 from sim.search.explore.clockless.walk import Walk, WalkStage
 
 
@@ -51,13 +52,28 @@ def stage_of(walk: Walk, top: int) -> WalkStage:
     secrets = min(2, _secrets(walk, top))
     depth = min(3, len(certified))
     first = next((min(3, e.view) for e in signed.certified if e.value in signed.lines), 0)
-    phases = len({each[0] for each in signed.mail})
     is_split |= any(signed.conflict(walk.chain, each) for each in backed[:1])
-    tension = 2 * (switches + rivalry) + 3 * is_hidden + 1.5 * secrets + is_split + depth / 2
-    kind = switches, rivalry, is_hidden, secrets, is_split, depth, phases, top, len(walk.chain)
+    tension = 2 * (switches + rivalry) + 2 * is_hidden + 1.5 * secrets + is_split + depth / 2
+    kind = switches, rivalry, is_hidden, secrets, is_split, depth, top, len(walk.chain)
     # A view that fails at the start gives the liar messages to misuse, and is worth its cost.
-    tension += min(2, first) - top - len(walk.chain)
-    return WalkStage(tension, (*kind, first))
+    tension += min(2, first) - 1.25 * top - len(walk.chain)
+    late = min(2, _late_votes(walk))
+    return WalkStage(tension + 1.5 * late, (*kind, first, late))
+
+
+def _late_votes(walk: Walk) -> int:
+    """Return how many validators have voted for a block in a view after timing out in it."""
+    places: dict[int, tuple[int, ...]] = {}
+    timed_out: dict[int, tuple[int, ...]] = {}
+    late = set[int]()
+    for me, move, posted, progress in walk.trail:
+        place = progress[2:]
+        if move is TIMER and posted and places.get(me) == place:
+            timed_out[me] = place
+        elif timed_out.get(me) == place and any(e.word.value in walk.signed.lines for e in posted):
+            late.add(me)
+        places[me] = place
+    return len(late)
 
 
 def _secrets(walk: Walk, top: int) -> int:

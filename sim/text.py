@@ -1,12 +1,13 @@
 """Decodes users' text files, whichever editor saved them.
 
-The encoding is never guessed. It is that of the byte-order mark, or else the stated one or UTF-8.
+The encoding is never guessed. As in JSON and YAML, it follows from a byte-order mark or from null
+bytes beside the first character. Otherwise it is the stated one, or UTF-8.
 """
 
 from __future__ import annotations
 
-import codecs
 import errno
+import json
 import os
 import re
 import stat
@@ -14,28 +15,12 @@ import time
 from dataclasses import dataclass
 from importlib.util import decode_source
 
-MARKS = (
-    (codecs.BOM_UTF8, "utf-8"),
-    (codecs.BOM_UTF32_LE, "utf-32-le"),  # before UTF-16, whose mark it begins with
-    (codecs.BOM_UTF32_BE, "utf-32-be"),
-    (codecs.BOM_UTF16_LE, "utf-16-le"),
-    (codecs.BOM_UTF16_BE, "utf-16-be"),
-)
-UNMARKED = (
-    (re.compile(rb"[^\0]\0\0\0[^\0]\0\0\0"), "utf-32-le"),
-    (re.compile(rb"\0\0\0[^\0]\0\0\0[^\0]"), "utf-32-be"),
-    (re.compile(rb"[^\0]\0[^\0]\0"), "utf-16-le"),
-    (re.compile(rb"\0[^\0]\0[^\0]"), "utf-16-be"),
-)
-"""The first two ASCII characters of a file without a byte-order mark, in each wide encoding."""
 ENCODINGS = {
     "Windows-1252": "cp1252",
     "Windows-1251": "cp1251",
     "Shift-JIS": "cp932",
     "GBK": "gbk",
     "EUC-KR": "cp949",
-    "UTF-16LE": "utf-16-le",
-    "UTF-16BE": "utf-16-be",
 }
 """The codec of each encoding that a user may state."""
 LINE_END = re.compile(r"\r\n|\r|\n")
@@ -111,19 +96,18 @@ def decode_text(content: bytes, encoding: str | None = None, advice: str = "") -
 
     `encoding` is a key of `ENCODINGS`, and `advice` ends the error by saying how to state one.
     """
-    marked = (codec for mark, codec in MARKS if content.startswith(mark))
-    codec = next(marked, ENCODINGS[encoding] if encoding else "utf-8")
+    codec: str = json.detect_encoding(content)
+    codec = ENCODINGS[encoding] if encoding and codec == "utf-8" else codec
     try:
-        text = content.decode(codec).removeprefix("\ufeff")
-        if "\0" not in text:
-            return text
-        before = text.partition("\0")[0]
+        before, null, _ = content.decode(codec).partition("\0")
+        if not null:
+            return before
         byte = 0
     except UnicodeDecodeError as error:
-        before = content[: error.start].decode(codec).removeprefix("\ufeff")
-        byte = content[error.start]
+        before, byte = error.object[: error.start].decode(codec), error.object[error.start]
     lines = LINE_END.split(before)
-    problem = f"not {codec.upper()} text: byte {byte:02X}; save the file as text in UTF-8{advice}"
+    name = encoding or codec.upper().removesuffix("-SIG")
+    problem = f"not {name} text: byte {byte:02X}; save the file as text in UTF-8{advice}"
     raise TextError(TextProblem(len(lines), len(lines[-1]) + 1, problem))
 
 

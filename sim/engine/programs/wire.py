@@ -22,7 +22,6 @@ from sim.scenario.sections.protocols import ProgramSettings
 from sim.settings.input_files import as_input
 from sim.settings.quantities import DURATION
 from sim.settings.spellings import hint
-from sim.text import MARKS, UNMARKED
 
 log = logging.getLogger("creto-sim")
 
@@ -239,10 +238,8 @@ def _parse_json(line: bytes) -> Any:
 
 def _why_unreadable(line: bytes) -> str:
     """Say why a line is not JSON in UTF-8."""
-    marked = [encoding for mark, encoding in MARKS if line.startswith(mark)]
-    evident = [encoding for begin, encoding in UNMARKED if begin.match(line)]
-    encoding = next(iter(marked + evident), "utf-8")
-    if encoding != "utf-8":
+    encoding = json.detect_encoding(line)
+    if not encoding.startswith("utf-8"):
         return f"writes {encoding.upper()}; set the encoding of its standard output to UTF-8"
     try:
         line.decode()

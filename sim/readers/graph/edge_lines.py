@@ -5,7 +5,6 @@ It differs from other tables in that it may have no header, and blanks as its se
 
 from __future__ import annotations
 
-import ast
 import csv
 import re
 from collections.abc import Callable
@@ -21,6 +20,11 @@ from sim.readers.table.headers import is_unit
 BLANK = " "
 _WORD = re.compile(r'"([^"]*)"(?!\S)|(\([^()]*\)(?!\S)|\S+)')
 _DICTIONARY = re.compile(r"""("?)(\{\s*(?:['"].*)?\})\1\s*$""")
+_ENTRY = re.compile(
+    r"""['"]([^'"]+)['"]\s*:\s*"""
+    r"""(?:'([^']*)'|"([^"]*)"|(\{[^{}]*\}|\[[^\[\]]*\]|[\w.]*\([^()]*\)|[^,}]*))"""
+)
+"""A key and its value. `ast.literal_eval` would reject values such as `inf` and `array([1])`."""
 
 
 class EdgeLines(NamedTuple):
@@ -44,7 +48,8 @@ def split_lines(text: str, known: Callable[[Row], int]) -> EdgeLines:
         if not rows and not cells.strip():
             comments.append(line.lstrip("#% \t"))
         if found := _DICTIONARY.search(cells):
-            dictionaries[number] = _entries(found[2].replace('""', '"'), number)
+            entries = _ENTRY.findall(found[2].replace('""', '"') if found[1] else found[2])
+            dictionaries[number] = {key: without_numpy("".join(it)) for key, *it in entries}
             cells = cells[: found.start()]
         lines.append(cells)
         rows += bool(cells.strip())
@@ -68,15 +73,6 @@ def _is_separated(lines: list[str], separator: str, *, has_dictionaries: bool) -
     ends = ("".join(re.sub(r"\([^()]*\)", "", line).split()[:2]) for line in first)
     is_usual = 3 * sum(separator in line for line in first) >= len(first)
     return is_usual and (separator != "," or any("," in each for each in ends))
-
-
-def _entries(text: str, line: int) -> Record:
-    """Return the attributes in a dictionary of Python. Raises TextError."""
-    try:
-        entries = ast.literal_eval(without_numpy(text)).items()
-    except (ValueError, SyntaxError, TypeError, AttributeError, RecursionError):
-        refuse("the attributes of this edge are not a dictionary of plain values", line, 3)
-    return {str(name): "" if value is None else str(value) for name, value in entries}
 
 
 def cells_of(line: str, separator: str) -> list[str]:

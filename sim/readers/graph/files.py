@@ -129,8 +129,8 @@ def _of_records(
         refuse(TOO_LARGE)
     if source.totals is not None:
         refuse("only an edge list can have totals; remove `totals`")
-    node_grid = grid_of_records(records.nodes, ("id",))
-    edge_cells = grid_of_records(records.edges, ("source", "target"))
+    node_grid = grid_of_records(records.nodes, ("id",), records.text)
+    edge_cells = grid_of_records(records.edges, ("source", "target"), records.text)
     units = source.units or {}
     node_units = {key: it for key, it in units.items() if _has(node_grid, node_roles, key)}
     edge_units = {

@@ -7,15 +7,18 @@ turn a misspelt end of an edge into a new node.
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 from xml.etree.ElementTree import Element, ParseError, fromstring
 
 from sim.readers.graph.periods import TIME_KEYS, keep_snapshot
-from sim.readers.graph.records import DRAWN_LABEL, GraphRecords, Record, follow_arrows
+from sim.readers.graph.records import DRAWN_LABEL, OFFSET, GraphRecords, Record, follow_arrows
 from sim.readers.table.grid import refuse
 
 _STRUCTURE = ("id", "source", "target")
 _DRAWN = ("NodeLabel", "EdgeLabel", "Label.Text", "Label")
 """The elements in which yEd and yEd Live keep the text that they show."""
+_START = re.compile(r"(?s)<!--.*?-->|<!\[CDATA\[.*?]]>|<(?:[\w.-]+:)?(node|edge)[\s/>]")
+"""The start of a node or an edge, unless it is quoted. The element tree has no positions."""
 _SHADOW_1 = {"bandwidthup", "bandwidthdown"}
 """The attributes that every place for hosts has in a graph of Shadow 1."""
 
@@ -31,14 +34,18 @@ def parse_markup(text: str, snapshot: str | None) -> GraphRecords:
     except ParseError as error:
         line, column = error.position
         refuse(f"not valid XML: {error.msg.partition(':')[0]}", line, column + 1)
+    starts = (it.start() for it in _START.finditer(text, inline.start(1) if inline else 0) if it[1])
     for element in root.iter():
         element.tag = element.tag.rpartition("}")[2]
+        if element.tag in ("node", "edge"):
+            element.set(OFFSET, str(next(starts, 0)))
     if root.find("networkStructure") is not None:
-        return _sndlib(root)
+        return replace(_sndlib(root), text=text)
     if len(root.findall("graph")) != 1 or root.find(".//hyperedge") is not None:
         refuse("expected GraphML or GEXF with exactly one graph, and without hyperedges")
     remarks = keep_snapshot(root, snapshot)
     graph = _graph(root, root.findall("graph")[0])
+    graph.text = text
     graph.is_dynamic = bool(remarks)
     graph.remarks += remarks
     return graph
@@ -92,8 +99,8 @@ def _declared(root: Element, kind: str) -> dict[str, tuple[str, str | None]]:
 def _values(element: Element, keys: dict[str, tuple[str, str | None]]) -> Record:
     """Return an element's values of the attributes that `keys` declares, or their defaults."""
     values = {key: default for key, (_, default) in keys.items() if default is not None}
-    values |= {data.get("key", ""): data.text or "" for data in element.iterfind("data")}
-    for value in element.iterfind("attvalues/attvalue"):
+    values |= {data.get("key", ""): data.text or "" for data in element.findall("data")}
+    for value in (it for each in element.findall("attvalues") for it in each):
         values[value.get("for") or value.get("id", "")] = value.get("value", "")
     named = {keys[key][0] if key in keys else key: it.strip() for key, it in values.items()}
     return {f"data {it}" if it in _STRUCTURE else it: named[it] for it in named if it}
@@ -102,7 +109,7 @@ def _values(element: Element, keys: dict[str, tuple[str, str | None]]) -> Record
 def _record(element: Element, keys: dict[str, tuple[str, str | None]]) -> Record:
     """Return the XML attributes of a node or an edge, its values, and the text drawn on it."""
     record = {key: text for key, text in element.items() if key not in TIME_KEYS}
-    drawn = (each for each in element.iterfind("data//*") if each.tag in _DRAWN)
+    drawn = (it for data in element.findall("data") for it in data.iter() if it.tag in _DRAWN)
     labels = (each.get("Text") or (each.text or "").strip() for each in drawn)
     if label := next(filter(None, labels), None):
         record[DRAWN_LABEL] = label

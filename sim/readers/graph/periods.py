@@ -12,7 +12,7 @@ from xml.etree.ElementTree import Element
 
 from sim.readers.table.grid import refuse
 
-TIME_KEYS = ("start", "startopen", "end", "endopen", "timestamp", "timestamps", "intervals")
+TIME_KEYS = {"start", "startopen", "end", "endopen", "timestamp", "timestamps", "intervals"}
 _DATE = re.compile(r"[0-9]{4}-[0-9]{2}-")
 
 
@@ -21,6 +21,8 @@ def keep_snapshot(root: Element, snapshot: str | None) -> list[str]:
 
     Raises TextError if such a graph has no `snapshot`, or one of the wrong kind.
     """
+    if all(TIME_KEYS.isdisjoint(each.attrib) for each in root.iter()):
+        return []
     parts = [each for each in root.iter() if each.tag in ("node", "edge", "attvalue")]
     periods = {each: found for each in parts if (found := _periods(each))}
     if not periods:

@@ -14,6 +14,8 @@ MAX_GRAPH_BYTES = 16 << 20
 TOO_LARGE = f"the graph exceeds the limit of {MAX_NODES:,} nodes or {MAX_EDGES:,} edges"
 DRAWN_LABEL = "drawn label"
 """The attribute that holds the text which an editor such as yEd shows on a node or an edge."""
+OFFSET = "offset in the text"
+"""The attribute that tells where a record begins in `GraphRecords.text`, if that is known."""
 _NUMPY = re.compile(r"(?i)\b(?:np|numpy)\.\w+\(([^()]*)\)")
 
 Record: TypeAlias = dict[str, str]
@@ -37,6 +39,8 @@ class GraphRecords:
     own: Record = field(default_factory=dict)
     """The attributes of the graph itself."""
     remarks: list[str] = field(default_factory=list)
+    text: str = ""
+    """The text from which the records were read, if they have an `OFFSET`."""
 
     def leave_out_groups(self, groups: list[Record]) -> None:
         """Remove the boxes that an editor draws around nodes, unless an edge ends at them."""
@@ -62,9 +66,18 @@ def without_numpy(text: str) -> str:
     return _NUMPY.sub(r"\1", text) if ")" in text else text
 
 
-def grid_of_records(records: list[Record], first: tuple[str, ...]) -> Grid:
-    """Return a row for each record, and a column for `first` and for each other attribute."""
-    header = list(dict.fromkeys((*first, *(name for record in records for name in record))))
+def place_in(text: str, offset: int) -> tuple[int, int]:
+    """Return the line and the column, counted from 1, of an offset in a text."""
+    return text.count("\n", 0, offset) + 1, offset - text.rfind("\n", 0, offset)
+
+
+def grid_of_records(records: list[Record], first: tuple[str, ...], text: str) -> Grid:
+    """Return a row for each record of a `text`, and a column for `first` and other attributes."""
+    names = dict.fromkeys((*first, *(name for record in records for name in record)))
+    header = [name for name in names if name != OFFSET]
     check_size(len(records), len(header))
     rows = [[without_numpy(record.get(name, "")) for name in header] for record in records]
-    return Grid(has_lines=False, title="", rows=[header, *rows], lines=list(range(len(rows) + 1)))
+    grid = Grid(has_lines=False, title="", rows=[header, *rows], lines=list(range(len(rows) + 1)))
+    if OFFSET in names:
+        grid.locate = lambda row: place_in(text, int(records[row - 1][OFFSET]))
+    return grid

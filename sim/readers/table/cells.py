@@ -89,7 +89,7 @@ class InputTable:
         self.changes = grid.changes
         self._separator = grid.separator
         self._is_text = bool(grid.separator) and not grid.is_workbook
-        self._errors = ErrorList(source, has_lines=grid.has_lines)
+        self._errors = ErrorList(source, has_lines=grid.has_lines, locate=grid.locate)
         title, header, first, has_header = _top_of(grid, source, roles)
         self.has_known_header = not has_header or name_counter(source, roles)(header) > 0
         self.title = title

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
+from sim.readers.table.grid import Locator
 from sim.readers.table.source import TableFile
 from sim.settings.errors import ScenarioError, ScenarioErrors
 from sim.text import TextError
@@ -20,9 +21,12 @@ class TableErrors(ScenarioErrors):
 class ErrorList:
     """The errors found in one table so far. Line 0 stands for the whole file."""
 
-    def __init__(self, source: TableFile, *, has_lines: bool) -> None:
+    def __init__(
+        self, source: TableFile, *, has_lines: bool, locate: Locator | None = None
+    ) -> None:
         self._source = source
         self._has_lines = has_lines
+        self._locate = locate
         self._noted: dict[tuple[int, int, str], None] = {}
         self.unlisted = 0
         """The number of bad cells that were only counted."""
@@ -45,6 +49,8 @@ class ErrorList:
     def _error_at(self, line: int, column: int, message: str) -> ScenarioError:
         if self._has_lines or not line:
             return error_at(self._source, line, column, message)
+        if self._locate:
+            return error_at(self._source, *self._locate(line), message)
         return error_at(self._source, 0, 0, f"row {line}, {message}")
 
 

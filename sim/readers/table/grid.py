@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import NoReturn, TypeAlias
 
@@ -13,6 +13,8 @@ MAX_COLUMNS = 2_048
 MAX_CELLS = 5_000_000
 
 Row: TypeAlias = Sequence[str]
+Locator: TypeAlias = Callable[[int], tuple[int, int]]
+"""Returns the line and the column at which the row with a number begins."""
 
 UNCALCULATED = "a formula without a stored value"
 SCALED = "a number that its format scales"
@@ -59,6 +61,8 @@ class Grid:
     """What a person should know about the way in which the file was read."""
     title: str | None = None
     """If this is set, the header has been found: it is the first row, and all others are data."""
+    locate: Locator | None = None
+    """Where rows are not lines, this may find them in the file."""
 
     @classmethod
     def counted(cls, rows: Iterable[Row]) -> Grid:

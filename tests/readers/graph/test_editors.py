@@ -158,7 +158,7 @@ def test_a_number_with_an_exponent_keeps_it():
 
 def test_a_bad_edge_is_named_by_its_place_in_the_file():
     text = gml(['label "a"', 'label "b"'], (1, 0, 'latency "soon"'), (0, 1, 'latency "5 ms"'))
-    with pytest.raises(TableErrors, match="row 1, column `latency`: `soon`"):
+    with pytest.raises(TableErrors, match="graph:4:1: column `latency`: `soon`"):
         underlay(text)
     with pytest.raises(TableErrors, match="not valid GML"):
         underlay(gml(['label "a', 'label "b"'], (0, 1, 'latency "5 ms"')))

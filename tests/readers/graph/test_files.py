@@ -115,13 +115,20 @@ def test_every_format_gives_the_same_graph(form: str, tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("content", "errors"),
     [
-        ("graph [ node [ id 1 ] node [ id 1 ] ]", [" not valid GML: node id '1' is duplicated"]),
+        (
+            'graph [\nnode [ id 1 ] node [ id 1 ]\nedge [ source 1 target 3 latency "fast" ]\n]',
+            [
+                "2:15: column `id`: an earlier node",
+                "3:1: column `latency`: `fast` is not a number",
+                "3:1: column `target`: `3` is not a node",
+            ],
+        ),
         (
             GRAPHML.replace('"b"/>', '"a"/>').replace("10.0", "fast"),
             [
-                " row 1, column `rtt_ms`: `fast` is not a number",
-                " row 1, column `target`: `b` is not a node",
-                " row 2, column `id`: an earlier node",
+                "6:19: column `id`: an earlier node",
+                "7:5: column `rtt_ms`: `fast` is not a number",
+                "7:5: column `target`: `b` is not a node",
             ],
         ),
         (
@@ -140,7 +147,7 @@ def test_every_format_gives_the_same_graph(form: str, tmp_path: Path) -> None:
         ('{"nodes": [{"id": 1}], "links": [{"source": 1}]}', [" row 1, column `target`"]),
         ("<graphml>\n<graph></graphml>", ["2:10: not valid XML"]),
         ('<!DOCTYPE g [<!ENTITY a "b">]><graphml/>', [" XML entities are not supported"]),
-        ("graph [\n node [ id 1 ", [" not valid GML: expected ']', found EOF"]),
+        ("graph [\n node [ id 1 ", ["1:7: not valid GML: the graph lacks a closing"]),
         ("NODES (\n a\n)\nLINKS (\n L1 a b\n)", ["5:1: expected `id ( ... )`"]),
         ("", [" there are no edges"]),
         ('digraph {\n graph [rankdir="LR"]\n a -> b\n}', [" the Graphviz DOT format"]),

@@ -144,11 +144,10 @@ def test_only_text_in_a_workbook_can_have_thousands_points() -> None:
         ("city,tokens\na,5\n", "`columns: {stake: HEADER}`", {"columns": {"stake": "Tokens"}}, 5),
         ("stake (a),stake (b)\n1,2\n", "could be", {"columns": {"stake": "stake (b)"}}, 2),
         ("city,stake\nGenève,3\n".encode("cp1252"), "`encoding", {"encoding": "Windows-1252"}, 3),
-        ("city,stake\nOslo,3\n".encode("utf-16-le"), "`encoding", {"encoding": "UTF-16LE"}, 3),
         (workbook(A=[["stake"], [1]], B=[["stake"], [2]]), "with `sheet`", {"sheet": "B"}, 2),
         ('{"a": [{"stake": 1}], "b": [{"stake": 2}]}', "with `sheet`", {"sheet": "b"}, 2),
     ],
-    ids=["comma", "point", "no column", "two columns", "code page", "no mark", "sheets", "keys"],
+    ids=["comma", "point", "no column", "two columns", "code page", "sheets", "keys"],
 )
 def test_a_doubt_is_refused_with_the_key_that_settles_it(
     content: str | bytes, said: str, keys: dict[str, Any], right: int

@@ -89,7 +89,11 @@ def test_hidden_sheets_of_ods_are_treated_as_in_xlsx():
     assert workbook_grid(content, "B").rows == [["old", "data"]]
 
 
-@pytest.mark.parametrize("code", ["#,##0,", '[>=1000]0.0,"K";0', '[<1000]0;0.0,"K"'])
+def test_a_scaled_number_with_a_sign_is_read_as_shown():
+    assert last_cell(xlsx(1_250_000, '0.0,,"M"')) == "1.25 M"
+
+
+@pytest.mark.parametrize("code", ["#,##0,", '[<1000]0;0.0,"K"'])
 def test_a_number_that_is_shown_in_thousands_is_refused(code):
     with pytest.raises(TableErrors, match=r"3:2: .* change the format to General"):
         names_and_rtts(xlsx(45_000, code, "rtt (ms)"))

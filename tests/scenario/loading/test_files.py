@@ -40,9 +40,9 @@ def test_encodings_and_line_ends_change_nothing(
     saved: Callable[[bytes], Path], minimal: str, codec: str, end: str
 ) -> None:
     digest = load_scenario(saved(minimal.encode())).digest
-    mark = "\ufeff"
-    text = (mark + minimal).replace("\n", end)
-    assert load_scenario(saved(text.encode(codec))).digest == digest
+    for mark in ("\ufeff", ""):
+        text = (mark + minimal).replace("\n", end)
+        assert load_scenario(saved(text.encode(codec))).digest == digest
     # Errors stand where an editor shows them.
     text = (mark + "seed: é\n" + minimal + "sead: 1\n").replace("\n", end)
     assert [error.split(": ")[0] for error in _errors(saved(text.encode(codec)))] == ["1:7", "10:1"]
@@ -82,8 +82,8 @@ def test_code_pages_are_not_guessed(
     [
         (b"\x1f\x8b\x08\x00", "1:2: not UTF-8 text: byte 8B"),
         (b"title: a\nb\x00", "2:2: not UTF-8 text: byte 00"),
-        ("a: b".encode("utf-16-le"), "1:2: not UTF-8 text: byte 00"),
-        ("a: b\nc".encode("utf-16")[:-1], "2:1: not UTF-16-LE text: byte 63"),
+        (b"a: \0", "1:4: not UTF-8 text: byte 00"),
+        ("a: b\nc".encode("utf-16")[:-1], "2:1: not UTF-16 text: byte 63"),
         (b"", "1:1: the file is empty"),
     ],
 )

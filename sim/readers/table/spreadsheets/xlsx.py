@@ -16,6 +16,8 @@ from sim.readers.table.spreadsheets.sheets import ERROR, Sheet, duration_text, n
 if TYPE_CHECKING:
     from openpyxl import Workbook
 
+SCALING = re.compile(r"(?<=[0#?.]),++(?![0#?])")
+"""The commas in a format that each divide a number by 1,000."""
 _LITERAL = re.compile(r'"([^"]*)"|\\(.)|\[\$([^\]-]*)[^\]]*\]|([$ ]|[^ -~])|[_*].|\[[^\]]*\]')
 """Text, a currency, padding, a colour or a condition in a format (ECMA-376 part 1, 18.8.31)."""
 
@@ -74,16 +76,17 @@ def _text(cell: Any) -> str:
 
 
 @lru_cache(maxsize=256)
-def _signs(code: str) -> tuple[int, str, str] | None:
-    """Return a format's factor and its texts around a number, or None if it shows thousands."""
+def _signs(code: str) -> tuple[float, str, str] | None:
+    """Return a format's factor and its texts around a number, or None if it scales unmarked."""
     code = re.sub("(?i)general", "0", code)
     bare = _LITERAL.sub(lambda part: " " * len(part[0]), code)
-    if re.search(r"[0#?.],++(?![0#?])", bare):
-        return None
     # The first section with digits is that of positive numbers.
     digits = re.search(r"([^;0#?]*)[0#?](?:[^;]*[0#?])?([^;]*)", bare)
     if digits is None:
         return 1, "", ""
     parts = (_LITERAL.findall(code[slice(*digits.span(side))]) for side in (1, 2))
     before, after = ("".join(map("".join, each)) for each in parts)
+    if commas := SCALING.search(bare):
+        is_marked = commas.start() < digits.end() and after.strip(" )")
+        return (1000 ** -len(commas[0]), before, after) if is_marked else None
     return (100, before, f"%{after}") if "%" in digits[0] else (1, before, after)

@@ -10,7 +10,9 @@ from pathlib import Path
 from typing import Any, TypeAlias
 
 from sim.record.migrations.defaults import earlier_defaults, earlier_rotation, with_value
+from sim.scenario.loading.run_folders import manifest_of
 from sim.settings.document import NullValue, YamlNode, read_document
+from sim.settings.input_files import has_digest
 from sim.settings.values import tree_of
 
 _OLD_KEY, _NEW_KEY = "small_stakes_last", "members_first"
@@ -54,15 +56,19 @@ def migrate_finding(root: YamlNode, file: Path) -> None:
     Only a file in the search's folder counts. A copy elsewhere is a user's file.
     """
     assert isinstance(root.content, dict)
-    searched = file.with_name("scenario.yaml")
     if not (_FOUND.fullmatch(file.name) and file.with_name("search.json").exists()):
         return
-    text = searched.read_text(encoding="utf-8", errors="replace") if searched.is_file() else ""
     stated = root.content.get("schema")
     is_current = stated is not None and str(stated.content) not in _EARLIER_FORMATS
-    for name, restore in _EARLIER_FORMATS.items():
-        if f"schema: {name}" in text.splitlines() and not is_current:
-            _write_earlier_values(root, restore)
+    if not is_current and (name := earlier_format_in(file.parent)):
+        _write_earlier_values(root, _EARLIER_FORMATS[name])
+
+
+def earlier_format_in(folder: Path) -> str | None:
+    """Return the format of the scenario in the folder of a result, unless it is today's."""
+    file = folder / "scenario.yaml"
+    text = file.read_text(encoding="utf-8", errors="replace") if file.is_file() else ""
+    return next((name for name in _EARLIER_FORMATS if f"schema: {name}" in text.splitlines()), None)
 
 
 def _write_earlier_values(root: YamlNode, restore: _Restore) -> None:
@@ -123,8 +129,12 @@ def digest_as_written(file: Path) -> str | None:
     """Return the digest that the writer of a stored scenario gave it, whatever has changed since.
 
     That is `Scenario.digest` of the values in the file, before any migration or default. It is
-    None if the file holds no settings.
+    None if the file holds no settings. A file that also lists its absent settings does not show
+    which of them counted, so the manifest vouches for it by the digest of its bytes.
     """
+    manifest = manifest_of(file.parent) or {}
+    if earlier_format_in(file.parent) and has_digest(file, manifest.get("scenario_sha256")):
+        return str(manifest["scenario"]["digest"])
     root = read_document(file.read_text(encoding="utf-8", errors="replace"), str(file), [])
     if root is None or not isinstance(root.content, dict):
         return None

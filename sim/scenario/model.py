@@ -144,9 +144,8 @@ class Scenario:
     """Where stakes, reputations and the audit log are stored. With `rocksdb` they stay in the run
     directory, so that a later run can use `start_from`. Default: `memory`."""
     start_from: Annotated[str, Text(300, what="the path of a run")] | None = None
-    """Path of an earlier run that had `storage: rocksdb`, relative to the working directory or else
-    to the scenario file. Its final stakes and reputations are used at genesis, and its audit log is
-    continued. Default: none."""
+    """Path of an earlier run that had `storage: rocksdb`, relative to the scenario file. Its final
+    stakes and reputations are used at genesis, and its audit log is continued. Default: none."""
     compliance: Compliance | None = None
     """Audit log, access control and personal data. Default: none."""
     expect: tuple[Check, ...] = ()

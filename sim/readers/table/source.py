@@ -39,7 +39,7 @@ class TableFile:
     """The decimal mark, for a file whose numbers all look like `1,234`. Default: inferred from the
     numbers."""
     encoding: Annotated[str, OneOf(tuple(ENCODINGS), "encoding")] | None = None
-    """The encoding of a file without a byte-order mark. Default: UTF-8."""
+    """The code page of a file that is not Unicode text. Default: none."""
 
     @property
     def short_name(self) -> str:

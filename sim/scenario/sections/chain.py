@@ -530,7 +530,7 @@ class Crypto:
     several."""
     costs: Annotated[str, Text(200, what="a cost table or a path to one")] = "pycryptodome"
     """The simulated CPU time of signing, verifying and hashing: the name of a built-in cost table,
-    or the path of a file written by `creto-sim calibrate`, relative to the working folder or else
-    to the scenario file. The default is the faster of the two suites checked against test vectors,
-    which signs in 0.48 ms and verifies in 0.16 ms on one Zen 5 core. `pqcrypto`, an unoptimised
-    reference, takes 13.3 ms and 0.26 ms."""
+    or the path of a file written by `creto-sim calibrate`, relative to the scenario file. The
+    default is the faster of the two suites checked against test vectors, which signs in 0.48 ms and
+    verifies in 0.16 ms on one Zen 5 core. `pqcrypto`, an unoptimised reference, takes 13.3 ms and
+    0.26 ms."""

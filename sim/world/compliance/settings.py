@@ -59,7 +59,7 @@ class Access:
     """Limits of the access controller (assumptions, within the bounds of common baselines)."""
 
     policies: Annotated[str, Text(200, what="the path of a Cedar file")] | None = None
-    """Path of a file of Cedar policies, relative to the working directory. If omitted, the built-in
+    """Path of a file of Cedar policies, relative to the scenario file. If omitted, the built-in
     policies apply."""
     schema_file: Annotated[str, Text(200, what="the path of a Cedar schema")] | None = None
     """Path of the Cedar schema of those policies. If omitted, the built-in schema applies."""

@@ -10,12 +10,12 @@ import io
 import re
 import warnings
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import chain, repeat
+from itertools import repeat
 from typing import Any
 from xml.etree.ElementTree import Element, fromstring, tostring
 from zipfile import ZipFile, ZipInfo
 
-from sim.readers.table.spreadsheets.xlsx import SCALING
+from sim.readers.table.spreadsheets.xlsx import SCALING, written_cells
 from sim.readers.table.units import title_notation
 
 _HEADING_ROWS = 40
@@ -55,7 +55,7 @@ def _current_xlsx(content: bytes) -> bytes:
     is_changed = False
     for tab in book.worksheets:
         top = list(tab.iter_rows(max_row=_HEADING_ROWS, values_only=True))
-        for cell in chain.from_iterable(tab.iter_rows()):
+        for cell in written_cells(tab):
             code = next(filter(SCALING.search, cell.number_format.split(";")), "")
             if cell.data_type == "e":
                 cell.value = None

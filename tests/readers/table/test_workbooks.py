@@ -3,6 +3,7 @@
 import io
 import zipfile
 
+import openpyxl
 import pytest
 import xlsxwriter
 
@@ -170,3 +171,11 @@ def test_formulas_with_results_and_those_that_are_not_needed_are_accepted():
 )
 def test_a_formula_of_ods_needs_a_result(rest, text):
     assert last_cell(ods(f'<c a:formula="of:=[.A1]" {rest}')) == text
+
+
+def test_a_far_cell_with_nothing_but_a_format_is_ignored():
+    book = openpyxl.Workbook()
+    book.active.append(["name", "stake"])
+    book.active["XFD1000000"].number_format = "0.0"
+    book.save(written := io.BytesIO())
+    assert workbook_grid(written.getvalue(), None).rows == [["name", "stake"]]

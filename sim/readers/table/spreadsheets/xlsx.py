@@ -36,7 +36,6 @@ def xlsx_sheets(content: bytes, wanted: str | None, *, is_stale: bool) -> dict[s
         sheets: dict[str, Sheet | None] = dict.fromkeys(book.sheetnames)
         for tab in book.worksheets:
             if tab.title == wanted if wanted else tab.sheet_state == "visible":
-                check_size(tab.max_row - 1, tab.max_column)
                 sheets[tab.title] = _sheet(tab, results, is_stale=is_stale)
     return sheets
 
@@ -47,7 +46,7 @@ def _sheet(tab: Any, results: Callable[[], Workbook], *, is_stale: bool) -> Shee
     # Only the first cell of an array formula holds the formula.
     arrays = [tab[it if ":" in it else f"{it}:{it}"] for it in tab.array_formulae.values()]
     in_arrays = {cell for rows in arrays for row in rows for cell in row}
-    for cell in (cell for row in tab.iter_rows() for cell in row):
+    for cell in written_cells(tab):
         if cell.data_type == "f" or cell in in_arrays:
             result = results()[tab.title].cell(cell.row, cell.column)
             # openpyxl stores no result, XlsxWriter 0, and Excel an empty text for `=""`.
@@ -57,7 +56,16 @@ def _sheet(tab: Any, results: Callable[[], Workbook], *, is_stale: bool) -> Shee
             text = _text(cell)
         if text:
             sheet.rows.setdefault(cell.row, {})[cell.column] = text
+    check_size(max(sheet.rows, default=1) - 1, max(map(max, sheet.rows.values()), default=0))
     return sheet
+
+
+def written_cells(tab: Any) -> list[Any]:
+    """Return the cells that a worksheet stores, row by row.
+
+    `iter_rows` would create every cell up to the farthest, which may have nothing but a format.
+    """
+    return [cell for _, cell in sorted(tab._cells.items())]
 
 
 def _text(cell: Any) -> str:

@@ -10,7 +10,7 @@ from typing import Any
 from sim.scenario.sections.script import FALSIFYING, ScriptRule
 from sim.search.explore.counterexample.leaders import needs_rotation
 from sim.search.explore.rounds.history import History
-from sim.search.explore.rounds.network import STILL_TIMERS, SmallNetwork
+from sim.search.explore.rounds.network import LONG_TIMER_ROUNDS, STILL_TIMERS, SmallNetwork
 from sim.search.explore.rounds.schedule import (
     CUTS,
     LIFT,
@@ -31,6 +31,8 @@ JITTERS = (0, 0.05, 0.15, 0.3)
 """A stall is reported only if the engine reproduces it under each of these delays, in rounds."""
 _HASTY_TIMERS = {STANDSTILL: 30, LIVELOCK: 70}
 """How many first timers without a commit suffice while a schedule is being shortened."""
+_SAFETY_ROUNDS = STILL_TIMERS * LONG_TIMER_ROUNDS
+"""The rounds after the heal in which any other violation must then show."""
 
 
 def breach(network: SmallNetwork, schedule: Schedule) -> str:
@@ -74,7 +76,8 @@ def shrink_schedule(
         if shorter == found[-1] or not _is_allowed(network, shorter) or stop():
             return False
         execution = network.execution(shorter)
-        execution.timeout_rounds = network.timer_rounds * _HASTY_TIMERS.get(broke, STILL_TIMERS)
+        hasty_rounds = network.timer_rounds * _HASTY_TIMERS.get(broke, 0)
+        execution.timeout_rounds = hasty_rounds or _SAFETY_ROUNDS
         shows = (network.outcome(execution) or breach(network, shorter)) == broke
         found.extend([shorter] * shows)
         return shows

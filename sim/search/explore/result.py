@@ -21,7 +21,6 @@ from sim.paths import user_path
 from sim.plots.simple import bars
 from sim.protocol.rules import FaultModel
 from sim.search.explore.branches import LINE, NEVER_TRUE, CodeGap
-from sim.search.explore.clockless.search import applies
 from sim.search.explore.counterexample.counterexample import Counterexample, SavedCounterexample
 from sim.search.explore.rounds.network import SmallNetwork
 from sim.search.explore.rounds.schedule import fault_count
@@ -33,10 +32,13 @@ from sim.search.explore.workers import (
     EXHAUSTIVE,
     EXHAUSTIVE_VIEWS,
     GUIDED,
+    HELD,
+    NEAR_MISS,
     RANDOM,
     TIMED,
     ExploreRequest,
     WorkerCoverage,
+    applies,
 )
 from sim.settings.quantities import DURATION
 from sim.settings.user_code.own import is_own
@@ -52,6 +54,8 @@ _NAMES = {
     RANDOM: "random",
     TIMED: "timed by events",
     GUIDED: "guided by new states",
+    NEAR_MISS: "from near misses",
+    HELD: "with held messages",
     CLOCKLESS: "clockless",
 }
 
@@ -316,8 +320,9 @@ class Explored(Answer):
         total = sum(counts.values())
         complete = self.complete
         if not total or (strategy == EXHAUSTIVE and complete < 0):
-            if strategy == CLOCKLESS and not applies(self._network):
-                return "skipped: requires a `Rules` protocol without a synchrony bound"
+            if not applies(strategy, self._network):
+                needs = "a chain-based" if strategy == HELD else "a"
+                return f"skipped: requires {needs} `Rules` protocol without a synchrony bound"
             return "skipped: budget exhausted"
         if strategy == EXHAUSTIVE and not complete:
             some = f"{plural(total, 'schedule')}, not covering every single-fault schedule"

@@ -18,15 +18,18 @@ from secrets import token_hex
 from typing import Any, NamedTuple
 
 from sim.engine.run import rare_collections
+from sim.protocol.dag_rules import DagRules
 from sim.protocol.rules import AuthorError, FaultModel
 from sim.scenario.sections.script import Numbers, ScriptRule
 from sim.search.draws import Rng
 from sim.search.explore.branches import BranchCoverage, CodeGap
 from sim.search.explore.clockless.replay import ClocklessNetwork
-from sim.search.explore.clockless.search import ClocklessSearch, applies
+from sim.search.explore.clockless.search import ClocklessSearch
 from sim.search.explore.counterexample.judging import breach, is_real
 from sim.search.explore.coverage import RuleCoverage, RuleSite
 from sim.search.explore.guided import TimedSearch
+from sim.search.explore.held.search import HeldSearch
+from sim.search.explore.near_misses.search import NearMissSearch
 from sim.search.explore.rounds.execution import ScheduleExecution
 from sim.search.explore.rounds.history import rival_phases
 from sim.search.explore.rounds.network import SmallNetwork
@@ -51,14 +54,26 @@ EXHAUSTIVE = "exhaustive"
 RANDOM = "random"
 TIMED = "timed"
 GUIDED = "guided"
+NEAR_MISS = "near_miss"
+HELD = "held"
 CLOCKLESS = "clockless"
-STRATEGIES = (EXHAUSTIVE, RANDOM, TIMED, GUIDED, CLOCKLESS)
+STRATEGIES = (EXHAUSTIVE, RANDOM, TIMED, GUIDED, NEAR_MISS, HELD, CLOCKLESS)
+_STEERED: dict[str, type[NearMissSearch | HeldSearch]] = {
+    NEAR_MISS: NearMissSearch,
+    HELD: HeldSearch,
+}
+"""The strategies that deliver each message themselves, and write their schedules afterwards."""
 EXHAUSTIVE_VIEWS = 3
 RANDOM_VIEWS = 6
 RANDOM_FAULTS = 10
 _SHARES = {RANDOM: 0.1, TIMED: 0.35, GUIDED: 0.55}
-"""How the work that the exhaustive and the clockless strategy leave is divided."""
-_CLOCKLESS = 1.8
+"""How these three strategies divide their work."""
+_OF_DAGS = {NEAR_MISS: 0.25}
+_OF_PIPELINES = {NEAR_MISS: 0.7, HELD: 0.9}
+_OF_OTHER_CHAINS = {NEAR_MISS: 1.6, HELD: 0.2}
+"""The work of the steered strategies as multiples of that work. Held messages matter most where
+each block has a view of its own, because a commit then rests on several views."""
+_CLOCKLESS = 1.3
 """The work of the clockless strategy, as a multiple of that work."""
 _CLOCKLESS_ELSEWHERE = 0.5
 """The factor on the share of a network that does not get a main share, in that strategy."""
@@ -227,6 +242,16 @@ def _step(number: int, kind: str, nodes: tuple[int, ...], detail: Any) -> Step:
     return Step(number, kind, nodes, detail)
 
 
+def applies(strategy: str, network: SmallNetwork) -> bool:
+    """Return whether a strategy can search a protocol."""
+    if strategy not in (*_STEERED, CLOCKLESS):
+        return True
+    if not network.has_rules or network.most_delay is not None:
+        return False
+    is_walked_dag = strategy == CLOCKLESS and isinstance(network.rules, DagRules)
+    return network.chained or strategy == NEAR_MISS or is_walked_dag
+
+
 def _shares_of(
     request: ExploreRequest, smallest: SmallNetwork
 ) -> dict[tuple[str, NetworkShape], float]:
@@ -240,7 +265,14 @@ def _shares_of(
         for shape in shapes
         if strategy in request.strategies
     }
-    if CLOCKLESS in request.strategies and applies(smallest):
+    main = [each for each in shapes if networks[each] >= MAIN / 2 and not each.changes]
+    of_chains = _OF_PIPELINES if smallest.has_view_per_block else _OF_OTHER_CHAINS
+    for strategy, multiple in (of_chains if smallest.chained else _OF_DAGS).items():
+        if strategy in request.strategies and applies(strategy, smallest):
+            share = multiple * sum(networks.values())
+            for shape in main:
+                shares[strategy, shape._replace(has_short_rounds=True)] = share / len(main)
+    if CLOCKLESS in request.strategies and applies(CLOCKLESS, smallest):
         walked = {
             shape: share * (1 if share >= MAIN / 2 else _CLOCKLESS_ELSEWHERE)
             for shape, share in networks.items()
@@ -259,6 +291,7 @@ class Worker:
         self._request = request
         self._number = number
         self._searches: dict[NetworkShape, TimedSearch] = {}
+        self._steered: dict[tuple[str, NetworkShape], NearMissSearch | HeldSearch] = {}
         self._clockless: dict[NetworkShape, ClocklessSearch] = {}
         self._rng = Rng(Chance(request.seed, number).stream("explore"))
         smallest = request.network(request.sizes[0], 1)
@@ -279,7 +312,10 @@ class Worker:
                 most -= 1
                 turn = min(self._work, key=self._work.__getitem__)
                 strategy, shape = turn
-                work = self._walk(shape) if strategy == CLOCKLESS else self._play(*turn).work
+                if strategy == CLOCKLESS:
+                    work = self._walk(shape)
+                else:
+                    work = self._steer(*turn) if strategy in _STEERED else self._play(*turn).work
                 self._work[turn] += (1 + work) * shape.size / self._shares[turn]
                 self._drawn += 1
                 if self._drawn in _RECOMPILE_AFTER:
@@ -319,6 +355,17 @@ class Worker:
             self.covered.rival_certificates.update(rival_phases(formed))
         self._count(strategy, network, schedule, broke)
         return execution
+
+    def _steer(self, strategy: str, shape: NetworkShape) -> int:
+        """Play one schedule of a strategy that delivers each message itself; return its work."""
+        if (strategy, shape) not in self._steered:
+            means = self._request.network(shape), self._rng_of(shape), self.coverage
+            self._steered[strategy, shape] = _STEERED[strategy](*means)
+        search = self._steered[strategy, shape]
+        played = search.play()
+        self.covered.rival_certificates.update(played.rival_phases)
+        self._count(strategy, search.network, played.schedule, played.broke)
+        return played.work
 
     def _walk(self, shape: NetworkShape) -> int:
         """Play one walk of the clockless strategy, and return its work."""

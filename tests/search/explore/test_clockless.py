@@ -132,16 +132,11 @@ def test_a_stall_after_a_walk_is_found():
 @pytest.mark.parametrize(
     ("kind", "size"),
     [
-        pytest.param(
-            "tests.search.explore.wrong_rivals:SmallPrepareQuorum",
-            4,
-            marks=pytest.mark.xfail(run=False, reason="2,000 walks miss this bug in Autobahn"),
-        ),
         (f"{CHONKY}:FlawedDuplicates", 6),
         (f"{HERE / 'moonshot.py'}:VotesAfterTimeout", 4),
         ("tests.search.explore.wrong_dags:SkipsOnOneBlame", 4),
     ],
-    ids=["small_quorum", "repeated_signers", "vote_after_timeout", "dag"],
+    ids=["repeated_signers", "vote_after_timeout", "dag"],
 )
 def test_a_walk_becomes_a_fork_that_the_engine_repeats(kind, size, tmp_path):
     request, covered = walked(kind, size, 2_000)

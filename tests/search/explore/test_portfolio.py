@@ -255,7 +255,7 @@ def test_a_search_without_a_schedule_is_inconclusive(monkeypatch, tmp_path):
     monkeypatch.setattr("sim.search.explore.portfolio._PortfolioSearch._is_over", lambda *_: True)
     told = CliRunner().invoke(app, ["explore", "simplex", "--budget", "1 min", "--workers", "1"])
     assert (told.exit_code, "nothing was tested" in told.output) == (3, True)
-    assert told.output.count("skipped: budget exhausted\n") == 5
+    assert told.output.count("skipped: budget exhausted\n") == 7
 
 
 def test_a_file_without_a_class_is_told_what_it_lacks():

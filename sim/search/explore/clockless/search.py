@@ -11,7 +11,6 @@ from itertools import cycle, islice
 from random import Random
 from typing import NamedTuple
 
-from sim.protocol.dag_rules import DagRules
 from sim.protocol.rules import AuthorError
 from sim.protocol.words import Certificate
 from sim.search.explore.clockless.chains import ChainWalk
@@ -99,12 +98,6 @@ class _Archive:
         (shelf,) = self._rng.choices(list(self._shelves.values()), weights)
         shelf.walks += 1
         return self._rng.choice(list(shelf.positions.values()))
-
-
-def applies(network: SmallNetwork) -> bool:
-    """Return whether the clockless strategy can search a network's protocol."""
-    is_free = network.has_rules and network.most_delay is None
-    return is_free and (network.chained or isinstance(network.rules, DagRules))
 
 
 class ClocklessSearch:

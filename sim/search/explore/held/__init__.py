@@ -1,0 +1,1 @@
+"""The strategy that holds messages until their receivers have timed out, moved on or restarted."""

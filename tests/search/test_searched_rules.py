@@ -39,6 +39,7 @@ def test_explore_clears_a_quorum_rule_that_never_chooses_the_unsafe_level():
     found = sim.explore(impatient(1), budget="1 s CPU", nodes=4, **QUIET)
     assert found.exit_code == 0
     assert "ignored" not in str(found)
+    assert "Stakes were equal." in found.coverage()
 
 
 def test_explore_accepts_all_rules_and_says_that_it_cannot_reach_the_fork_rule():
@@ -46,6 +47,15 @@ def test_explore_accepts_all_rules_and_says_that_it_cannot_reach_the_fork_rule()
     assert found.exit_code == 0
     assert "consensus.fork_choice" in found.request.unused
     assert not {"weights", "quorum"} & {*found.request.unused}
+
+
+def test_explore_reports_the_unequal_stakes_that_it_gives_a_weight_rule():
+    rule = {"kind": f"{rules.__file__}:SquareRoot"}
+    weighted = network({"weights": {"rule": rule, "cap": "100 %"}})
+    found = sim.explore(weighted, budget="0.2 s CPU", nodes=4, **QUIET)
+    weights = found.request.network(4).nodes()[0].core.chain.epoch.weights.weights
+    assert [round((each / weights[0]) ** 2) for each in weights] == [1, 2, 3, 4]
+    assert "Stakes were 1 : 2 : ... : n." in found.coverage()
 
 
 @pytest.mark.parametrize(("level", "down", "broke"), [("82 %", 1, ""), ("75 %", 0, STANDSTILL)])

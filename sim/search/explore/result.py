@@ -191,6 +191,8 @@ class Explored(Answer):
         if self.counterexample is not None:
             return self.counterexample.headline()
         if not (self.schedules or self.request.is_finite):
+            if not any(applies(each, self._network) for each in self.request.strategies):
+                return "nothing was tested: no chosen strategy applies to this protocol"
             return "nothing was tested: the search stopped before completing a schedule"
         if not self.request.is_finite:
             warning = ", but one view had conflicting certificates" * bool(self.rival_certificates)
@@ -288,9 +290,11 @@ class Explored(Answer):
         return f"After the network healed, {late}, by at most {limit}.{advice}"
 
     def _stakes(self) -> str:
+        """Say which stakes the schedules had."""
         tried = sum((each.weighted for each in self.lanes), Counter[Weights]())
         others = [f"{ratio_text(each)} in {plural(n, 'schedule')}" for each, n in tried.items()]
-        text = f"Stakes were equal{', except for ' * bool(others)}{', '.join(others)}."
+        usual = "1 : 2 : ... : n" if "weights" in (self.request.custom or {}) else "equal"
+        text = f"Stakes were {usual}{', except for ' * bool(others)}{', '.join(others)}."
         if tried and not self._network.needs_one_leader:
             text += " Where this allowed more than f faulty validators, only safety was checked."
         return text

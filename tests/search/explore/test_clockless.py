@@ -212,4 +212,5 @@ def test_two_certificates_are_a_warning_unless_they_are_declared(name, warns, mo
 def test_the_verdict_says_that_the_main_protocol_is_not_walked():
     found = explore("creto", nodes=4, strategies=[CLOCKLESS], workers=0, progress=False)
     assert found.exit_code == 3
+    assert "no chosen strategy applies" in found.headline()
     assert "requires a `Rules` protocol" in str(found)

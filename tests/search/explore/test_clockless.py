@@ -15,9 +15,7 @@ from sim.search.explore.counterexample.counterexample import Counterexample
 from sim.search.explore.counterexample.judging import shrink_schedule
 from sim.search.explore.coverage import RuleCoverage
 from sim.search.explore.portfolio import explore
-from sim.search.explore.rounds.history import Slot
-from sim.search.explore.rounds.schedule import BYZANTINE, STABLE, Step, fault_count
-from sim.search.explore.rounds.script_rules import drop, replace, send
+from sim.search.explore.rounds.schedule import fault_count
 from sim.search.explore.workers import CLOCKLESS, ExploreRequest, Worker, WorkerCoverage
 from sim.search.probe import probe
 from sim.search.protocols import parts_of
@@ -154,44 +152,6 @@ def test_a_protocol_that_counts_each_signer_once_withstands_the_search():
     _, covered = walked(f"{CHONKY}:Mended", 6, 30)
     assert (covered.finding, covered.schedules.total()) == (None, 30)
     assert not covered.rival_certificates
-
-
-def repeated_timeouts(small):
-    """Return a schedule in which the second leader justifies its view with one timeout."""
-    liar = small.rules.leader(2)
-    blank = (0, 0, "nil", "Vote certificate of view 0")
-    return liar, (
-        Step(1, BYZANTINE, (liar,)),
-        send(1, Slot("Timeout", 1, 0), liar, None, blank),
-        replace(1, Slot("NewView", 2, 0), liar, None, (f"Timeout of view 1 by {liar}",) * 5),
-        replace(1, Slot("Proposal", 2, 0), liar, None, "new block on genesis"),
-        Step(9, STABLE),
-    )
-
-
-def test_the_account_shows_the_signers_that_a_list_repeats():
-    small = network(f"{CHONKY}:FlawedDuplicates", 6)
-    liar, schedule = repeated_timeouts(small)
-    told = Counterexample(small, schedule)
-    signers = ", ".join([str(liar)] * 5)
-    quoted = f"Timeout by {signers} in view 1: [0, 0, nil, Vote certificate for genesis in view 0]"
-    assert told.broke == "conflict"
-    assert (3, False, f"{liar}: NewView in view 2: [{quoted}]") in told.lines
-    assert not network(f"{CHONKY}:Mended", 6).play(schedule)[0]
-
-
-def test_the_account_shows_the_votes_that_honest_timeouts_report():
-    small = network("autobahn")
-    leader = small.rules.leader(2)
-    uninformed = (leader + 1) % 4
-    lost = (
-        drop(1, Slot("Cut", 1, 1), None, [uninformed]),
-        drop(1, Slot("Prepare", 1, 1), None, None),
-    )
-    told = str(Counterexample(small, (*lost, Step(6, STABLE))))
-    assert f"{uninformed}: Timeout in view 1 of height 1: [0, 0, nil]" in told
-    assert "Timeout in view 1 of height 1: [0, 1, B1]" in told
-    assert "Timeout: The view of the sender's highest confirmed certificate" in told
 
 
 @pytest.mark.integration

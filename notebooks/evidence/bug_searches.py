@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from functools import cache
+from pathlib import Path
 from typing import Any, NamedTuple
 
 import polars as pl
@@ -24,6 +25,9 @@ from sim.search.explore.workers import STRATEGIES, Worker
 from sim.search.protocols import parts_of
 from tests.search.explore.scoring import unseen
 
+BLIND_SCORES = Path(__file__).with_name("measured") / "planted_bugs.csv"
+"""The searches of `tests/search/explore/scoring/planted`, which are not repeated, because only the
+first ones were blind. Each was `sim.explore(bug, budget="30 s CPU", workers=1, shorten=False)`."""
 MUTANT_CPU_S = 30
 FLAW_CPU_S = 30
 FLAW_SEEDS = (1,)

@@ -123,6 +123,7 @@ def _environment() -> Environment:
         "verdict_text": verdict_text,
         "standby_headroom": targets.standby_headroom,
         "own_rate": target_edges.OWN_RATE,
+        "planted_bugs": pl.read_csv(bug_searches.BLIND_SCORES),
     }
     templates.tests["outdated"] = _is_outdated
     return templates

@@ -110,8 +110,7 @@ def explore(
         nodes: The number of validators: 4 to 13, or 3 for a program. The default is the smallest
             network that tolerates a fault plus larger ones, or four with a single strategy.
         paced: Whether leaders wait for a timer before proposing.
-        strategies: Any of "exhaustive", "random", "timed", "guided", "near_miss", "held" and
-            "clockless".
+        strategies: Any of exhaustive, random, timed, guided, near_miss, held and clockless.
         faults: The maximum number of faults per schedule. The default is 2.
         views: How long faults may occur, in fault-free view durations. The default is 3.
         monitors: Whether to also check each schedule with all monitors, which is much slower.

@@ -13,7 +13,7 @@ from sim.protocol.messages import BlocksRequest, BlocksResponse
 from sim.protocol.types import Block
 from sim.protocol.words import Word
 from sim.search.explore.clockless.offers import Habits, MoveOffer, Offers
-from sim.search.explore.clockless.signed import Statement
+from sim.search.explore.clockless.signed import SignedStatement
 from sim.search.explore.clockless.stages import fingerprint_of, rivalry_of, stage_of, top_view
 from sim.search.explore.clockless.states import RESTART, TIMER, Move, State
 from sim.search.explore.clockless.walk import Walk, WalkStage
@@ -37,7 +37,7 @@ class ChainWalk(Walk):
     """Offers timers, honest messages, certificates and the liar's messages to a few validators."""
 
     _habits: Habits
-    _withheld: dict[Statement, list[int]]
+    _withheld: dict[SignedStatement, list[int]]
     """The validators that are to leave a view without each certificate."""
     _outsiders: dict[int, list[int]]
     _late_views: dict[int, list[int] | None]
@@ -131,7 +131,7 @@ class ChainWalk(Walk):
 
     def _is_surplus(self, vote: Word) -> bool:
         """Return whether a view's outsider joins the others in voting for a block."""
-        backers = self.signed.backers.get(Statement(type(vote), *vote[:3]))
+        backers = self.signed.backers.get(SignedStatement(type(vote), *vote[:3]))
         is_for_block = bool(backers) and vote.value in self.signed.blocks
         return is_for_block and vote.by in self._outsiders_of(vote.view)
 
@@ -157,7 +157,7 @@ class ChainWalk(Walk):
             if each.view >= old.view
         )
 
-    def _is_withheld(self, statement: Statement, me: int) -> bool:
+    def _is_withheld(self, statement: SignedStatement, me: int) -> bool:
         """Return whether a validator is to leave a view without a certificate for its block."""
         if statement.value not in self.signed.blocks:
             return False

@@ -12,7 +12,7 @@ from sim.engine.validators.lockstep import Envelope
 from sim.protocol.types import Block, BlockId
 from sim.protocol.words import Certificate, Word
 from sim.search.explore.clockless.forgery import new_block, vote_with
-from sim.search.explore.clockless.signed import Statement
+from sim.search.explore.clockless.signed import SignedStatement
 from sim.search.explore.clockless.states import RESTART, TIMER, Move, Posted
 from sim.search.explore.clockless.walk import Taken, Walk, WalkStage
 from sim.search.explore.rounds.schedule import BUNDLES
@@ -237,7 +237,7 @@ class DagWalk(Walk):
         votes = [each for each in mail if type(each.word) is self._rules.certified_by]
         if self.liar is not None and votes:
             vote = votes[0].word
-            certificate = self.signed.certificates.get(Statement(type(vote), *vote[:3]))
+            certificate = self.signed.certificates.get(SignedStatement(type(vote), *vote[:3]))
             if certificate is not None:
                 envelopes.append((self.liar, vote_with(certificate, self.liar)))
             elif votes[0].to == me:

@@ -62,7 +62,7 @@ def quotes_messages(holds: Any) -> bool:
     return _is_phase(holds) or any(map(quotes_messages, getattr(holds, "__args__", ())))
 
 
-class Forgery:
+class MessageDraws:
     """Draws the messages of one move, which speak for the block `favourite` where they can.
 
     With the genesis block as its favourite, the liar claims to know nothing.

@@ -11,8 +11,8 @@ from typing import NamedTuple
 
 from sim.protocol.types import Block
 from sim.protocol.words import Certificate, Word, fits
-from sim.search.explore.clockless.forgery import Forgery, new_block, quotes_messages, vote_with
-from sim.search.explore.clockless.signed import Place, Statement
+from sim.search.explore.clockless.forgery import MessageDraws, new_block, quotes_messages, vote_with
+from sim.search.explore.clockless.signed import Place, SignedStatement
 from sim.search.explore.clockless.states import Move, Posted, State
 from sim.search.explore.clockless.walk import Walk
 from sim.world.crypto.signing import MARK
@@ -75,7 +75,7 @@ class Offers:
     """Draws offers for a walk. `is_withheld` says whether a validator is denied a certificate."""
 
     def __init__(
-        self, walk: Walk, habits: Habits, is_withheld: Callable[[Statement, int], bool]
+        self, walk: Walk, habits: Habits, is_withheld: Callable[[SignedStatement, int], bool]
     ) -> None:
         self._walk = walk
         self._habits = habits
@@ -119,7 +119,7 @@ class Offers:
         is_vote = type(value) is bytes
         if is_vote:
             replica = state.node.core
-            statement = Statement(*place, value)
+            statement = SignedStatement(*place, value)
             is_withheld = place[1] >= replica.view and self._is_withheld(statement, replica.me)
             if value in replica.heard.said(*place).certificates or (
                 is_withheld and self._flip(0.6)
@@ -244,8 +244,8 @@ class Offers:
             blocks = [each for each in blocks if self._walk.chain[-1] not in signed.lines[each.id]]
         return self._rng.choice([*blocks, *blocks[-1:] * (len(blocks) - 1)])
 
-    def _forgery(self, favourite: Block) -> Forgery:
-        return Forgery(self._rng, self._signed, self._walk.network.phases, favourite)
+    def _forgery(self, favourite: Block) -> MessageDraws:
+        return MessageDraws(self._rng, self._signed, self._walk.network.phases, favourite)
 
     def _from_liar(self, *words: Word) -> MoveOffer:
         sound = [each for each in words if fits(each.value, each.holds)]

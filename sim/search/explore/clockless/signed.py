@@ -17,7 +17,7 @@ Place: TypeAlias = tuple[Phase, int, int]
 """A phase, a view and a height."""
 
 
-class Statement(NamedTuple):
+class SignedStatement(NamedTuple):
     """What several validators may sign alike, as in the first fields of a certificate."""
 
     phase: Phase
@@ -43,13 +43,13 @@ class Signed:
         self.blocks = {genesis.id: genesis}
         self.lines: dict[BlockId, tuple[BlockId, ...]] = {genesis.id: ()}
         """The chain of first parents from height 1 to each block."""
-        self.backers: dict[Statement, list[int]] = {}
+        self.backers: dict[SignedStatement, list[int]] = {}
         """The honest signers of each statement."""
-        self.certified: dict[Statement, None] = {}
+        self.certified: dict[SignedStatement, None] = {}
         """The statements whose signers are a quorum together with the liar."""
         self.heard: dict[Place, dict[int, Word]] = {}
         """The honest messages that the liar knows, without their proofs."""
-        self.certificates: dict[Statement, Certificate] = {}
+        self.certificates: dict[SignedStatement, Certificate] = {}
         """The certificates that the liar has received or can assemble."""
         self.known_blocks = {genesis.id: genesis}
         """The blocks that the liar has received or made up."""
@@ -98,7 +98,7 @@ class Signed:
         if isinstance(word, BlockWord):
             self._add_block(word.value)
         if (vote := _vote_in(word)) is not None:
-            statement = Statement(type(vote), vote.view, vote.height, vote.value)
+            statement = SignedStatement(type(vote), vote.view, vote.height, vote.value)
             signers = self.backers.setdefault(statement, [])
             signers += [] if word.by in signers else [word.by]
             if statement not in self.certified and self.is_quorum(statement, signers):
@@ -108,7 +108,7 @@ class Signed:
         is_plain = type(message.value) is bytes and not message.proof
         for part in [message] if is_plain else parts(message):
             if type(part) is Certificate and part.signers:
-                self.certificates.setdefault(Statement(*part[:4]), part)
+                self.certificates.setdefault(SignedStatement(*part[:4]), part)
             elif type(part) is Block:
                 self.known_blocks[part.id] = part
             elif isinstance(part, Word) and part.by != self.liar:
@@ -136,7 +136,7 @@ class Signed:
             if self.is_quorum(place, signers):
                 bitmap = sum(1 << by for by in (*signers, self.liar))
                 made = Certificate(*place, word.value, bitmap, (MARK,) * bitmap.bit_count())
-                self.certificates[Statement(*place, word.value)] = made
+                self.certificates[SignedStatement(*place, word.value)] = made
 
 
 def _vote_in(word: Word) -> Word | None:

@@ -5,6 +5,8 @@ from __future__ import annotations
 import sys
 from bisect import bisect_right
 from dataclasses import replace
+from fractions import Fraction
+from math import comb
 from pathlib import Path
 from typing import Literal
 
@@ -151,14 +153,17 @@ def test_with_leader_reputation_two_live_leaders_in_a_row_commit() -> None:
 
 
 @pytest.mark.integration
-def test_more_trials_than_integers_can_take_have_nearly_the_same_bounds() -> None:
-    from sim.analysis.stats import intervals
+def test_the_bounds_of_a_proportion_leave_two_and_a_half_per_cent_in_each_tail() -> None:
+    def at_most(successes: int, ppm: int) -> Fraction:
+        p = Fraction(ppm, 10**6)
+        return sum(comb(400, k) * p**k * (1 - p) ** (400 - k) for k in range(successes + 1))
 
-    for successes in (0, 1, 17, 399, 400):
-        exact = proportion_interval(successes, 400)
-        floats = intervals._beta_bounds_ppm(successes, 400, 0.95)
-        assert floats[0] <= round(exact.lower * 1e6) <= floats[0] + 3
-        assert floats[1] - 3 <= round(exact.upper * 1e6) <= floats[1]
+    tail = Fraction(1, 40)
+    for successes in (1, 17, 399):
+        found = proportion_interval(successes, 400)
+        lower, upper = round(found.lower * 1e6), round(found.upper * 1e6)
+        assert at_most(successes, upper) <= tail < at_most(successes, upper - 1)
+        assert 1 - at_most(successes - 1, lower) <= tail < 1 - at_most(successes - 1, lower + 1)
 
 
 @pytest.mark.integration

@@ -26,7 +26,7 @@ from sim.search.explore.clockless.states import (
     requests_in,
 )
 from sim.search.explore.clockless.walk import Taken
-from sim.search.explore.rounds.history import Slot
+from sim.search.explore.rounds.history import Slot, message_slot
 from sim.search.explore.rounds.network import SmallNetwork
 from sim.search.explore.rounds.schedule import BYZANTINE, LIFT, SCRIPTED, STABLE, Schedule, Step
 from sim.search.explore.rounds.script_rules import certificate_name, delay, drop, place_name, send
@@ -53,11 +53,6 @@ class NamelessError(LookupError):
     """Scripts have no name for something that the liar has sent."""
 
 
-def _slot_of(message: Word | Certificate) -> Slot:
-    phase = message.phase if isinstance(message, Certificate) else type(message)
-    return Slot(phase.__name__, message.view, message.height)
-
-
 class _LiarScript:
     """Writes the liar's messages as script rules."""
 
@@ -71,7 +66,9 @@ class _LiarScript:
     def hear(self, word: Word) -> None:
         """Learn the name of the block in an honest message, if it has one."""
         if isinstance(word, BlockWord):
-            self._names.setdefault(word.value.id, f"block of {place_name(_slot_of(word), word.by)}")
+            self._names.setdefault(
+                word.value.id, f"block of {place_name(message_slot(word), word.by)}"
+            )
 
     def make(self, number: int, block: Block) -> None:
         """Make up a block in a round, unless it exists."""
@@ -87,7 +84,7 @@ class _LiarScript:
         """Send a message in a round, after signing those of the liar that it quotes."""
         value = None if word.value == YES else self._name(number, word.value)
         proof = self._name(number, word.proof) or None
-        step = send(number, _slot_of(word), self._liar, [to], value, proof)
+        step = send(number, message_slot(word), self._liar, [to], value, proof)
         last = self.steps[-1].detail if self.steps else None
         if (
             last
@@ -102,9 +99,9 @@ class _LiarScript:
         if isinstance(value, Word):
             if value.by == self._liar:
                 self.send(number, value._replace(proof=()), self._liar)
-            return f"{type(value).__name__} of {place_name(_slot_of(value), value.by)}"
+            return f"{type(value).__name__} of {place_name(message_slot(value), value.by)}"
         if isinstance(value, Certificate):
-            name = certificate_name(_slot_of(value))
+            name = certificate_name(message_slot(value))
             has_subject = value.signers and value.value != YES
             return f"{name} for {self._name(number, value.value)}" if has_subject else name
         if isinstance(value, tuple):

@@ -14,8 +14,8 @@ from sim.engine.validators.lockstep import Envelope
 from sim.protocol.words import BlockWord, Word
 from sim.scenario.sections.script import Numbers
 from sim.search.explore.near_misses.signed import Statement
-from sim.search.explore.near_misses.signer import Forged, message_slot
-from sim.search.explore.rounds.history import Slot
+from sim.search.explore.near_misses.signer import Forged
+from sim.search.explore.rounds.history import Slot, message_slot
 from sim.search.explore.rounds.schedule import Step
 from sim.search.explore.rounds.script_rules import delay, drop, send
 

@@ -13,7 +13,7 @@ from sim.engine.validators.script import ScriptRunner
 from sim.protocol.types import Block, BlockId
 from sim.protocol.words import NIL, YES, BlockWord, Certificate, Word
 from sim.search.explore.near_misses.signed import SignedSoFar
-from sim.search.explore.rounds.history import Slot
+from sim.search.explore.rounds.history import message_slot
 from sim.search.explore.rounds.script_rules import certificate_name, place_name
 
 _LARGEST_NUMBER = 10**9
@@ -31,11 +31,6 @@ class Forged(NamedTuple):
     proof: Any
     quoted: tuple[Forged, ...]
     """The liar's own messages inside this one, which it must sign first."""
-
-
-def message_slot(message: Word | Certificate) -> Slot:
-    phase = message.phase if isinstance(message, Certificate) else type(message)
-    return Slot(phase.__name__, message.view, message.height)
 
 
 class ScriptSigner:

@@ -183,6 +183,12 @@ class History:
         return block_id == ancestor_id
 
 
+def message_slot(message: Word | Certificate) -> Slot:
+    """Return the phase, view and height by which a script names a message or certificate."""
+    phase = message.phase if isinstance(message, Certificate) else type(message)
+    return Slot(phase.__name__, message.view, message.height)
+
+
 def role_of(value: Any) -> str:
     """Return the role of a signed message, given its value."""
     if type(value) is Block:

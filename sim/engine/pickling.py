@@ -103,7 +103,7 @@ class _Writer(cloudpickle.Pickler):  # type: ignore[misc]
         self.dump([])
 
     def reducer_override(self, value: Any) -> Any:
-        """Tell pickle how to rebuild what it cannot by default, such as views of a shared array."""
+        """Return how to rebuild what needs custom pickling, such as views of a shared array."""
         kind = type(value)
         if kind is PayloadRef or kind is Vote:  # These are most of the objects.
             return kind, value[:]

@@ -326,7 +326,7 @@ def _failover_text(found: LossSurvival) -> str:
 
 
 def _moving_agents_text(agents: int, back_ns: int | None) -> str:
-    """Say how long the agents take to fail over, where None means not within the run."""
+    """Describe the agents' failover time, where None means not within the run."""
     if back_ns is None:
         return f"{agents:,} agents lost their gateways and had not failed over when the run ended"
     return f"{agents:,} agents need {_minutes(back_ns)} to fail over"

@@ -353,7 +353,7 @@ class Resilience(Answer):
         return group.name
 
     def _answer(self, grouping: Grouping) -> str:
-        """Say how few groups of a grouping halt the chain, and which."""
+        """Describe the fewest groups whose outage halts the chain."""
         halting = grouping.halting
         count = len(grouping.groups)
         if isinstance(cut := grouping.groups[0], CutOff):

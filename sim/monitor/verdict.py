@@ -398,7 +398,7 @@ def _judge_liveness(
 
 
 def _stall_text(since_ns: int) -> str:
-    """Say when the chain stalled permanently; 0 means that it never committed a block."""
+    """Describe when the chain stalled permanently; 0 means that it never committed a block."""
     if not since_ns:
         return "the chain never committed a block"
     return f"the chain stalled at {DURATION.approximate(since_ns, 3)} and did not resume"

@@ -153,7 +153,7 @@ class Insiders(CompliancePart):
     # Two views
 
     def _start_split_view(self, due: tuple[int, SplitView]) -> None:
-        """Let the log's keeper show a forged log to some witnesses from now on."""
+        """Start showing a forged log to some witnesses."""
         index, insider = due
         self._split = len(self.log), insider
         witnesses = len(self._heads.witnesses)

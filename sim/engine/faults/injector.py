@@ -327,7 +327,7 @@ class FaultInjector:
                 link.review_limits()
 
     def _update_gateway_rates(self, node: int) -> None:
-        """Tell the agent model how much faults now slow a validator's CPU and links."""
+        """Pass the current slowdown of a validator's CPU and links to the agent model."""
         if self._agent_faults is None:
             return
         change = ServiceRate(

@@ -150,7 +150,7 @@ class Lane(LaneRates):
         self._hold_alone(transfer, end_ns, limit if limit < self.top_bits_per_s else UNLIMITED)
 
     def _hold_alone(self, transfer: Transfer, end_ns: int, limit_bits_per_s: int) -> None:
-        """Let a transfer have the idle lane to itself until `end_ns`, without any sharing."""
+        """Give a transfer exclusive use of the idle lane until `end_ns`."""
         self._only = transfer
         self._only_end_ns = end_ns
         self._only_limit = limit_bits_per_s
@@ -337,7 +337,7 @@ class Lane(LaneRates):
             self._start(transfer)
 
     def _start(self, transfer: Transfer) -> None:
-        """Let a transfer begin to share the lane."""
+        """Add a transfer to those that share the lane."""
         transfer.started_ns = self._shares.at_ns
         transfer.begin()
         self._count_far_user(transfer, 1)
@@ -360,7 +360,7 @@ class Lane(LaneRates):
                 self._has_stale_limits = True
 
     def _resume(self, running: list[tuple[Transfer, int]]) -> None:
-        """Let transfers share the lane again, each with its remaining nanobits."""
+        """Return transfers to the shared lane, each with its remaining nanobits."""
         if self._has_busy_receivers:
             self._resume_for_busy_receivers(running)
             return

@@ -97,7 +97,7 @@ class MachineQueues:
         self._own[:] = 0
 
     def _release_queued_work(self, now_ns: int) -> None:
-        """Let as much waiting work proceed as each machine can do in the next step."""
+        """Release as much waiting work as each machine can do in the next step."""
         capacity = self._meter.step_capacity()
         is_behind = bool((self._behind > capacity).any())
         if not (is_behind or self._is_holding):

@@ -298,7 +298,7 @@ class Replication:
         self._send_next_piece(pair)
 
     def _enter_downlink(self, arrival: tuple[tuple[Pair, int, bool], int]) -> None:
-        """Let a replicated piece pass the standby site's downlink."""
+        """Send a replicated piece through the standby site's downlink."""
         due, span_ns = arrival
         pair, size, _ = due
         delivery = Delivery(size, pair.number, self._on_piece_arrived, due)

@@ -77,7 +77,9 @@ def test_a_copy_goes_on_like_its_original_and_leaves_that_alone(kind):
         original.play_round()
     copied = small.execution(())
     copied.nodes = {me: transitions.copy(node) for me, node in original.nodes.items()}
-    copied.number, copied.post, copied.chain = original.number, original.post, original.chain
+    copied.number = original.number
+    copied.post = original.post
+    copied.chain = original.chain
     before = len(original.chain)
     for execution in (copied, original):
         assert {len(node.chain) for node in original.nodes.values()} <= {0, before}

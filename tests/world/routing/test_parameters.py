@@ -91,7 +91,9 @@ def test_a_zone_lies_in_one_region() -> None:
 
 
 def lookups(dht: Any, count: int = 300, t_ns: int = 0) -> Any:
-    rng, n, out = np.random.default_rng(4), len(dht.node), blank(count)
+    rng = np.random.default_rng(4)
+    n = len(dht.node)
+    out = blank(count)
     keys = rng.integers(2**63, size=count).astype(np.uint64) * np.uint64(2)
     sources = rng.choice(np.flatnonzero(dht.node["up"]), count)
     route_many(dht, sources, keys, np.full(count, -1), t_ns, 0, out)

@@ -33,7 +33,9 @@ class TwoChain(Rules):
         self.adopt(high)
         if max(high.view, failed) >= self.view:
             self.enter(max(high.view, failed) + 1, timeout=failed > high.view)
-        view, leader, best = self.view, self.leader(self.view), self.best
+        view = self.view
+        leader = self.leader(view)
+        best = self.best
         if failed == view - 1 > 0:
             self.say(Status, view, best, proof=[self.high(Timeout)])
         if later := self.ahead(Timeout, view - 1):

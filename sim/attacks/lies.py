@@ -1,4 +1,4 @@
-"""The Byzantine actions ("lies") that `explore` tries at every step, for every protocol.
+"""The Byzantine actions ("lies") that `explore` injects, for every protocol.
 
 All of them are stateless:
 

@@ -33,11 +33,6 @@ class DagRules(Rules):
     gc_depth: int = 50
     """A commit leaves out the blocks that are this many rounds below the previous commit."""
 
-    def __init_subclass__(cls) -> None:
-        super().__init_subclass__()
-        if cls.symmetric:
-            raise TypeError("`DagRules` depend on the order of arrival, and cannot be `symmetric`")
-
     def __init__(self, replica: Replica) -> None:
         super().__init__(replica)
         assert isinstance(replica.blocks, RoundStore)

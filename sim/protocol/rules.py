@@ -73,9 +73,6 @@ class Rules:
     honest_leaders: ClassVar[int | None] = None
     """How many honest leaders in a row a commit needs while a Byzantine validator attacks. By
     default `explore` assumes 1 if a single proposal can commit, and otherwise 8."""
-    symmetric: ClassVar[bool] = False
-    """Whether all quorums are interchangeable: the rules never look at the signers of a ballot
-    certificate or at the order in which messages arrived. `explore` then visits fewer states."""
     lane_phases: ClassVar[Sequence[Phase]] = ()
     """The phases that `upon_lanes` handles. Their messages and new transactions cause no call of
     `upon`, unless that waits for transactions. A subclass must repeat this to save those calls."""

@@ -43,7 +43,7 @@ CASES = {
     "worst": "worst lab.yaml --goal fork --trials 1 --seeds 1 --small 4 --stake 60% "
     "--rules 1 --workers 0",
     "fuzz": "fuzz --protocol pbft --runs 2 --workers 0",
-    "explore": "explore pbft --faults 1 --views 1 --workers 0",
+    "explore": "explore pbft --faults 1 --views 1 --budget 1s --workers 0",
     "flaws": "flaws fab --seeds 1 --budget 2s --workers 0",
     "phase": "phase --validators 4 --runs 1 --workers 0",
     "baselines": "baselines --sizes 4 --workers 0",

@@ -64,6 +64,17 @@ def test_an_unfinished_search_is_completed_from_its_request(answers):
     assert found.frame().height >= 3
 
 
+@pytest.mark.parametrize("commit", ["d34be446"])
+def test_an_explore_search_with_a_removed_strategy_opens_but_does_not_go_on(answers):
+    path = Path(answers["explore"]["path"])
+    stored = json.loads((path / "search.json").read_text("utf-8"))
+    assert "exhaustive" in stored["request"]["arguments"]["strategies"]
+    assert sim.resume(path, budget="1 s", trust=True, progress=False).exit_code == 1
+    (path / "search.json").write_text(json.dumps(stored | {"can_go_on": True}), "utf-8")
+    with pytest.raises(ValueError, match='"exhaustive", which was removed: start a new search'):
+        sim.resume(path, budget="1 s", trust=True, progress=False)
+
+
 @pytest.mark.replay
 @pytest.mark.parametrize(
     ("pattern", "verdict"),

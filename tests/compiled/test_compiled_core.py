@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import re
 import subprocess
 import sys
 from pathlib import Path
@@ -107,16 +106,17 @@ def test_custom_rules_run_alike_on_machine_code(built: Path, tmp_path: Path) -> 
 
 
 @pytest.mark.parametrize("kind", ["core", "hotstuff", "pbft", "bullshark", "autobahn"])
-def test_explore_meets_the_same_states_on_machine_code(
-    built: Path, kind: str, tmp_path: Path
-) -> None:
-    command = [sys.executable, "-m", "sim", "explore", kind, "--faults", "1", "--csv", "--out"]
-    for on in "10":
-        subprocess.check_output([*command, tmp_path / on], env=environment(built, on))
-    fast, slow = (
-        re.findall(r'"states": \d+', f.read_text()) for f in tmp_path.glob("*/*/search.json")
-    )
-    assert fast
+def test_explore_meets_the_same_states_on_machine_code(built: Path, kind: str) -> None:
+    code = f"""
+from sim.search.explore.workers import STRATEGIES, ExploreRequest, Worker
+from sim.search.protocols import parts_of
+worker = Worker(ExploreRequest(parts_of("{kind}")["protocol"], (4,), 1, False, STRATEGIES), 0)
+worker.sample(lambda: False, 40)
+print(worker.covered.states, worker.covered.moves, worker.covered.faults)
+"""
+    command = [sys.executable, "-c", code]
+    fast, slow = (subprocess.check_output(command, env=environment(built, on)) for on in "10")
+    assert int(fast.split()[0]) > 0
     assert fast == slow
 
 

@@ -18,7 +18,6 @@ from sim.protocol.baselines.simplex import Simplex, Vote
 
 
 class Hoarder(Simplex):
-    symmetric = False
     kept = None
 
     def upon(self):
@@ -50,17 +49,16 @@ def printed(code: str, folder: Path, built: Path, compiled: str) -> str:
 
 
 @pytest.mark.parametrize(("name", "breaks"), [("Hoarder", False), ("SmallQuorum", True)])
-def test_the_exhaustive_search_finds_the_same(
-    name: str, breaks: bool, folder: Path, built: Path
-) -> None:
+def test_explore_finds_the_same(name: str, breaks: bool, folder: Path, built: Path) -> None:
     code = f"""
-from sim.search.explore.rounds.network import SmallNetwork
-from sim.search.explore.search import Explorer
-print(Explorer(SmallNetwork({{"kind": "mine.py:{name}"}}, 4, 2)).exhaust(1))
+from sim.search.explore.workers import STRATEGIES, ExploreRequest, Worker
+worker = Worker(ExploreRequest({{"kind": "mine.py:{name}"}}, (4,), 1, False, STRATEGIES), 0)
+worker.sample(lambda: False, 60)
+print(worker.covered)
 """
     fast, slow = (printed(code, folder, built, on) for on in "10")
     assert fast == slow
-    assert ("broke=''" not in fast) == breaks
+    assert ("finding=None" not in fast) == breaks
 
 
 def test_a_checkpoint_keeps_the_compiled_objects_of_a_protocol(folder: Path, built: Path) -> None:

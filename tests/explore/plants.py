@@ -14,8 +14,9 @@ import pytest
 from sim.search.draws import Rng
 from sim.search.explore.counterexample.counterexample import Counterexample
 from sim.search.explore.counterexample.judging import breach, is_real, shrink_schedule
+from sim.search.explore.random_faults import random_schedule
 from sim.search.explore.rounds.network import SmallNetwork
-from sim.search.explore.search import Exploration, Explorer, random_schedule
+from sim.search.explore.rounds.schedule import Schedule
 from sim.search.fuzz.generate import draw
 from sim.search.probe import probe
 from sim.world.chance import Chance
@@ -43,33 +44,29 @@ PLAIN = (
 """Those that end in a conflict, a broken promise or a standstill; the rest needs `--monitors`."""
 
 
-def drawn(network: SmallNetwork, end: float) -> Exploration:
+def drawn(network: SmallNetwork, end: float) -> Schedule | None:
     """Try random schedules until the CPU time `end`, and shorten the first counterexample."""
     rng = Rng(Chance(network.seed, 0).stream("explore"))
     while time.process_time() < end:
         schedule = random_schedule(rng, network, 10)
         broke = network.play(schedule)[0] or breach(network, schedule)
         if broke and is_real(network, schedule, broke):
-            return Exploration(broke=broke, schedule=shrink_schedule(network, schedule, broke))
-    return Exploration()
+            return shrink_schedule(network, schedule, broke)
+    return None
 
 
 def explored(name: str, seconds: float) -> str:
-    """Try all single faults, and then random schedules."""
+    """Try random schedules on a network that suits a planted bug."""
     end, monitors = time.process_time() + seconds, name not in PLAIN + PACED
     views, blocks = (4, 3) if name in ACROSS_EPOCHS else (3 if monitors else 6, None)
     network = SmallNetwork(
         {"kind": "creto"}, 4, views, paced=name in PACED, monitors=monitors, epoch_blocks=blocks
     )
-    explorer = Explorer(network, lambda _: time.process_time() > end)
-    found = explorer.exhaust(1)
-    found = found if found.broke else drawn(network, end)
-    if not found.broke:
+    if (schedule := drawn(network, end)) is None:
         return "nothing"
-    broke = [
-        each.monitor for each in Counterexample(network, found.schedule).breaches
-    ] or found.broke
-    return f"{broke} by {[step.kind for step in found.schedule]}"
+    told = Counterexample(network, schedule)
+    broke = [each.monitor for each in told.breaches] or told.broke
+    return f"{broke} by {[step.kind for step in schedule]}"
 
 
 def fuzzed(name: str, seconds: float) -> str:

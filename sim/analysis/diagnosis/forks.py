@@ -74,6 +74,12 @@ class ForkEvidence:
         is_cut = cause in self._links and not self._links[cause].passes.all()
         return "links between validators were cut" if is_cut else ""
 
+    def script_clause(self) -> str:
+        """Return the `lockstep` schedule as a suspect, or "" if it injects no fault."""
+        lockstep = self._course.scenario.lockstep
+        is_scripted = lockstep is not None and (lockstep.script or lockstep.deeds)
+        return "the only faults were those of the `lockstep` schedule" if is_scripted else ""
+
     def sentences(self, causes: Sequence[Cause]) -> Iterator[str]:
         """Yield how some causes let two quorums form, or the facts that are known without one."""
         yield from (sentence(each.behind(text)) for each in causes if (text := self.clause(each)))

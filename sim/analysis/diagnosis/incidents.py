@@ -227,14 +227,16 @@ class Diagnosis:
         )
         found = self._conclude_causes(effect, evidence.suspects())
         when = f"at {instant_text(at_ns)}"
+        scripted = "" if found.entries else evidence.script_clause()
         return found.incident(
             *(kind, at_ns, at_ns, at_ns),
             title=f"{title} {when}",
             when=when,
             what=what,
             event=f"{what} {when}",
-            reason=found.reason(evidence.clause),
+            reason=scripted or found.reason(evidence.clause),
             evidence=(opening, *evidence.sentences(found.causes)),
+            form="clause" if scripted else None,
         )
 
     @cached_property

@@ -25,7 +25,6 @@ class NewView(Ballot):
 
 
 class HotStuff(Rules):
-    symmetric = True
     reign: int = 1
     """Number of consecutive views that each leader keeps."""
     repeat_votes: bool = True

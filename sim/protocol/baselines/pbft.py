@@ -58,7 +58,6 @@ def rank(certificate: Certificate) -> tuple[int, int]:
 
 
 class Pbft(Rules):
-    symmetric = True
     timers_grow = True
     checkpoint_interval: int = 16
     empty_blocks: bool = True

@@ -23,8 +23,6 @@ class Finalize(Ballot):
 
 
 class Simplex(Rules):
-    symmetric = True
-
     def upon(self) -> None:
         """Commit, leave a notarized or skipped view, or else propose, time out and vote in it."""
         view = self.view

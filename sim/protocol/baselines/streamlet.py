@@ -16,7 +16,6 @@ class Vote(Ballot):
 
 
 class Streamlet(Rules):
-    symmetric = True
     synchronous_clocks = True
 
     def start(self) -> None:

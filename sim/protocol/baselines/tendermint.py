@@ -22,7 +22,6 @@ class Precommit(Ballot):
 
 
 class Tendermint(Rules):
-    symmetric = True
     timers_grow = True
     reconfigurable = True
     commit_wait_ns: int = 0

@@ -1,1 +1,1 @@
-"""The search behind `creto-sim explore`: all schedules of a few faults in a small network."""
+"""The search behind `creto-sim explore`: fault schedules that break a small network."""

@@ -37,8 +37,6 @@ from sim.search.explore.rounds.shapes import (
 )
 from sim.search.explore.rounds.stakes import lopsided_stakes
 from sim.search.explore.workers import (
-    EXHAUSTIVE,
-    EXHAUSTIVE_VIEWS,
     RANDOM,
     REPORT_EVERY_S,
     STRATEGIES,
@@ -67,10 +65,8 @@ from sim.study.workers import InProcessSlot, WorkerSlot, cores
 __all__ = ["Explored", "explore"]
 
 _RANGES = {"nodes": SIZES, "faults": range(21), "views": range(1, 13), "epoch_blocks": range(3, 12)}
-_BEFORE_EXHAUSTING = 0.1
-"""The share of the time before the exhaustive search begins."""
-_EXHAUSTING = 0.1
-"""The exhaustive search's share of all cores' time."""
+_RANDOM_ALONE = {"strategies": [RANDOM], "nodes": 4, "faults": 2, "views": 3}
+"""The defaults of a search that sets any option of the random strategy."""
 _SHORTENING_S = 45
 
 
@@ -97,7 +93,7 @@ def explore(
 
     The search stops at the first violation, then shrinks and explains its schedule. Ctrl-C returns
     the result so far. Passing `faults`, `views`, `monitors` or `epoch_blocks` limits it to one
-    network, and to "random" or "exhaustive" (every schedule of a few faults in one message order).
+    network, and to the "random" strategy.
 
     Args:
         protocol: "creto", a baseline such as "pbft", a class or "FILE.py:Class", a scenario or its
@@ -105,12 +101,12 @@ def explore(
             tried, if there are at most 13 and none forms a quorum alone.
         minutes: The budget in minutes, if `budget` is not given.
         budget: "10 min" of wall-clock time, or "10 min CPU" summed over workers. The default is two
-            minutes, or unlimited when enumerating all schedules with up to `faults` faults.
+            minutes.
         seed: The seed for the search and the leader order.
         nodes: The number of validators: 4 to 13, or 3 for a program. The default is the smallest
             network that tolerates a fault plus larger ones, or four with a single strategy.
         paced: Whether leaders wait for a timer before proposing.
-        strategies: Any of exhaustive, random, timed, guided, near_miss, held and clockless.
+        strategies: Any of random, timed, guided, near_miss, held and clockless.
         faults: The maximum number of faults per schedule. The default is 2.
         views: How long faults may occur, in fault-free view durations. The default is 3.
         monitors: Whether to also check each schedule with all monitors, which is much slower.
@@ -127,7 +123,7 @@ def explore(
     asked: dict[str, Any] = {"seed": seed, "nodes": nodes, "paced": paced, "strategies": strategies}
     asked |= {"faults": faults, "views": views, "monitors": monitors, "epoch_blocks": epoch_blocks}
     given, asked = asked, _with_defaults(asked)
-    if minutes is None and (asked["faults"] is None or asked["strategies"] != (EXHAUSTIVE,)):
+    if minutes is None:
         minutes = 2
     problems = _problems(protocol, minutes, asked)
     work = Work(workers, progress, budget_of(budget, minutes), problems, counts_cpu=True)
@@ -140,8 +136,7 @@ def explore(
     with work:
         if out is not None:
             name = f"{short_name(request.protocol)}-{digest_of(scenario, asked)[:8]}"
-            minutes = None if request.is_finite else work.budget_s / 60
-            asked |= {"shorten": shorten, "minutes": minutes}
+            asked |= {"shorten": shorten, "minutes": work.budget_s / 60}
             folder = work.begin("explore", Path(out, name), scenario, **asked)
         result = _run_search(request, work, workers, folder, shorten)
         return result if out is None else _store_result(result, work, out)
@@ -150,7 +145,7 @@ def explore(
 def _store_result(result: Explored, work: Work, out: str | os.PathLike[str]) -> Explored:
     if result.counterexample is not None:
         result.save(out)
-    can_go_on = result.counterexample is None and not result.request.is_finite
+    can_go_on = result.counterexample is None
     is_complete = result.is_complete
     return work.finish(result, figure="explore", is_complete=is_complete, can_go_on=can_go_on)
 
@@ -167,22 +162,16 @@ def _run_search(
 def searched_alone(protocol: dict[str, Any], seed: int, cpu_s: float) -> WorkerCoverage:
     """Run the default search in this process for so much CPU time, and return what it covered.
 
-    If the protocol fails without any fault, the finding has an empty schedule.
+    If the protocol fails without any fault, the finding has an empty schedule and no strategy.
     """
     began_s = time.process_time()
     asked = {"seed": seed, "paced": False, "faults": None, "epoch_blocks": None}
     request = _request(protocol, None, None, strategies=STRATEGIES, **asked)
     network = request.network(request.sizes[0])
     if (broke := network.outcome(network.execution(()))) and is_real(network, (), broke):
-        return WorkerCoverage(finding=FoundViolation(broke, (), EXHAUSTIVE, network.size))
+        return WorkerCoverage(finding=FoundViolation(broke, (), "", network.size))
     worker = Worker(request, 0)
-
-    def is_over(share: float = 1) -> bool:
-        return worker.covered.finding is not None or time.process_time() > began_s + share * cpu_s
-
-    worker.sample(lambda: is_over(_BEFORE_EXHAUSTING))
-    worker.exhaust(_EXHAUSTING * cpu_s, is_over, time.process_time)
-    worker.sample(is_over)
+    worker.sample(lambda: time.process_time() > began_s + cpu_s)
     return worker.covered
 
 
@@ -190,7 +179,7 @@ def _with_defaults(asked: dict[str, Any]) -> dict[str, Any]:
     """Return the arguments of a search with the defaults that follow from the others."""
     defaults: dict[str, Any] = {"strategies": STRATEGIES}
     if asked["monitors"] or {asked["faults"], asked["views"], asked["epoch_blocks"]} != {None}:
-        defaults = {"strategies": [EXHAUSTIVE], "nodes": 4, "faults": 2, "views": EXHAUSTIVE_VIEWS}
+        defaults = _RANDOM_ALONE
     asked = asked | {name: value for name, value in defaults.items() if asked[name] is None}
     return asked | {"strategies": tuple(asked["strategies"])}
 
@@ -208,10 +197,12 @@ def _problems(
     for name, allowed in _RANGES.items():
         if asked[name] not in (None, *allowed):
             yield name, f"must be between {allowed[0]} and {allowed[-1]}"
-    if not strategies or not {*strategies} <= {*STRATEGIES}:
+    if "exhaustive" in strategies:
+        yield "strategies", 'has "exhaustive", which was removed: start a new search without it'
+    elif not strategies or not {*strategies} <= {*STRATEGIES}:
         yield "strategies", f"must be a list of one or more of {', '.join(STRATEGIES)}"
-    elif asked["faults"] is not None and strategies not in ((EXHAUSTIVE,), (RANDOM,)):
-        yield "strategies", "must be only exhaustive or only random with these other arguments"
+    elif asked["faults"] is not None and strategies != (RANDOM,):
+        yield "strategies", "must be only random with these other arguments"
     if (blocks := asked["epoch_blocks"]) is not None and asked["views"] <= blocks:
         yield "views", f"must be at least {blocks + 1}, so that faults span an epoch change"
 
@@ -289,35 +280,17 @@ class _PortfolioSearch:
         self._running: dict[WorkerSlot, tuple[ExploreTask, Future[WorkerCoverage]]] = {}
 
     def run(self, workers: Workers) -> None:
-        request = self._request
-        worker = self._worker
-        earlier = self._covered
-        deepest = max(earlier, key=lambda each: each.complete, default=worker.covered)
-        if self._finder() is not None or deepest.complete == request.faults:
+        if self._finder() is not None:
             return
-        worker.covered.complete = deepest.complete
-        worker.covered.last_level_s = deepest.last_level_s
-        again = f" (resuming after {self._earlier_s:,.1f} s)" if earlier else ""
-        self._work.say(f"searching networks of {id_list(request.sizes)} validators{again}")
-        self._covered.append(worker.covered)
-        is_shared = request.strategies != (EXHAUSTIVE,)
-        count = pool_of(workers).count if is_shared else 0
+        again = f" (resuming after {self._earlier_s:,.1f} s)" if self._covered else ""
+        self._work.say(f"searching networks of {id_list(self._request.sizes)} validators{again}")
+        self._covered.append(self._worker.covered)
+        count = pool_of(workers).count
         others = (cores() if count is None else count) - 1
-        if is_shared and (others > 0 or self._work.is_on_cluster):
+        if others > 0 or self._work.is_on_cluster:
             self._slots = self._work.slots(others)
-        if EXHAUSTIVE in request.strategies:
-            worker.sample(lambda: self._is_over(_BEFORE_EXHAUSTING))
-            if not self._is_over():
-                self._exhaust(is_shared=is_shared)
-        worker.sample(self._is_over)
+        self._worker.sample(self._is_over)
         self._report()
-
-    def _exhaust(self, *, is_shared: bool) -> None:
-        budget = self._work.budget
-        budgets_of_all_cores = 1 if budget.is_cpu else 1 + len(self._slots)
-        share = _EXHAUSTING * budgets_of_all_cores if is_shared else 1
-        clock = time.process_time if budget.is_cpu else time.monotonic
-        self._worker.exhaust(share * budget.seconds, self._is_over, clock)
 
     def _spent_s(self) -> float:
         """Return how much of the budget this call has spent, by the budget's own clock."""
@@ -330,8 +303,8 @@ class _PortfolioSearch:
     def _finder(self) -> WorkerCoverage | None:
         return next((each for each in self._covered if each.finding), None)
 
-    def _is_over(self, share: float = 1) -> bool:
-        """Collect the workers' reports. Return whether to stop, given a share of the time."""
+    def _is_over(self) -> bool:
+        """Collect the workers' reports, and return whether to stop."""
         if isinstance(self._slots, DaskSlots):
             self._slots.refresh()
         for slot in self._slots:
@@ -339,7 +312,7 @@ class _PortfolioSearch:
                 self._keep_busy(slot)
         if time.monotonic() > self._report_s:
             self._report()
-        is_late = self._spent_s() > share * self._work.budget_s
+        is_late = self._spent_s() > self._work.budget_s
         return self._finder() is not None or is_late or self._is_stopped()
 
     def _keep_busy(self, slot: WorkerSlot) -> None:
@@ -368,13 +341,10 @@ class _PortfolioSearch:
         own.cpu_s = time.process_time() - self._cpu_s
         self._worker.note_coverage()
         self._store()
-        exhaustive = self._worker.exploration
         budget = self._work.budget
         left_s = max(0.0, budget.seconds - self._spent_s()) / (self._cores if budget.is_cpu else 1)
         line = join(
             plural(sum(each.schedules.total() for each in self._covered), "schedule"),
-            f"{exhaustive.states:,} states, round {exhaustive.round}" if exhaustive else "",
-            f"done with {plural(own.complete, 'basic fault')}" if own.complete > 0 else "",
             plural(self._cores, "core"),
             time_left(left_s if left_s < inf else None),
         )

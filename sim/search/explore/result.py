@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 import polars as pl
 
 from sim.analysis.card import Card
-from sim.analysis.formatting import join, plural
+from sim.analysis.formatting import plural
 from sim.answers.answer import FAILED, INCONCLUSIVE, MET, Answer
 from sim.answers.progress_file import INTERRUPTED
 from sim.paths import user_path
@@ -26,11 +26,8 @@ from sim.search.explore.rounds.network import SmallNetwork
 from sim.search.explore.rounds.schedule import fault_count
 from sim.search.explore.rounds.script_rules import id_list
 from sim.search.explore.rounds.stakes import Weights, ratio_text
-from sim.search.explore.search import fault_kinds
 from sim.search.explore.workers import (
     CLOCKLESS,
-    EXHAUSTIVE,
-    EXHAUSTIVE_VIEWS,
     GUIDED,
     HELD,
     NEAR_MISS,
@@ -50,7 +47,6 @@ NO_PROOF = "This is not a proof: known forks in real protocols require 3 to 8 fa
 _SCHEDULES = {"strategy": pl.String, "validators": pl.Int64, "schedules": pl.Int64}
 _EVENTS = {"round": pl.Int64, "is_fault": pl.Boolean, "event": pl.String}
 _NAMES = {
-    EXHAUSTIVE: "every few faults",
     RANDOM: "random",
     TIMED: "timed by events",
     GUIDED: "guided by new states",
@@ -93,7 +89,7 @@ class Explored(Answer):
     """The largest number of cores that the search has used at one time."""
     path: Path | None = None
     shortfall: str = ""
-    """What to say if the time ran out before all the schedules that were asked for were tried."""
+    """What to say if the time ran out before the first schedule."""
     kind = "explore"
     saved: SavedCounterexample | None = field(default=None, init=False)
     """The files of the counterexample, once it is saved."""
@@ -161,15 +157,8 @@ class Explored(Answer):
         return dict(sum((each.rival_certificates for each in self.lanes), Counter[str]()))
 
     @property
-    def complete(self) -> int:
-        """The largest fault count for which all schedules were tried, or -1."""
-        return max(each.complete for each in self.lanes)
-
-    @property
     def is_complete(self) -> bool:
-        """Whether the search found a counterexample or finished the requested work."""
-        if self.request.is_finite:
-            return self.counterexample is not None or self.complete == self.request.faults
+        """Whether the search found a counterexample or tried schedules until its budget ended."""
         return self.counterexample is not None or (self.schedules > 0 and not self.interrupted)
 
     @property
@@ -190,21 +179,12 @@ class Explored(Answer):
         """Return the verdict in one line."""
         if self.counterexample is not None:
             return self.counterexample.headline()
-        if not (self.schedules or self.request.is_finite):
+        if not self.schedules:
             if not any(applies(each, self._network) for each in self.request.strategies):
                 return "nothing was tested: no chosen strategy applies to this protocol"
             return "nothing was tested: the search stopped before completing a schedule"
-        if not self.request.is_finite:
-            warning = ", but one view had conflicting certificates" * bool(self.rival_certificates)
-            return f"no counterexample in {plural(self.schedules, 'schedule')}{warning}"
-        tried = ""
-        if self.complete >= 0:
-            tried = f"no counterexample with up to {plural(self.complete, 'basic fault')}"
-        if self.is_complete:
-            return tried
-        why = ": out of memory" if self.lanes[-1].lacked_memory else ""
-        unfinished = f"the search with {plural(self.complete + 1, 'fault')} did not finish{why}"
-        return join(tried, unfinished, by="; ")
+        warning = ", but one view had conflicting certificates" * bool(self.rival_certificates)
+        return f"no counterexample in {plural(self.schedules, 'schedule')}{warning}"
 
     def effort(self) -> str:
         """Return a sentence on how long the search took."""
@@ -248,7 +228,7 @@ class Explored(Answer):
                 f"{NO_PROOF}. Those faults are timed to protocol events and often include forged "
                 "view changes. To search for them, set a budget and no other option."
             )
-        lines += [self._exhaustive_text(), self._delays(), *self._leaders()]
+        lines += [self._delays(), *self._leaders()]
         lines += self._branches() if self.schedules else ()
         lines += [*self._rules(), *self._unwatched_lines(), self._stakes()]
         changed = "never changed"
@@ -322,20 +302,11 @@ class Explored(Answer):
             if (count := sum(each.schedules[strategy, size] for each in self.lanes))
         }
         total = sum(counts.values())
-        complete = self.complete
-        if not total or (strategy == EXHAUSTIVE and complete < 0):
+        if not total:
             if not applies(strategy, self._network):
                 needs = "a chain-based" if strategy == HELD else "a"
                 return f"skipped: requires {needs} `Rules` protocol without a synchrony bound"
             return "skipped: budget exhausted"
-        if strategy == EXHAUSTIVE and not complete:
-            some = f"{plural(total, 'schedule')}, not covering every single-fault schedule"
-            return f"{id_list(counts)} validators: {some}"
-        if strategy == EXHAUSTIVE:
-            views = plural(self.request.views or EXHAUSTIVE_VIEWS, "view")
-            faults = f"up to {plural(complete, 'fault')} in {views}"
-            work = f"{plural(self.values()['states'], 'state')}, {total:,} schedules completed"
-            return f"{id_list(counts)} validators: all schedules with {faults} ({work})"
         if strategy == CLOCKLESS:
             moves = sum(each.moves for each in self.lanes) / total
             walks = f"{plural(total, 'schedule')} with {moves:.0f} moves on average"
@@ -344,19 +315,6 @@ class Explored(Answer):
         text = f"{id_list(counts)} validators: {plural(total, 'schedule')} with {mean:.0f} faults"
         states = plural(sum(each.states for each in self.lanes), "state")
         return f"{text} on average" + (f", from {states}" if strategy == GUIDED else "")
-
-    def _exhaustive_text(self) -> str:
-        """Return a sentence on the number of faults up to which all schedules were tried."""
-        if self.complete < 1 and not (self.request.is_finite and self.is_complete):
-            return "The search did not try every schedule of a single fault."
-        views = plural(self.request.views or EXHAUSTIVE_VIEWS, "view")
-        return (
-            f"The search tried every schedule of up to {plural(self.complete, 'fault')} in the "
-            f"first {views}, for {self.request.sizes[0]} validators with equal stakes. "
-            "This covers only one message order and the basic faults: "
-            f"{', '.join(fault_kinds(self._network))}. "
-            "A search with a budget also samples others, such as extra messages and forged fields."
-        )
 
     def _branches(self) -> Iterator[str]:
         """Yield what never ran of the protocol's code, or why that is unknown."""
@@ -389,7 +347,7 @@ class Explored(Answer):
             yield from (f"  {each}" for each in self.unwatched)
 
     def _rules(self) -> Iterator[str]:
-        if not self.rules or self.request.strategies == (EXHAUSTIVE,):
+        if not self.rules:
             return
         if not self.unfired:
             yield f"All {self.rules} rules that send, commit or enter a view fired."
@@ -418,12 +376,11 @@ class Explored(Answer):
         )
 
     def values(self) -> dict[str, Any]:
-        """Return the finding, the effort, and how many `states` the enumeration visited."""
-        names = ["finding", "strategy", "faults", "nodes", "schedules", "complete", "unfired"]
+        """Return the finding, the effort, and what never ran."""
+        names = ["finding", "strategy", "faults", "nodes", "schedules", "unfired"]
         names += ["unreached", "unwatched", "rival_certificates", "seconds", "cpu_s"]
         names += ["shortening_cpu_s"]
-        values = {name: getattr(self, name) for name in names}
-        return values | {"states": sum(each.enumerated for each in self.lanes)}
+        return {name: getattr(self, name) for name in names}
 
     def frames(self) -> dict[str, pl.DataFrame]:
         """Return the `schedules` by strategy and size, and the events of any `counterexample`."""

@@ -19,7 +19,7 @@ from typing import Any, NamedTuple
 
 from sim.engine.run import rare_collections
 from sim.protocol.dag_rules import DagRules
-from sim.protocol.rules import AuthorError, FaultModel
+from sim.protocol.rules import FaultModel
 from sim.scenario.sections.script import Numbers, ScriptRule
 from sim.search.draws import Rng
 from sim.search.explore.branches import BranchCoverage, CodeGap
@@ -30,6 +30,7 @@ from sim.search.explore.coverage import RuleCoverage, RuleSite
 from sim.search.explore.guided import TimedSearch
 from sim.search.explore.held.search import HeldSearch
 from sim.search.explore.near_misses.search import NearMissSearch
+from sim.search.explore.random_faults import random_schedule
 from sim.search.explore.rounds.execution import ScheduleExecution
 from sim.search.explore.rounds.history import rival_phases
 from sim.search.explore.rounds.network import SmallNetwork
@@ -46,24 +47,21 @@ from sim.search.explore.rounds.schedule import (
 from sim.search.explore.rounds.shapes import MAIN, NetworkShape, simpler_shapes
 from sim.search.explore.rounds.stakes import Changes, Weights
 from sim.search.explore.rounds.watched import LIVELOCK, UNAVAILABLE
-from sim.search.explore.search import Exploration, Explorer, random_schedule
 from sim.search.explore.tactics.ongoing_attack import Behaviour
 from sim.world.chance import Chance
 
-EXHAUSTIVE = "exhaustive"
 RANDOM = "random"
 TIMED = "timed"
 GUIDED = "guided"
 NEAR_MISS = "near_miss"
 HELD = "held"
 CLOCKLESS = "clockless"
-STRATEGIES = (EXHAUSTIVE, RANDOM, TIMED, GUIDED, NEAR_MISS, HELD, CLOCKLESS)
+STRATEGIES = (RANDOM, TIMED, GUIDED, NEAR_MISS, HELD, CLOCKLESS)
 _STEERED: dict[str, type[NearMissSearch | HeldSearch]] = {
     NEAR_MISS: NearMissSearch,
     HELD: HeldSearch,
 }
 """The strategies that deliver each message themselves, and write their schedules afterwards."""
-EXHAUSTIVE_VIEWS = 3
 RANDOM_VIEWS = 6
 RANDOM_FAULTS = 10
 _SHARES = {RANDOM: 0.1, TIMED: 0.35, GUIDED: 0.55}
@@ -86,15 +84,13 @@ _SHRINKING_WORKER = 1_000
 """Workers from this number on play other schedules than those that the search has tried in vain."""
 _RECOMPILE_AFTER = (5, 50, 500)
 """The numbers of drawn schedules after which reached probes are removed. That takes some time."""
-_GROWTH = 25
-"""About how much longer the exhaustive search takes with one more fault."""
 
 
 @dataclass(frozen=True)
 class ExploreRequest:
     """What to search. `protocol` has the YAML values of a scenario's section of that name.
 
-    `faults` and `views` replace the limits of the exhaustive and of the random strategy.
+    `faults` and `views` replace the limits of the random strategy.
     """
 
     protocol: Mapping[str, Any]
@@ -114,11 +110,6 @@ class ExploreRequest:
     custom: Mapping[str, Any] | None = None
     """The sections of that scenario that have custom rules."""
 
-    @property
-    def is_finite(self) -> bool:
-        """Whether the search is to try all schedules of up to `faults` faults, and no others."""
-        return self.faults is not None and self.strategies == (EXHAUSTIVE,)
-
     def network(self, shape: NetworkShape | int, views: int = RANDOM_VIEWS) -> ClocklessNetwork:
         """Return a network of a shape, or of a size with equal stakes."""
         options = (NetworkShape(shape) if isinstance(shape, int) else shape)._asdict()
@@ -128,18 +119,16 @@ class ExploreRequest:
 
     def network_of(self, finding: FoundViolation) -> SmallNetwork:
         """Return the network on which the schedule of a finding shows its violation."""
-        network = self.network(finding.shape, finding.views)
-        return network.arranged(finding.leaders, finding.timer_rounds)
+        return self.network(finding.shape).arranged(finding.leaders, finding.timer_rounds)
 
 
 class FoundViolation(NamedTuple):
-    """A violation, with the strategy that found it, and its network's size and views."""
+    """A violation, with the strategy that found it, and the shape of its network."""
 
     broke: str
     schedule: Schedule
     strategy: str
     size: int
-    views: int = RANDOM_VIEWS
     is_shortened: bool = False
     weights: Weights = ()
     has_long_timers: bool = False
@@ -194,13 +183,6 @@ class WorkerCoverage:
     false_alarms: int = 0
     rotation_livelocks: Counter[int] = field(default_factory=Counter)
     """The livelocks that end with more honest leaders in a row, by size of the network."""
-    complete: int = -1
-    """The number of faults up to which the exhaustive search has tried all schedules."""
-    last_level_s: float = 0.0
-    """The time that the exhaustive search took for that number of faults."""
-    enumerated: int = 0
-    """The number of states that the exhaustive search has visited."""
-    lacked_memory: bool = False
     unfired: tuple[RuleSite, ...] = ()
     gaps: tuple[CodeGap, ...] | None = None
     """The statements and branches of the protocol that have not run, or None if that is unknown."""
@@ -299,8 +281,6 @@ class Worker:
         self.branches = BranchCoverage(type(smallest.rules) if smallest.has_rules else None)
         self.covered = WorkerCoverage()
         self.note_coverage()
-        self.exploration: Exploration | None = None
-        """The progress of the exhaustive search, while it runs."""
         self._shares = _shares_of(request, smallest)
         self._drawn = 0
         self._work = dict.fromkeys(self._shares, 0.0)
@@ -410,52 +390,6 @@ class Worker:
         elif broke:
             covered.false_alarms += 1
 
-    def exhaust(
-        self, seconds: float, stop: Callable[[], bool], clock: Callable[[], float] = time.monotonic
-    ) -> None:
-        """Try all schedules of ever more faults than `covered.complete`, for `seconds` of a clock.
-
-        Unless the request sets their number, go on as long as the next one may fit the time.
-        """
-        size = self._request.sizes[0]
-        end_s = clock() + seconds
-        most = self._request.faults
-        network = self._request.network(size, EXHAUSTIVE_VIEWS)
-        covered = self.covered
-
-        def is_over(found: Exploration) -> bool:
-            covered.enumerated = found.states
-            covered.schedules[EXHAUSTIVE, size] = found.healed
-            covered.lacked_memory |= _memory_is_short(int(time.monotonic()))
-            return bool(found.broke) or covered.lacked_memory or stop() or clock() > end_s
-
-        self.branches.check(type(network.rules))
-        explorer = Explorer(network, is_over)
-        found = self.exploration = explorer.found
-        found.complete = covered.complete
-        while not is_over(found) and found.complete != most:
-            begun_s = clock()
-            if most is None and begun_s + _GROWTH * covered.last_level_s > end_s:
-                break
-            try:
-                with self.branches.probing():
-                    self.branches.drop_reached_probes()
-                    explorer.exhaust(found.complete + 1)
-            except AuthorError:
-                if self._work:
-                    break  # The other strategies report such an error with its schedule.
-                raise
-            if found.complete > covered.complete:
-                covered.complete = found.complete
-                covered.last_level_s = clock() - begun_s if found.complete else 0.0
-        self.exploration = None
-        self.note_coverage()
-        covered.false_alarms += found.false_alarms
-        if found.broke:
-            covered.finding = FoundViolation(
-                found.broke, found.schedule, EXHAUSTIVE, size, EXHAUSTIVE_VIEWS, most is not None
-            )
-
 
 def in_simplest_network(
     request: ExploreRequest, finding: FoundViolation, stop: Callable[[], bool]
@@ -472,15 +406,6 @@ def in_simplest_network(
             break
         finding = covered.finding._replace(strategy=first.strategy, first_network=str(first.shape))
     return finding
-
-
-@lru_cache(maxsize=1)
-def _memory_is_short(second: int) -> bool:
-    """Return True if less than 5 % of the memory is available; checked once per `second`."""
-    import psutil  # type: ignore[import-untyped]
-
-    memory = psutil.virtual_memory()
-    return bool(memory.available < memory.total // 20)
 
 
 @dataclass(frozen=True)

@@ -160,7 +160,7 @@ def test_the_scenario_of_a_run_repeats_every_reply(starter: Starter) -> None:
 
 def test_searches_that_read_messages_refuse_a_program(starter: Starter) -> None:
     file = starter("python")
-    with pytest.raises(ValueError, match="cannot be copied"):
+    with pytest.raises(ValueError, match="has its own search"):
         sim.explore(file, faults=1)
     with pytest.raises(ValueError, match="use `explore` with a budget"):
         sim.fuzz(file, runs=1)

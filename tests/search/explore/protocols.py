@@ -130,8 +130,6 @@ class Ready(Word):
 class WaitsForHeads(Simplex):
     """Nobody votes until n - f validators, counted by heads, have entered the view."""
 
-    symmetric = False
-
     def upon(self):
         self.say(Ready, self.view, None)
         super().upon()

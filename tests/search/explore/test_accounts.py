@@ -122,14 +122,6 @@ def test_the_effort_has_the_time_of_shortening_and_names_no_network_twice(monkey
     assert "The counterexample shown uses" not in found.effort()
 
 
-@pytest.mark.integration
-def test_an_exhaustive_search_names_the_kinds_of_fault_that_it_has_tried():
-    found = explore("simplex", faults=1, views=1, workers=0, out=None, progress=False)
-    assert found.headline() == "no counterexample with up to 1 basic fault"
-    printed = " ".join(str(found).split())
-    assert "one message order and the basic faults: partitions, restarts, early timers" in printed
-
-
 def test_a_stall_says_how_long_the_timer_was_and_sees_no_cycle_in_stuck_views():
     small = network("simplex")
     down = [Step(20, "down", (me,)) for me in (0, 1)]

@@ -123,7 +123,6 @@ def test_the_lines_and_branches_that_never_ran_are_named(kind, monkeypatch):
     found = briefly(kind, monkeypatch)
     assert [each.strip() for each in found.coverage() if "mine.py" in each] == GAPS
     assert {*GAPS} <= {*found.unreached}
-    assert "The search did not try every schedule of a single fault." in found.coverage()
     assert load(kind).upon.__code__ is before
     (lane,) = found.lanes
     assert WorkerCoverage.of(json.loads(json.dumps(lane.plain()))).gaps == lane.gaps
@@ -171,15 +170,6 @@ def test_the_error_for_a_package_beside_the_protocol_gives_the_remedy(tmp_path):
     (tmp_path / "mine.py").write_text(f"import parts_of_mine.rules\n{SOURCE}", encoding="utf-8")
     with pytest.raises(Exception, match="but packages are not: move the package's files"):
         explore(f"{tmp_path / 'mine.py'}:Mine", progress=False)
-
-
-@pytest.mark.integration
-def test_the_exhaustive_search_counts_too_and_names_its_network():
-    found = explore("simplex", faults=0, progress=False)
-    gaps = len(found.unreached)
-    assert 0 < gaps < len(found.sites) / 2
-    reach = "up to 0 faults in the first 3 views, for 4 validators with equal stakes"
-    assert any(reach in line for line in found.coverage())
 
 
 @pytest.mark.integration

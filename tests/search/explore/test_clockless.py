@@ -6,7 +6,7 @@ from random import Random
 
 import pytest
 
-from sim.protocol.dag_rules import DagRules
+import sim
 from sim.scenario.loading.load import load_scenario
 from sim.search.explore.clockless import search as clockless
 from sim.search.explore.clockless.replay import WalkReplay
@@ -99,11 +99,6 @@ def test_an_attempt_leaves_the_state_as_it_was():
     assert outline_of(state.node) == state.outline != after.outline
 
 
-def test_a_dag_cannot_be_symmetric():
-    with pytest.raises(TypeError, match="cannot be `symmetric`"):
-        type("Mine", (DagRules,), {"symmetric": True})
-
-
 def test_the_archive_is_bounded(monkeypatch):
     monkeypatch.setattr(clockless, "_MOST_STAGES", 3)
     monkeypatch.setattr(clockless, "_POSITIONS_PER_STAGE", 2)
@@ -147,6 +142,8 @@ def test_a_walk_becomes_a_fork_that_the_engine_repeats(kind, size, tmp_path):
     assert fault_count(told.schedule) < fault_count(finding.schedule)
     told.save(file := tmp_path / "fork.yaml")
     assert "agreement" in probe(to_plain(load_scenario(file))).monitors
+    told_again = str(sim.run(file, tmp_path, progress=False))
+    assert "cause unknown" not in told_again
 
 
 @pytest.mark.integration

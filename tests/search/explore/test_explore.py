@@ -1,6 +1,5 @@
 """The search finds what is wrong and nothing else, and the engine repeats each of its schedules."""
 
-from copy import copy
 from pathlib import Path
 
 import pytest
@@ -12,12 +11,11 @@ from sim.engine.build import build
 from sim.scenario.model import validate
 from sim.search.draws import Rng
 from sim.search.explore.counterexample.counterexample import Counterexample
+from sim.search.explore.random_faults import random_schedule
 from sim.search.explore.rounds.network import SmallNetwork
 from sim.search.explore.rounds.schedule import Step
-from sim.search.explore.rounds.snapshots import Snapshots
-from sim.search.explore.rounds.symmetry import SymmetricSnapshots
 from sim.search.explore.rounds.watched import CONFLICT, CONTRADICTION, STANDSTILL
-from sim.search.explore.search import Explorer, random_schedule
+from sim.search.explore.workers import RANDOM, ExploreRequest, Worker
 from sim.search.probe import probe
 from sim.search.protocols import parts_of
 from sim.world.chance import Chance
@@ -32,6 +30,15 @@ WRONG = Path(__file__).with_name("wrong.py")
 
 def network(kind, views=3, **settings):
     return SmallNetwork(parts_of(kind)["protocol"] | settings, 4, views)
+
+
+def at_random(kind, faults, schedules, views=3, seed=1, *, paced=False, **options):
+    """Play some random schedules. Return their network, and what they covered."""
+    protocol = parts_of(kind)["protocol"]
+    request = ExploreRequest(protocol, (4,), seed, paced, (RANDOM,), faults, views, **options)
+    worker = Worker(request, 0)
+    worker.sample(lambda: False, schedules)
+    return request.network(4), worker.covered
 
 
 @pytest.mark.integration
@@ -64,110 +71,43 @@ def test_the_engine_commits_the_same_blocks_in_the_same_rounds(kind):
 
 
 @pytest.mark.integration
-@pytest.mark.parametrize("kind", KINDS)
-def test_copies_go_on_as_their_originals_and_apart_from_them(kind):
-    small, snapshots, straight, copied = network(kind), Snapshots(), [], []
-    schedule = (Step(2, "deaf", (1,)), Step(4, "restart", (2,)))
-    small.play(schedule, lambda number, node, sent: straight.append(sent))
-
-    def exchange(number, node, sent):
-        copied.append(sent)
-        snapshot = snapshots.take(node.core)[1]
-        assert snapshots.take(snapshots.copy(snapshot)) == snapshots.take(snapshots.copy(snapshot))
-        snapshots.copy(snapshots.take(node)[1]).act(number + 50, [])
-        node.core = snapshots.copy(snapshot)
-
-    small.play(schedule, exchange)
-    assert copied == straight
-
-
-@pytest.mark.integration
 @pytest.mark.parametrize("kind", slow_after(1, KINDS))
-def test_no_single_fault_breaks_a_shipped_protocol(kind):
-    found = Explorer(network(kind, views=2)).exhaust(1)
-    assert (found.complete, found.broke) == (1, "")
-    assert found.healed > 100
+def test_single_faults_do_not_break_a_shipped_protocol(kind):
+    _, covered = at_random(kind, 1, 120, views=2)
+    assert (covered.finding, covered.schedules.total()) == (None, 120)
 
 
 @pytest.mark.integration
-@pytest.mark.parametrize("schedules", [40, pytest.param(200, marks=pytest.mark.slow)])
-@pytest.mark.parametrize("kind", KINDS[1:])
-@pytest.mark.interpreted
-def test_validators_that_count_as_equal_can_take_each_others_place(kind, schedules):
-    """After each round a validator is replaced by the first of any schedule that had its key."""
-    small = network(kind)
-    rng = Rng(Chance(1, 0).stream(kind))
-    first = {}
-    taken = []
-    snapshots = SymmetricSnapshots(small.nodes()[0])
-
-    def execution(schedule, *, exchange):
-        seen = []
-
-        def see(number, node, sent):
-            envelopes = sorted((to, snapshots.number(message)) for to, message in sent)
-            seen.append((number, node.chain, node.core.view, envelopes))
-            if exchange:
-                exact, (key, snapshot) = (
-                    hash(repr(node.core.heard.missing())),
-                    snapshots.take(copy(node)),
-                )
-                other, snapshot = first.setdefault((number, key), (exact, snapshot))
-                taken.append(other != exact)
-                vars(node).update(vars(snapshots.copy(snapshot)))
-
-        return small.play(schedule, see), seen
-
-    for _ in range(schedules):
-        schedule = random_schedule(rng, small, 3)
-        assert execution(schedule, exchange=True) == execution(schedule, exchange=False), schedule
-    assert sum(taken) > 20
-
-
-@pytest.mark.integration
-def test_the_search_ends_before_the_memory_does(monkeypatch, tmp_path):
-    monkeypatch.setattr("sim.search.explore.workers._memory_is_short", lambda second: True)
-    told = CliRunner().invoke(app, ["explore", "--faults", "2", "--out", str(tmp_path)])
-    assert (told.exit_code, "out of memory" in told.output) == (3, True)
-
-
-@pytest.mark.integration
-def test_without_a_budget_schedules_are_sampled_before_all_are_tried(monkeypatch, tmp_path):
+def test_without_a_budget_the_command_samples_with_all_strategies(monkeypatch, tmp_path):
     monkeypatch.setattr("sim.cli.explore.FIRST_BUDGET", "500 ms CPU")
-    monkeypatch.setattr("sim.search.explore.workers._memory_is_short", lambda second: True)
     told = CliRunner().invoke(app, ["explore", "pbft", "--workers", "0", "--out", str(tmp_path)])
-    assert (told.exit_code, "out of memory" in told.output) == (3, True)
-    answers = [str(sim.open(folder)) for folder in tmp_path.glob("pbft-*")]
-    assert sorted("clockless" in each for each in answers) == [False, True]
+    assert (told.exit_code, "clockless" in told.output) == (0, True)
 
 
-@pytest.mark.integration
-def test_postponed_faults_save_states():
-    few, all_ = (Explorer(network("creto", 1), postpone=on).exhaust(1) for on in (True, False))
-    assert few.states < all_.states
-    assert few.played < 2 * few.states
+def test_the_removed_strategy_is_refused_by_name():
+    with pytest.raises(ValueError, match='"exhaustive", which was removed'):
+        sim.explore("pbft", strategies=["exhaustive", "timed"])
 
 
 @pytest.mark.slow
 def test_hotstuff_as_in_its_paper_stands_still_with_one_down():
-    found = Explorer(network("hotstuff", repeat_votes=False)).exhaust(1)
+    found = at_random({"kind": "hotstuff", "repeat_votes": False}, 1, 300)[1].finding
     assert (found.broke, [step.kind for step in found.schedule]) == (STANDSTILL, ["down"])
 
 
 @pytest.mark.integration
 def test_a_standstill_that_the_engine_does_not_show_is_a_false_alarm(monkeypatch):
-    small = network("creto", 1)
-    monkeypatch.setattr(small, "go_on", lambda *state, goal: (STANDSTILL, 0))
-    found = Explorer(small).exhaust(0)
-    assert (found.broke, found.false_alarms) == ("", 1)
+    monkeypatch.setattr(SmallNetwork, "outcome", lambda *_: STANDSTILL)
+    _, covered = at_random("creto", 0, 1, views=1)
+    assert (covered.finding, covered.false_alarms) == (None, 1)
 
 
 @pytest.mark.integration
 @pytest.mark.interpreted
 def test_a_vote_after_a_timeout_takes_one_fault(monkeypatch):
     PLANTS["vote after timeout"](monkeypatch)
-    small = network("creto")
-    found = Explorer(small).exhaust(2)
+    small, covered = at_random("creto", 1, 300)
+    found = covered.finding
     assert (found.broke, len(found.schedule)) == (CONTRADICTION, 1)
     assert "vote_safety" in probe(small.scenario(found.schedule)).monitors
 
@@ -184,15 +124,14 @@ def test_a_careless_start_gets_its_schedule_picture_and_scenario(tmp_path, monke
     monkeypatch.chdir(tmp_path)
     runner, code = CliRunner(), Path("mine.py")
     runner.invoke(app, ["new", "--protocol", "mine.py"])
-    command = ["explore", "mine.py:MyProtocol", "--faults", "1", "--views", "2"]
-    told = runner.invoke(app, command)
-    assert (told.exit_code, "with up to 1 basic fault" in told.output) == (0, True)
-    assert runner.invoke(app, ["explore", "--faults", "5", "--budget", "0.6 s"]).exit_code == 3
-    assert runner.invoke(app, [*command[:3], "0", "--paced", "--monitors"]).exit_code == 0
+    command = ["explore", "mine.py:MyProtocol", "--faults", "1", "--views", "2", "--workers", "0"]
+    for options in ([], ["--paced", "--monitors"]):
+        told = runner.invoke(app, [*command, *options, "--budget", "500 ms CPU"])
+        assert (told.exit_code, "no counterexample in" in told.output) == (0, True)
     code.write_text(code.read_text().replace("if safe and", "if"))
     told = runner.invoke(app, command)
     assert told.exit_code == 1
-    assert "its blocks skip their parent" in told.output
+    assert "its blocks extend genesis" in told.output
     assert Path("results/explore/myprotocol_conflict.svg").stat().st_size > 10_000
     assert "turns Byzantine" in Path("results/explore/myprotocol_conflict.svg").read_text()
     again = runner.invoke(app, ["run", "results/explore/myprotocol_conflict.yaml"])
@@ -202,13 +141,11 @@ def test_a_careless_start_gets_its_schedule_picture_and_scenario(tmp_path, monke
 @pytest.mark.integration
 @pytest.mark.interpreted
 def test_a_lost_timer_shows_only_where_blocks_are_paced(monkeypatch):
-    paced = SmallNetwork({"kind": "creto"}, 4, 6, paced=True)
-    assert not Explorer(paced).exhaust(0).broke
+    assert not at_random("creto", 0, 1, views=6, paced=True)[1].finding
     PLANTS["stale timer"](monkeypatch)
-    assert not Explorer(network("creto", 6)).exhaust(0).broke
+    assert not at_random("creto", 0, 1, views=6)[1].finding
     # It is slow at first, and with this seed's leaders it stalls once its timers back off.
-    longer = SmallNetwork({"kind": "creto"}, 4, 6, seed=2, paced=True)
-    assert Explorer(longer).exhaust(0).broke == STANDSTILL
+    assert at_random("creto", 0, 1, views=6, seed=2, paced=True)[1].finding.broke == STANDSTILL
 
 
 @pytest.mark.integration
@@ -218,11 +155,10 @@ def test_a_lost_timer_shows_only_where_blocks_are_paced(monkeypatch):
 )
 @pytest.mark.interpreted
 def test_monitors_find_what_ends_in_no_conflict(plant, monitor, monkeypatch, tmp_path):
-    small = SmallNetwork({"kind": "creto"}, 4, 2, monitors=True)
     with monkeypatch.context() as patch:
         PLANTS[plant](patch)
-        found = Explorer(small).exhaust(1)
-        told = Counterexample(small, found.schedule)
+        small, covered = at_random("creto", 1, 500, views=2, monitors=True)
+        told = Counterexample(small, covered.finding.schedule)
         assert monitor in [each.monitor for each in told.breaches]
         told.save(tmp_path / "story.yaml")
         assert sim.run(tmp_path / "story.yaml", tmp_path).verdict.outcome == "violated"

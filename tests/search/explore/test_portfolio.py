@@ -17,6 +17,7 @@ from sim.search.explore.counterexample.judging import shrink_schedule
 from sim.search.explore.coverage import RuleCoverage
 from sim.search.explore.guided import TimedSearch
 from sim.search.explore.portfolio import explore
+from sim.search.explore.random_faults import random_schedule
 from sim.search.explore.rounds.history import Slot
 from sim.search.explore.rounds.network import SmallNetwork
 from sim.search.explore.rounds.schedule import (
@@ -30,7 +31,6 @@ from sim.search.explore.rounds.schedule import (
 )
 from sim.search.explore.rounds.script_rules import drop, send
 from sim.search.explore.rounds.watched import CONFLICT, ERROR, LIVELOCK, STANDSTILL
-from sim.search.explore.search import Explorer, random_schedule
 from sim.search.explore.tactics.ongoing_attack import Behaviour
 from sim.search.explore.workers import ExploreRequest, Worker
 from sim.search.probe import probe
@@ -215,7 +215,7 @@ def test_honest_messages_stay_within_a_synchrony_bound():
         liars = {step.nodes[0] for step in schedule if step.kind == BYZANTINE}
         for rule in [step.detail for step in schedule if step.kind == RULE]:
             assert (rule.does, rule.rounds) == ("delay", 1) or set(rule.source) <= liars
-    assert not Explorer(SmallNetwork(small.protocol, 4, 1)).exhaust(1).broke
+        assert not small.play(schedule)[0]
 
 
 @pytest.mark.integration
@@ -255,7 +255,7 @@ def test_a_search_without_a_schedule_is_inconclusive(monkeypatch, tmp_path):
     monkeypatch.setattr("sim.search.explore.portfolio._PortfolioSearch._is_over", lambda *_: True)
     told = CliRunner().invoke(app, ["explore", "simplex", "--budget", "1 min", "--workers", "1"])
     assert (told.exit_code, "nothing was tested" in told.output) == (3, True)
-    assert told.output.count("skipped: budget exhausted\n") == 7
+    assert told.output.count("skipped: budget exhausted\n") == 6
 
 
 def test_a_file_without_a_class_is_told_what_it_lacks():
@@ -289,22 +289,19 @@ def test_a_budget_alone_selects_all_strategies_and_a_fault_limit_one(tmp_path):
     everything = told("simplex", "--budget", "0.6 s", "--workers", "1")
     assert "guided by new states" in everything.output
     assert everything.exit_code == (3 if "nothing was tested" in everything.output else 0)
-    one = told("simplex", "--budget", "5 min", "--faults", "0")
-    assert (one.exit_code, "with up to 0 basic faults" in one.output) == (0, True)
+    one = told("simplex", "--budget", "500 ms CPU", "--faults", "1", "--workers", "1")
+    assert (one.exit_code, "random" in one.output, "guided" in one.output) == (0, True, False)
     assert "3 to 8 faults" in one.output
     assert told("simplex", "--budget", "soon").exit_code == 2
 
 
 @pytest.mark.integration
-def test_a_repeated_request_keeps_its_counterexample_and_its_levels(tmp_path, monkeypatch):
+def test_a_repeated_request_keeps_its_counterexample(tmp_path, monkeypatch):
     asked = {"nodes": 4, "strategies": ["timed"], "workers": 0, "out": tmp_path}
     first = explore(f"{OWN}:Credulous", 10, **asked)
-    assert explore("simplex", faults=0, out=tmp_path).complete == 0
     monkeypatch.delattr(Worker, "sample")
-    monkeypatch.delattr(Worker, "exhaust")
     again = explore(f"{OWN}:Credulous", 10, **asked)
     assert (again.counterexample.schedule, again.path) == (
         first.counterexample.schedule,
         first.path,
     )
-    assert explore("simplex", faults=0, out=tmp_path).exit_code == 0

@@ -6,10 +6,10 @@ import pytest
 
 from sim.protocol.hosting.replica import Replica
 from sim.protocol.validator import Validator
+from sim.search.explore.clockless.states import Transitions
+from sim.search.explore.coverage import RuleCoverage
 from sim.search.explore.rounds.network import SmallNetwork
 from sim.search.explore.rounds.schedule import longer
-from sim.search.explore.rounds.snapshots import Snapshots
-from sim.search.explore.rounds.symmetry import SymmetricSnapshots
 from sim.search.explore.rounds.watched import SKIPPED, WatchedNode
 from sim.search.protocols import parts_of
 
@@ -33,10 +33,10 @@ def with_small_store(node: WatchedNode) -> WatchedNode:
 @pytest.mark.fixed_leaders
 @pytest.mark.integration
 @pytest.mark.parametrize("kind", ["creto", "simplex"])
-def test_a_validator_that_is_copied_in_every_round_rejoins_with_a_snapshot(kind):
+def test_a_validator_that_was_cut_off_rejoins_with_a_snapshot(kind):
     small = SmallNetwork(parts_of(kind)["protocol"], 4, 3)
     nodes = [with_small_store(node) for node in small.nodes()]
-    snapshots = SymmetricSnapshots(nodes[0]) if small.symmetric else Snapshots()
+    transitions = Transitions(RuleCoverage(None))
     post, is_cut_off = {}, True
     for number in range(1, 1_500):
         arrived, post = post, {}
@@ -45,8 +45,8 @@ def test_a_validator_that_is_copied_in_every_round_rejoins_with_a_snapshot(kind)
             for to, message in node.act(number, arrived.get(me, [])):
                 if not (is_cut_off and 0 in (me, to)):
                     post.setdefault(to, []).append((me, message))
-        if not is_cut_off:
-            nodes[0] = snapshots.copy(snapshots.take(nodes[0])[1])
+        if small.has_rules and not is_cut_off:
+            nodes[0] = transitions.copy(nodes[0])  # As on a clockless walk.
         if len(nodes[0].chain) > 98:
             break
     assert SKIPPED in nodes[0].chain

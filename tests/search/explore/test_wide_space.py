@@ -11,7 +11,6 @@ from sim.search.explore.counterexample.counterexample import Counterexample
 from sim.search.explore.rounds.network import SmallNetwork
 from sim.search.explore.rounds.schedule import HASTY, SLOW, STABLE, Step, faulty_of, liars_of
 from sim.search.explore.rounds.shapes import NetworkShape, share_of, sizes_of
-from sim.search.explore.search import Explorer
 from sim.search.explore.workers import ExploreRequest, Worker, WorkerCoverage
 from sim.search.probe import probe
 from sim.search.protocols import parts_of
@@ -81,9 +80,11 @@ def test_crashes_stay_within_the_declaration_and_raise_no_alarm():
 
 
 @pytest.mark.slow
-def test_the_exhaustive_search_crashes_validators_besides_the_faulty_one():
-    small = SmallNetwork(parts_of(f"{WIDE}:NoRoomForCrashes")["protocol"], 6, 1)
-    assert [step.kind for step in Explorer(small).exhaust(2).schedule] == ["down", "down"]
+def test_random_schedules_crash_validators_besides_the_faulty_one():
+    protocol = parts_of(f"{WIDE}:NoRoomForCrashes")["protocol"]
+    worker = Worker(ExploreRequest(protocol, (6,), 1, False, ("random",), faults=2, views=1), 0)
+    worker.sample(lambda: False, 500)
+    assert [step.kind for step in worker.covered.finding.schedule] == ["down", "down"]
 
 
 @pytest.mark.integration

@@ -21,8 +21,6 @@ class Decided(Word):
 class TwoWitnesses(Simplex):
     """Commits a block that two peers report as final, although f of them may lie."""
 
-    symmetric = False
-
     def upon(self):
         if self.final.view:
             self.say(Decided, self.final.view, self.final.id)

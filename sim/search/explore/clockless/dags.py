@@ -11,10 +11,10 @@ from collections.abc import Iterator
 from sim.engine.validators.lockstep import Envelope
 from sim.protocol.types import Block, BlockId
 from sim.protocol.words import Certificate, Word
-from sim.search.explore.clockless.forgery import new_block, vote_with
 from sim.search.explore.clockless.signed import SignedStatement
 from sim.search.explore.clockless.states import RESTART, TIMER, Move, Posted
 from sim.search.explore.clockless.walk import Taken, Walk, WalkStage
+from sim.search.explore.rounds.forging import new_block, vote_with
 from sim.search.explore.rounds.schedule import BUNDLES
 from sim.world.crypto.signing import MARK
 

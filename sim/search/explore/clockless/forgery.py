@@ -6,15 +6,14 @@ heard or can sign. A list of signed messages may repeat a signer, lack one, or b
 
 from __future__ import annotations
 
-from functools import lru_cache
 from random import Random
 from types import NoneType, UnionType
 from typing import Any
 
-from sim.attacks.any_word import twin_of
-from sim.protocol.types import QC, Block
+from sim.protocol.types import Block
 from sim.protocol.words import NIL, YES, Ballot, Certificate, Phase, Word, fits, parts
 from sim.search.explore.clockless.signed import Place, Signed
+from sim.search.explore.rounds.forging import is_phase, options_of
 from sim.world.crypto.signing import MARK
 
 _LIST_FLAWS = (*["none"] * 7, "repeated", "repeated", "short", "short", "mixed", "stale", "stale")
@@ -24,42 +23,10 @@ _DEEPEST = 2
 """The number of levels to which the liar's own messages are nested in one another."""
 
 
-@lru_cache(maxsize=4096)
-def new_block(parents: tuple[Block, ...], view: int, height: int, by: int, version: int) -> Block:
-    """Return an empty block, as the script's `new block` makes it after `version` equal ones."""
-    if version:
-        return twin_of(new_block(parents, view, height, by, version - 1))
-    first, *others = parents
-    on = QC(first.epoch, first.view, first.id, 0)
-    above = 1 + max(each.height for each in parents)
-    return Block(height, view, above, by, first.id, on, others=tuple(each.id for each in others))
-
-
-def vote_with(certificate: Certificate, liar: int) -> Word:
-    """Return the liar's vote for the value of a certificate, with the certificate attached."""
-    phase, view, height, value, _, _ = certificate
-    return phase(view, height, value, liar, (certificate,), MARK)
-
-
 def _claim_of(word: Word) -> int:
     """Return the sum of the views and other numbers that a message reports."""
     numbers = (each.view if type(each) is Certificate else each for each in parts(word.value))
     return sum(each for each in numbers if type(each) is int)
-
-
-@lru_cache(maxsize=256)
-def _options(holds: Any) -> tuple[Any, ...]:
-    return holds.__args__ if type(holds) is UnionType else (holds,)
-
-
-def _is_phase(holds: Any) -> bool:
-    return type(holds) is type and issubclass(holds, Word)
-
-
-@lru_cache(maxsize=256)
-def quotes_messages(holds: Any) -> bool:
-    """Return whether a value of a type can contain signed messages."""
-    return _is_phase(holds) or any(map(quotes_messages, getattr(holds, "__args__", ())))
 
 
 class MessageDraws:
@@ -124,7 +91,7 @@ class MessageDraws:
             return copied
         if holds is Certificate:
             return self._certificate()
-        if _is_phase(holds):
+        if is_phase(holds):
             return self._quoted(holds, view, height)
         kinds: tuple[Any, ...] = getattr(holds, "__args__", ())
         if type(holds) is UnionType:
@@ -135,9 +102,11 @@ class MessageDraws:
             return self._value(rng.choice(options), view, height)
         if kinds[1:] != (Ellipsis,):
             return tuple([self._value(kind, view, height) for kind in kinds]) if kinds else None
-        if all(map(_is_phase, _options(kinds[0]))):
+        if all(map(is_phase, options_of(kinds[0]))):
             is_too_deep = self._depth > _DEEPEST
-            return () if is_too_deep else self.quorum(rng.choice(_options(kinds[0])), view, height)
+            return (
+                () if is_too_deep else self.quorum(rng.choice(options_of(kinds[0])), view, height)
+            )
         return tuple([self._value(kinds[0], view, height) for _ in range(rng.randrange(3))])
 
     def _certificate(self) -> Certificate:

@@ -11,10 +11,11 @@ from typing import NamedTuple
 
 from sim.protocol.types import Block
 from sim.protocol.words import Certificate, Word, fits
-from sim.search.explore.clockless.forgery import MessageDraws, new_block, quotes_messages, vote_with
+from sim.search.explore.clockless.forgery import MessageDraws
 from sim.search.explore.clockless.signed import Place, SignedStatement
 from sim.search.explore.clockless.states import Move, Posted, State
 from sim.search.explore.clockless.walk import Walk
+from sim.search.explore.rounds.forging import new_block, quotes_messages, vote_with
 from sim.world.crypto.signing import MARK
 
 _VIEWS_AHEAD = (0, 0, 0, 0, 0, 0, -1, -1, 1, 1)

@@ -6,7 +6,7 @@ early. The network's timers outlast the whole walk, so that none fires by itself
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from copy import copy
 from dataclasses import replace
 from typing import Any
@@ -14,13 +14,11 @@ from typing import Any
 from sim.engine.validators.lockstep import RoundAction
 from sim.protocol.messages import BlocksResponse
 from sim.protocol.rules import AuthorError
-from sim.protocol.types import Block, BlockId
-from sim.protocol.words import NIL, YES, BlockWord, Certificate, Word
-from sim.scenario.sections.script import Numbers
+from sim.protocol.types import Block
+from sim.protocol.words import YES, BlockWord, Word
 from sim.search.explore.clockless.states import (
     MOST_TIMERS,
     TIMER,
-    label_of,
     posted_in,
     progress_of,
     requests_in,
@@ -29,7 +27,7 @@ from sim.search.explore.clockless.walk import Taken
 from sim.search.explore.rounds.history import Slot, message_slot
 from sim.search.explore.rounds.network import SmallNetwork
 from sim.search.explore.rounds.schedule import BYZANTINE, LIFT, SCRIPTED, STABLE, Schedule, Step
-from sim.search.explore.rounds.script_rules import certificate_name, delay, drop, place_name, send
+from sim.search.explore.rounds.script_rules import delays, drop, exact_name, message_name, send
 
 _REQUESTS = Slot("BlocksRequest", -1, 0)
 
@@ -49,10 +47,6 @@ class ClocklessNetwork(SmallNetwork):
         return led
 
 
-class NamelessError(LookupError):
-    """Scripts have no name for something that the liar has sent."""
-
-
 class _LiarScript:
     """Writes the liar's messages as script rules."""
 
@@ -66,15 +60,13 @@ class _LiarScript:
     def hear(self, word: Word) -> None:
         """Learn the name of the block in an honest message, if it has one."""
         if isinstance(word, BlockWord):
-            self._names.setdefault(
-                word.value.id, f"block of {place_name(message_slot(word), word.by)}"
-            )
+            self._names.setdefault(word.value.id, message_name(word, "block"))
 
     def make(self, number: int, block: Block) -> None:
         """Make up a block in a round, unless it exists."""
         if block.id not in self._names:
             self._made += 1
-            parents = " and ".join(map(self._block_name, block.parents))
+            parents = " and ".join(self._name(number, block.parents))
             slot = Slot(self._block_phase.__name__, block.view, block.epoch)
             value = f"new block {self._made} on {parents}"
             self.steps.append(send(number, slot, self._liar, [self._liar], value))
@@ -96,25 +88,11 @@ class _LiarScript:
         self.steps.append(step)
 
     def _name(self, number: int, value: Any) -> Any:
-        if isinstance(value, Word):
-            if value.by == self._liar:
-                self.send(number, value._replace(proof=()), self._liar)
-            return f"{type(value).__name__} of {place_name(message_slot(value), value.by)}"
-        if isinstance(value, Certificate):
-            name = certificate_name(message_slot(value))
-            has_subject = value.signers and value.value != YES
-            return f"{name} for {self._name(number, value.value)}" if has_subject else name
-        if isinstance(value, tuple):
-            return tuple(self._name(number, each) for each in value)
-        if isinstance(value, Block | bytes):
-            block = value.id if isinstance(value, Block) else value
-            return "nil" if block == NIL else self._block_name(block)
-        return "none" if value is None else value
+        def quote(word: Word) -> None:
+            if word.by == self._liar:
+                self.send(number, word._replace(proof=()), self._liar)
 
-    def _block_name(self, block: BlockId) -> str:
-        if block not in self._names:
-            raise NamelessError
-        return self._names[block]
+        return exact_name(value, self._names, quote)
 
 
 class WalkReplay:
@@ -137,9 +115,9 @@ class WalkReplay:
         self._faults = [Step(1, kind) for kind, _ in manners]
         if liar is not None:
             self._faults += [Step(1, BYZANTINE, (liar,)), Step(1, SCRIPTED, (liar,))]
-        self._sent: dict[tuple[Any, ...], int] = {}
-        """The round in which each honest message is first sent, by its label and its receiver."""
-        self._lateness: dict[tuple[Any, ...], int] = {}
+        self._sent: dict[tuple[Slot, int, int], int] = {}
+        """The round in which each honest message is first sent, by slot, sender and receiver."""
+        self._lateness: dict[tuple[Slot, int, int], int | None] = {}
         self._busy = dict.fromkeys(self._nodes, 1)
         """The round of each validator's last move."""
         self._news = 1
@@ -156,7 +134,8 @@ class WalkReplay:
     def schedule(self, crashed: Sequence[int]) -> Schedule:
         """Return the schedule, which ends with a heal at which some validators crash."""
         lost = [Slot("Missing", -1, 0), *[_REQUESTS] * (not self._network.chained)]
-        steps = [*self._faults, *(drop(1, each, None, None) for each in lost), *self._delays()]
+        steps = [*self._faults, *(drop(1, each, None, None) for each in lost)]
+        steps += delays(dict.fromkeys(self._sent) | self._lateness)
         steps += self._script.steps if self._script else ()
         steps.append(Step(self.round + 1, STABLE))
         steps += [Step(self.round + 1, "down", (me,)) for me in crashed]
@@ -175,7 +154,7 @@ class WalkReplay:
         for by, message in move.envelopes:
             if isinstance(message, Word) and by == self._liar and self._script:
                 self._script.send(self.round - 1, message, me)
-            elif isinstance(message, Word) and (key := (*label_of(message), me)) in self._sent:
+            elif isinstance(message, Word) and (key := _copy_of(message, me)) in self._sent:
                 self._lateness.setdefault(key, self.round - 1 - self._sent[key])
         effects = self._run(taken)
         self._note(me, effects)
@@ -190,7 +169,7 @@ class WalkReplay:
             if isinstance(message, Word) and by == self._liar:
                 rounds.append(self._ready.setdefault(id(message), self._news + 2))
             elif isinstance(message, Word):
-                rounds.append(self._sent.get((*label_of(message), taken.me), 0) + 1)
+                rounds.append(self._sent.get(_copy_of(message, taken.me), 0) + 1)
         return max(rounds)
 
     def _run(self, taken: Taken) -> list[Any]:
@@ -216,26 +195,11 @@ class WalkReplay:
                 self._script.hear(word)
             for receiver in self._nodes:
                 if receiver != me and to in (None, receiver):
-                    self._sent.setdefault((*label_of(word), receiver), self.round)
+                    self._sent.setdefault(_copy_of(word, receiver), self.round)
 
-    def _delays(self) -> Iterator[Step]:
-        """Yield the rules under which honest messages arrive with their moves, or never."""
-        missed: dict[tuple[Slot, int | None, int], list[int]] = {}
-        for key in self._sent:
-            phase, view, height, by, to = key
-            if (lateness := self._lateness.get(key)) != 0:
-                missed.setdefault((Slot(phase.__name__, view, height), lateness, by), []).append(to)
-        # No rule affects what a validator sends to itself, so more senders can share one.
-        senders: dict[tuple[Slot, int | None, tuple[int, ...]], list[int]] = {}
-        for (slot, lateness, by), receivers in missed.items():
-            senders.setdefault((slot, lateness, tuple(sorted([by, *receivers]))), []).append(by)
-        for (slot, lateness, ends), who in senders.items():
-            who.sort()
-            targets = [me for me in ends if [me] != who]
-            step = (
-                delay(1, slot, who, targets, lateness) if lateness else drop(1, slot, who, targets)
-            )
-            yield step._replace(detail=replace(step.detail, height=Numbers((slot.height,))))
+
+def _copy_of(word: Word, to: int) -> tuple[Slot, int, int]:
+    return message_slot(word), word.by, to
 
 
 def _is_answer(taken: Taken) -> bool:

@@ -5,7 +5,6 @@ A violation counts only if an ordinary execution of the written schedule shows i
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import dataclass, field
 from itertools import cycle, islice
 from random import Random
@@ -15,14 +14,16 @@ from sim.protocol.rules import AuthorError
 from sim.protocol.words import Certificate
 from sim.search.explore.clockless.chains import ChainWalk
 from sim.search.explore.clockless.dags import DagWalk
-from sim.search.explore.clockless.replay import ClocklessNetwork, NamelessError, WalkReplay
+from sim.search.explore.clockless.replay import ClocklessNetwork, WalkReplay
 from sim.search.explore.clockless.states import FROZEN_ROUND, Move, Transitions
 from sim.search.explore.clockless.walk import Cast, Position, Taken, Walk, WalkStage
 from sim.search.explore.coverage import RuleCoverage
 from sim.search.explore.rounds.execution import ScheduleExecution
+from sim.search.explore.rounds.forging import turns_of
 from sim.search.explore.rounds.history import rival_phases
 from sim.search.explore.rounds.network import SmallNetwork
 from sim.search.explore.rounds.schedule import Schedule, Step
+from sim.search.explore.rounds.script_rules import NamelessError
 from sim.search.explore.rounds.watched import ERROR
 
 _AFRESH = 0.12
@@ -108,7 +109,7 @@ class ClocklessSearch:
         self._rng = rng
         self._transitions = Transitions(coverage)
         self._kind = ChainWalk if network.chained else DagWalk
-        self._turn_of = _turns_of(network)
+        self._turn_of = turns_of(network)
         self._groups = [(casts, _Archive(rng)) for casts in _casts_of(network)]
         self._starts: dict[Cast, Position] = {}
         self._walks = 0
@@ -211,14 +212,3 @@ def _casts_of(network: SmallNetwork) -> list[list[Cast]]:
     ends = network.fallible[0], network.fallible[-1]
     mixed = [cast(liar, pattern) for liar in ends for pattern in _MIXED_LEADERS]
     return [[cast(liar, "B") for liar in ends], rotating, mixed + returning]
-
-
-def _turns_of(network: SmallNetwork) -> Callable[[int, int], int]:
-    """Return the leader's turn for each view and height, since a protocol need not declare it."""
-    rules = network.rules
-    counts: list[Callable[[int, int], int]] = [rules.turn, lambda view, height: view + height]
-
-    def matches(turn: Callable[[int, int], int]) -> int:
-        return sum(rules.leader(turn(*place)) == by for place, by in network.proposers.items())
-
-    return max(counts, key=matches)

@@ -15,9 +15,10 @@ from typing import Any, get_args, get_origin
 from sim.protocol.types import Block
 from sim.protocol.words import YES, BlockWord, Certificate, Phase, Word
 from sim.search.explore.held.plan import Rival
-from sim.search.explore.near_misses.forgery import Forgery, child_of, is_phase, quotes_messages
+from sim.search.explore.near_misses.forgery import Forgery
 from sim.search.explore.near_misses.signed import SignedSoFar
 from sim.search.explore.near_misses.signer import Forged, ScriptSigner
+from sim.search.explore.rounds.forging import is_phase, new_block, quotes_messages
 
 _OLD_BLOCK = 0.2
 """The probability that the rival is the latest block again, if a phase allows that."""
@@ -101,7 +102,7 @@ class RivalLeader:
         while parent.parent in blocks and self._deviates(_DEEPER_PARENT):
             parent = blocks[parent.parent]
         height = parent.height + 1 if victim.epoch else 0
-        return child_of(parent, self._view, height, self._replica.me)
+        return new_block((parent,), self._view, height, self._replica.me)
 
     def _justify(self, rival: Block) -> Iterator[Forged]:
         without_height = {each.phase for each in self._signed.messages if not each.height}

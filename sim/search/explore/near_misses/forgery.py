@@ -11,36 +11,17 @@ from random import Random
 from types import NoneType, UnionType
 from typing import Any, get_args, get_origin
 
-from sim.protocol.types import QC, Block, BlockId
+from sim.protocol.types import Block, BlockId
 from sim.protocol.words import NIL, Ballot, Certificate, Phase, Word
 from sim.search.explore.near_misses.signed import SignedSoFar
+from sim.search.explore.rounds.forging import is_phase, options_of, quotes_messages
 
 _LIST_FLAWS = (*["none"] * 5, "repeated", "repeated", "missing", "foreign", "stale")
 
 
-def _options(holds: Any) -> tuple[Any, ...]:
-    return get_args(holds) if get_origin(holds) is UnionType else (holds,)
-
-
-def is_phase(holds: Any) -> bool:
-    """Return whether a type is that of a signed message."""
-    return isinstance(holds, type) and issubclass(holds, Word)
-
-
-def quotes_messages(holds: Any) -> bool:
-    """Return whether a value of a type can contain signed messages."""
-    return is_phase(holds) or any(map(quotes_messages, get_args(holds)))
-
-
 def carriers_of(phases: Iterable[Phase]) -> list[Phase]:
     """Return the phases whose value can be a single certificate."""
-    return [phase for phase in phases if Certificate in _options(phase.holds)]
-
-
-def child_of(parent: Block, view: int, height: int, proposer: int) -> Block:
-    """Return the empty block that a validator could propose on a parent."""
-    on = QC(parent.epoch, parent.view, parent.id, 0)
-    return Block(height, view, parent.height + 1, proposer, parent.id, on)
+    return [phase for phase in phases if Certificate in options_of(phase.holds)]
 
 
 class Forgery:
@@ -88,8 +69,8 @@ class Forgery:
             return self._certificate()
         if is_phase(holds):
             return self.quorum((holds,), view, height)[0]
-        if kinds[1:] == (Ellipsis,) and all(map(is_phase, _options(kinds[0]))):
-            return self.quorum(_options(kinds[0]), view, height)
+        if kinds[1:] == (Ellipsis,) and all(map(is_phase, options_of(kinds[0]))):
+            return self.quorum(options_of(kinds[0]), view, height)
         if kinds[1:] == (Ellipsis,):
             return tuple(self.value(kinds[0], view, height) for _ in range(rng.randrange(3)))
         return tuple(self.value(kind, view, height) for kind in kinds) if kinds else None

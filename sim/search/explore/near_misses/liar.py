@@ -15,10 +15,11 @@ from typing import Any
 from sim.protocol.types import Block
 from sim.protocol.words import NIL, YES, Ballot, BlockWord, Certificate, Phase, Word
 from sim.search.explore.near_misses.courier import MessageScheduler
-from sim.search.explore.near_misses.forgery import Forgery, carriers_of, child_of, quotes_messages
+from sim.search.explore.near_misses.forgery import Forgery, carriers_of
 from sim.search.explore.near_misses.hindsight import PossibleCommit
 from sim.search.explore.near_misses.signed import SignedSoFar, Statement
 from sim.search.explore.near_misses.signer import ScriptSigner
+from sim.search.explore.rounds.forging import new_block, quotes_messages, vote_with
 
 _UNUSED_VIEWS = 50
 """How far ahead the views lie in which the liar has sent nothing yet."""
@@ -139,7 +140,7 @@ class FreeLiar:
             is_rival = self._signed.conflict(certificate.value, self._scheduler.hidden)
             if is_rival and statement not in self._revived and self._flip(0.5):
                 self._revived.add(statement)
-                self._send(self._vote_with(certificate), self._honest)
+                self._send(vote_with(certificate, self._me), self._honest)
                 for view, height in list(self.led)[-2:]:
                     self._carry(certificate, view, height)
 
@@ -147,11 +148,7 @@ class FreeLiar:
         if certificate[1:3] in self.led:
             self._carry(certificate, certificate.view, certificate.height)
         if self._flip(0.2 if self._scheduler.hidden is None else 0.8):
-            self._send(self._vote_with(certificate), self._honest)
-
-    def _vote_with(self, certificate: Certificate) -> Word:
-        phase, view, height, value, _, _ = certificate
-        return phase(view, height, value, self._me, (certificate,))
+            self._send(vote_with(certificate, self._me), self._honest)
 
     def _carry(self, certificate: Certificate, view: int, height: int) -> None:
         for phase in self._carriers:
@@ -163,7 +160,7 @@ class FreeLiar:
         blocks = self._signed.blocks
         for certificate in reversed(self._known.values()):
             if certificate.value in blocks and commit.is_helped_by(certificate.value, self._signed):
-                self._send(self._vote_with(certificate), to, at_once=True)
+                self._send(vote_with(certificate, self._me), to, at_once=True)
                 self._spare_view += 1
                 for phase in self._carriers:
                     for view in (certificate.view, self._spare_view):
@@ -224,9 +221,8 @@ class FreeLiar:
             is_repeated = bool(older) and self._flip(0.3)
             favourite = self._recent(older if is_repeated else parents)
             parent = favourite if favourite in parents else self._recent(parents)
-            self._propose(
-                child_of(parent, view, height, self._me), favourite if is_repeated else None, side
-            )
+            block = new_block((parent,), view, height, self._me)
+            self._propose(block, favourite if is_repeated else None, side)
         for certificate in list(self._known.values())[-4:]:
             if self._flip(self._replays):
                 self._carry(certificate, view, height)
@@ -257,7 +253,7 @@ class FreeLiar:
         below = [b for b in blocks if (b.height == height - 2 if height else b.view < view - 1)]
         phase = next(each for each in self._phases if issubclass(each, BlockWord))
         if below:
-            block = child_of(self._rng.choice(below), *place, self._me)
+            block = new_block((self._rng.choice(below),), *place, self._me)
             if forged := self._signer.sign(phase(*place, block, self._me), is_new_block=True):
                 self._scheduler.carry_forged(forged, [])
                 return [forged.message.value]

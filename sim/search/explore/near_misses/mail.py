@@ -12,12 +12,11 @@ from random import Random
 
 from sim.engine.validators.lockstep import Envelope
 from sim.protocol.words import BlockWord, Word
-from sim.scenario.sections.script import Numbers
 from sim.search.explore.near_misses.signed import Statement
 from sim.search.explore.near_misses.signer import Forged
 from sim.search.explore.rounds.history import Slot, message_slot
 from sim.search.explore.rounds.schedule import Step
-from sim.search.explore.rounds.script_rules import delay, drop, send
+from sim.search.explore.rounds.script_rules import delays, send
 
 HELD = 1 << 30
 """The step for which a message is due while the adversary has not released it."""
@@ -84,7 +83,7 @@ class HeldMail:
 
     def steps(self) -> Iterator[Step]:
         """Yield the rules under which all messages arrive as they did, and no others."""
-        yield from self._delays()
+        yield from delays({key: pending.lateness for key, pending in self._honest.items()})
         for number, forged, copies in self._forged:
             receivers: dict[int, list[int]] = {}
             for pending in copies:
@@ -94,24 +93,6 @@ class HeldMail:
                 receivers[0] = [forged.message.by]  # Later messages may name the block.
             for lateness, to in receivers.items():
                 yield from _sending(number, forged, sorted(to), lateness)
-
-    def _delays(self) -> Iterator[Step]:
-        missed: dict[tuple[Slot, int | None, int], list[int]] = {}
-        for (slot, by, to), pending in self._honest.items():
-            if pending.lateness != 0:
-                missed.setdefault((slot, pending.lateness, by), []).append(to)
-        # No rule affects what a validator sends to itself, so more senders can share one.
-        senders: dict[tuple[Slot, int | None, tuple[int, ...]], list[int]] = {}
-        for (slot, lateness, by), receivers in missed.items():
-            ends = tuple(sorted([by, *receivers]))
-            senders.setdefault((slot, lateness, ends), []).append(by)
-        for (slot, lateness, ends), who in senders.items():
-            who.sort()
-            targets = [me for me in ends if [me] != who]
-            step = (
-                delay(1, slot, who, targets, lateness) if lateness else drop(1, slot, who, targets)
-            )
-            yield step._replace(detail=replace(step.detail, height=Numbers((slot.height,))))
 
 
 def _sending(number: int, forged: Forged, to: list[int], lateness: int) -> Iterator[Step]:

@@ -6,7 +6,6 @@ A violation counts only if an ordinary execution of the written schedule shows i
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable
 from random import Random
 from typing import NamedTuple
 
@@ -22,6 +21,7 @@ from sim.search.explore.near_misses.attempt import (
     Turns,
 )
 from sim.search.explore.near_misses.hindsight import ChainObserver
+from sim.search.explore.rounds.forging import turns_of
 from sim.search.explore.rounds.history import rival_phases
 from sim.search.explore.rounds.network import SmallNetwork
 from sim.search.explore.rounds.schedule import Schedule, Step
@@ -121,12 +121,6 @@ class NearMissSearch:
 
 
 def leaders_of(network: SmallNetwork) -> Turns:
-    """Return who leads each view and height, since a protocol need not declare `turn`."""
-    rules = network.rules
-    counts: list[Callable[[int, int], int]] = [rules.turn, lambda view, height: view + height]
-
-    def matches(turn: Callable[[int, int], int]) -> int:
-        return sum(rules.leader(turn(*place)) == by for place, by in network.proposers.items())
-
-    best = max(counts, key=matches)
-    return lambda view, height: int(rules.leader(best(view, height)))
+    """Return who leads each view and height."""
+    turn_of = turns_of(network)
+    return lambda view, height: int(network.rules.leader(turn_of(view, height)))

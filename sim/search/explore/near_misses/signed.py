@@ -7,6 +7,7 @@ from typing import Any, NamedTuple
 
 from sim.protocol.types import Block, BlockId
 from sim.protocol.words import BlockWord, Certificate, Phase, Word, parts
+from sim.search.explore.rounds.script_rules import message_name
 from sim.world.crypto.signing import MARK
 
 
@@ -37,6 +38,8 @@ class SignedSoFar:
         self.blocks = {self.genesis.id: self.genesis}
         self.proposals: dict[BlockId, Word] = {}
         """The first proposal of each block."""
+        self.names = {self.genesis.id: "genesis"}
+        """The name by which scripts know each block."""
         self.messages: dict[Statement, dict[int, Word]] = {}
         self.certificates: dict[Statement, Certificate] = {}
         self._lineages = {self.genesis.id: frozenset([self.genesis.id])}
@@ -58,6 +61,7 @@ class SignedSoFar:
         if block.id not in self.blocks:
             self.blocks[block.id] = block
             self.proposals[block.id] = message
+            self.names[block.id] = message_name(message, "block")
             above = (self._lineages.get(each, ()) for each in block.parents)
             self._lineages[block.id] = frozenset([block.id]).union(*above)
         if message.counts_as is not None:

@@ -113,9 +113,7 @@ def explore_program(
     """
     kept = {key: asked[key] for key in ("seed", "nodes")}
     if any(value for key, value in asked.items() if key not in kept):
-        raise Unworkable(
-            "a program's state cannot be copied: use only --budget, --seed and --nodes"
-        )
+        raise Unworkable("a program has its own search: use only --budget, --seed and --nodes")
     out = RESUMED.get() or out
     folder = None
     with work:

@@ -7,18 +7,24 @@ No schedule can therefore forge a signature, however it is shortened.
 
 from __future__ import annotations
 
+import dataclasses
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from sim.attacks.any_word import twin_of
-from sim.protocol.types import Block
-from sim.protocol.words import NIL, Certificate, Word
+from sim.protocol.types import Block, BlockId
+from sim.protocol.words import NIL, YES, Certificate, Word
 from sim.scenario.sections.script import Numbers, ScriptRule
-from sim.search.explore.rounds.history import History, Slot
+from sim.search.explore.rounds.history import History, Slot, message_slot
 from sim.search.explore.rounds.schedule import RULE, Step
 
 _BLOCK_NAME = re.compile(r"block \d+|block of view \d+ height \d+ by \d+")
+_LARGEST_NUMBER = 10**9
+
+
+class NamelessError(LookupError):
+    """Scripts have no name for a value."""
 
 
 def _step(
@@ -71,6 +77,27 @@ def send(
     return _step(number, slot, senders, to, does="send", round=now, value=value, proof=proof)
 
 
+def delays(lateness_of: Mapping[tuple[Slot, int, int], int | None]) -> Iterator[Step]:
+    """Yield the rules under which messages are so many rounds late, or with None never arrive.
+
+    Each message is given by its slot, its sender and its receiver.
+    """
+    missed: dict[tuple[Slot, int | None, int], list[int]] = {}
+    for (slot, by, to), lateness in lateness_of.items():
+        if lateness != 0:
+            missed.setdefault((slot, lateness, by), []).append(to)
+    # No rule affects what a validator sends to itself, so more senders can share one.
+    senders: dict[tuple[Slot, int | None, tuple[int, ...]], list[int]] = {}
+    for (slot, lateness, by), receivers in missed.items():
+        ends = tuple(sorted([by, *receivers]))
+        senders.setdefault((slot, lateness, ends), []).append(by)
+    for (slot, lateness, ends), who in senders.items():
+        who.sort()
+        targets = [me for me in ends if [me] != who]
+        step = delay(1, slot, who, targets, lateness) if lateness else drop(1, slot, who, targets)
+        yield step._replace(detail=dataclasses.replace(step.detail, height=Numbers((slot.height,))))
+
+
 # Names of contents
 
 
@@ -80,6 +107,11 @@ def place_name(slot: Slot, by: int | None = None) -> str:
 
 def certificate_name(slot: Slot) -> str:
     return f"{slot.phase} certificate of {place_name(slot)}"
+
+
+def message_name(message: Word, form: str = "") -> str:
+    """Return the name of a signed message, or with the form "block" that of its block."""
+    return f"{form or type(message).__name__} of {place_name(message_slot(message), message.by)}"
 
 
 def block_name(history: History, block_id: bytes, form: str = "block of") -> str:
@@ -102,10 +134,9 @@ def block_name(history: History, block_id: bytes, form: str = "block of") -> str
 def name_of(history: History, value: Any) -> Any:
     """Return the contents of a script rule that stand for a value in a signed message."""
     if isinstance(value, Word):
-        slot = Slot(type(value).__name__, value.view, value.height)
-        return f"{slot.phase} of {place_name(slot, value.by)}"
+        return message_name(value)
     if isinstance(value, Certificate):
-        return certificate_name(Slot(value.phase.__name__, value.view, value.height))
+        return certificate_name(message_slot(value))
     if isinstance(value, tuple):
         return tuple(name_of(history, each) for each in value)
     if isinstance(value, Block | bytes):
@@ -114,6 +145,32 @@ def name_of(history: History, value: Any) -> Any:
     if type(value) is int:
         return max(0, value)
     return "none" if value is None else "same"
+
+
+def exact_name(value: Any, blocks: Mapping[BlockId, str], quote: Callable[[Word], None]) -> Any:
+    """Return the contents of a script rule that give exactly a value. Raises NamelessError.
+
+    `blocks` has the names of the known blocks. `quote` is called with each message in the value.
+    """
+    if isinstance(value, Word):
+        quote(value)
+        return message_name(value)
+    if isinstance(value, Certificate):
+        name = certificate_name(message_slot(value))
+        has_subject = value.signers and value.value != YES
+        return f"{name} for {exact_name(value.value, blocks, quote)}" if has_subject else name
+    if isinstance(value, tuple):
+        distinct = {id(each): each for each in value}
+        names = {key: exact_name(each, blocks, quote) for key, each in distinct.items()}
+        return tuple(names[id(each)] for each in value)
+    value = value.id if isinstance(value, Block) else value
+    if isinstance(value, bytes) and (value == NIL or value in blocks):
+        return "nil" if value == NIL else blocks[value]
+    if type(value) is int and 0 <= value <= _LARGEST_NUMBER:
+        return value
+    if value is None:
+        return "none"
+    raise NamelessError
 
 
 # Rules as sentences

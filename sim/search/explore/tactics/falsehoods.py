@@ -266,7 +266,7 @@ class Falsehoods(Tactic):
 
 
 class LastingActions(Tactic):
-    """Gives a Byzantine validator the lasting actions of the exhaustive search, at an event.
+    """Gives a Byzantine validator the lasting actions of the random strategy, at an event.
 
     They are the only false messages that the main protocol can be sent.
     """

@@ -26,8 +26,6 @@ class RelockKeepsRound(Tendermint):
 class PrecommitsByBlock(Tendermint):
     """Tallies the precommits of a height by block, whatever their rounds."""
 
-    symmetric = False
-
     def upon(self):
         signers = {}
         for round_ in range(1, self.view + 1):

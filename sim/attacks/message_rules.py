@@ -103,7 +103,7 @@ def _asks_for_new(request: RequestPayload) -> bool:
 
 def _only_watches(validator: Any) -> bool:
     """Return whether a validator asks for transactions only to see that its leader orders them."""
-    is_watching = isinstance(validator, Replica) and validator.has_watched()
+    is_watching = isinstance(validator, Replica) and validator.transactions.has_watched()
     return is_watching and has_role(validator, "follower", (validator.epoch, validator.view))
 
 

@@ -249,7 +249,7 @@ class ValidatorProcess(NodeEnvironment):
         if type(observation) is Committed:
             self.report.commits.append((node.handled_ns, observation.block, observation.height))
             held: Callable[..., Block] = (
-                validator.chain.tree.get if self.resolved.ledger else validator.block
+                validator.chain.tree.get if self.resolved.ledger else validator.catch_up.block
             )
             self.payload.commit(held(observation.block), node.handled_ns)
         elif type(observation) is EpochChanged:

@@ -39,8 +39,8 @@ class DagRules(Rules):
         self.dag = replica.blocks
         self.more_than_f = replica.electorate.faults + 1
         """The least weight that includes an honest validator."""
-        self._has_payload = replica.has_payload
-        self._fetch = replica.fetch
+        self._has_payload = replica.transactions.has_payload
+        self._fetch = replica.catch_up.fetch
         self._size = replica.electorate.size
         self._schedule = None
         if rounds := replica.parameters.leader_window:

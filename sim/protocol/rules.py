@@ -111,22 +111,22 @@ class Rules:
         self.certificates = heard.certificates
         self.certificate = heard.certificate
         self.news = heard.news
-        self.spoke = replica.spoke
-        self.patience = replica.patience
+        self.spoke = replica.own.spoke
+        self.patience = replica.clock.patience
         self.proposal = replica.proposal
-        self.block = replica.block
+        self.block = replica.catch_up.block
         self.parent = replica.blocks.parent
-        self.waiting = replica.waiting
-        self.own_batches = replica.own_batches
-        self.has_transactions = replica.has_transactions
+        self.waiting = replica.transactions.waiting
+        self.own_batches = replica.transactions.own_batches
+        self.has_transactions = replica.transactions.has_transactions
         # Actions
-        self.wake_on_every_word = replica.wake_on_every_word
-        self.say = replica.say
+        self.wake_on_every_word = replica.step.wake_on_every_word
+        self.say = replica.own.say
         self.propose = replica.propose
-        self.repeat = replica.repeat
+        self.repeat = replica.own.repeat
         self.commit = replica.commit
         self.enter = replica.enter
-        self.timer = replica.timer
+        self.timer = replica.clock.timer
 
     @property
     def n(self) -> int:

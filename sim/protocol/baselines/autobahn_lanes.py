@@ -39,9 +39,9 @@ class Lanes(Rules):
 
     def __init__(self, replica: Replica) -> None:
         super().__init__(replica)
-        self.holds = replica.holds
+        self.holds = replica.transactions.holds
         self._blocks = replica.blocks
-        self._changed = replica.changed_lanes
+        self._changed = replica.transactions.changed_lanes
         """The lanes whose car may have become answerable."""
 
     def start(self) -> None:

@@ -65,7 +65,7 @@ class Pbft(Rules):
 
     def __init__(self, replica: Replica) -> None:
         super().__init__(replica)
-        self._adopt = replica.adopt
+        self._adopt = replica.transactions.adopt
 
     def start(self) -> None:
         """Start with an active view, from the highest prepared certificate."""

@@ -54,7 +54,8 @@ class TimedPbft(Pbft):
             return
         if not (self._replica.electorate.loaded and self.has_transactions(self.final.id)):
             # The mempool is refilled on demand, so it may be empty although requests wait.
-            if self.watched and self._replica.batches(self._replica.blocks.tip.next_tx) == ():
+            next_tx = self._replica.blocks.tip.next_tx
+            if self.watched and self._replica.transactions.batches(next_tx) == ():
                 self.watched = self.forwarded = frozenset()
             return
         period_ns = max(1, self.patience(self.view - self.high(Commit).view) // 2)
@@ -72,7 +73,7 @@ class TimedPbft(Pbft):
     def _check(self) -> None:
         """Forward a request at its first timeout, and give up the view at its second."""
         next_tx = self._replica.blocks.tip.next_tx
-        if self._replica.batches(next_tx) is None:
+        if self._replica.transactions.batches(next_tx) is None:
             return
         pool = self._replica.pool
         pending = frozenset(pool.draw_refs(next_tx, turn=0, refs=FARTHEST, transactions=FARTHEST))

@@ -59,6 +59,8 @@ class BlockStore:
         """The held blocks that are not final."""
         self.final: deque[Block] = deque()
         """The final blocks that are kept, in the order of their commits."""
+        self.commits = 0
+        """Number of final blocks, including those that are pruned."""
         self.lowest_height = 0
         """The height from which all final blocks are kept."""
 
@@ -69,6 +71,7 @@ class BlockStore:
         self.loose = other.loose.copy()
         self._open = other._open.copy()
         self.final.extend(other.final)
+        self.commits = other.commits
         self.lowest_height = other.lowest_height
         for block_id in self._open:
             held = other.held[block_id]
@@ -113,6 +116,7 @@ class BlockStore:
             self.tip.final = True
             self.final.append(block)
         self.tip.final_tx = state.final_tx
+        self.commits = state.commits
         self.lowest_height = lowest = min([block.height for block in self.final])
         self.loose = {i: block for i, block in self.loose.items() if block.height > lowest}
         self._connect_loose(now_ns)
@@ -195,6 +199,7 @@ class BlockStore:
             self.held[block.id].final = True
             del self._open[block.id]
         self.final += path
+        self.commits += len(path)
         if not self.chained:
             final_tx = list(self.tip.final_tx)
             for ref in [ref for block in path for ref in block.payload]:

@@ -8,12 +8,15 @@ A slot is the (phase, view, height) of a signed message, and a tally holds a slo
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, Final
 
 from sim.protocol.hosting.electorate import Electorate
 from sim.protocol.hosting.tallies import Slot, Tallies, Tally
+from sim.protocol.messages import Message
 from sim.protocol.types import Block
 from sim.protocol.words import FARTHEST, BlockWord, Certificate, Phase, Word, fits, parts
+
+_CONTENTS_KEPT: Final = 512
 
 
 class Contents:
@@ -102,3 +105,14 @@ def is_sound(block: Block, tallies: Tallies) -> bool:
         return False
     placed = 0 <= block.proposer < tallies.electorate.size and 0 <= block.view < FARTHEST
     return placed and not block.justify.signers and not block.justify.signatures
+
+
+def contents_of(message: Message, heard: Tallies) -> Contents:
+    """Return the validated parts of a message, which all its receivers share."""
+    known = heard.electorate.contents
+    contents: Contents | None = known.get(id(message))
+    if contents is None or contents.message is not message:
+        if len(known) >= _CONTENTS_KEPT:
+            known.clear()
+        contents = known[id(message)] = Contents(message, heard)
+    return contents

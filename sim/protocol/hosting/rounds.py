@@ -404,6 +404,7 @@ class RoundStore(BlockStore):
             done.final = True
             done.next_tx = top.final_tx
         self.final += path
+        self.commits += len(path)
         self.tip = top
         if top.block.view - self.depth > self._floor:
             self._raise_floor(top.block.view - self.depth, top.seen_ns)

@@ -17,8 +17,8 @@ class Deaf(Pbft):
     def __init__(self, replica):
         super().__init__(replica)
         if self.me == self.leader(0):
-            draw = replica.batches
-            replica.batches = lambda next_tx: draw(next_tx) and {kept}
+            draw = replica.transactions.batches
+            replica.transactions.batches = lambda next_tx: draw(next_tx) and {kept}
 """
 RULES = {"quorum": None, "consensus": {"epoch_blocks": None, "min_block_interval": None}}
 

@@ -71,7 +71,7 @@ class Reader:
         commit = core.rules.commit
 
         def noted(block_id):
-            self.leaders.append(core.block(block_id))
+            self.leaders.append(core.catch_up.block(block_id))
             return commit(block_id)
 
         core.rules.commit = noted

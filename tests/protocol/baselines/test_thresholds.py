@@ -90,7 +90,7 @@ def test_every_proposal_is_stored_and_calls_the_rules():
     root = replica.rules.final.id
     blocks = [Block(0, 1, 1, who, root, QC(0, 0, root, 0)) for who in (1, 2)]
     assert calling(replica, [Proposal(1, 0, each, each.proposer) for each in blocks]) == [1, 2]
-    assert [replica.block(each.id) for each in blocks] == blocks
+    assert [replica.catch_up.block(each.id) for each in blocks] == blocks
 
 
 @pytest.mark.parametrize("stated", [8, [0.8 * COUNT]])
@@ -126,9 +126,9 @@ def test_a_paced_proposal_leaves_with_the_first_word_after_its_wait():
     replica = started(parameters=settings(min_block_interval_ns=10 * MS), is_proposing=True)
     receive(replica, replica.mine[Proposal, 1, 0])
     receive(replica, Vote(2, 0, b"a", 1))
-    assert not replica.spoke(Proposal, 2)
+    assert not replica.own.spoke(Proposal, 2)
     receive(replica, Vote(3, 0, b"a", 1), 10 * MS)
-    assert replica.spoke(Proposal, 2)
+    assert replica.own.spoke(Proposal, 2)
 
 
 @pytest.mark.parametrize(

@@ -11,7 +11,7 @@ class FixedTimers(Tendermint):
 
     def __init__(self, replica):
         super().__init__(replica)
-        self.patience = lambda failures=0: replica.patience()
+        self.patience = lambda failures=0: replica.clock.patience()
 
 
 class Decided(Word):

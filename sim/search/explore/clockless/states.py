@@ -167,7 +167,7 @@ def outline_of(node: WatchedNode) -> tuple[Any, ...]:
 
 def _hosts(replica: Replica) -> tuple[Any, ...]:
     """Return the objects of the runtime to which the attributes of rules may refer."""
-    return replica, replica.rules, replica.heard, replica.blocks, replica.electorate
+    return replica, replica.rules, replica.electorate, *replica.parts()
 
 
 def _copied(value: Any, copies: dict[int, Any]) -> Any:

@@ -73,7 +73,7 @@ def test_a_restart_repeats_no_assignment_that_needs_a_local_variable(tmp_path):
     def __init__(self, replica):
         super().__init__(replica)
         size = 4
-        self.holds, self.size, self.seen = replica.holds, size, [at for at in range(4)]
+        self.holds, self.size, self.seen = replica.transactions.holds, size, [at for at in range(4)]
 """
     made = [m.change for m in mutator_of(tmp_path, PROTOCOL + more).mutants() if m.line == 22]
     assert [each for each in made if " sets " in each] == [

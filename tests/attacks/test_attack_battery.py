@@ -13,7 +13,7 @@ import pytest
 import sim
 from sim.protocol.messages import proposed_block
 from sim.protocol.words import Word
-from sim.scenario.rules.protocol import NEXT_LEADER_COLLECTS, ON_SIGNED_MESSAGES
+from sim.scenario.rules.protocol import ON_SIGNED_MESSAGES
 from tests.attacks.effects import CASES
 from tests.attacks.observed import (
     ATTACKER,
@@ -165,7 +165,7 @@ def test_a_sample_of_attacks_does_what_it_says(kind: str, protocol: str, broadca
     check_attack(protocol, broadcast, kind)
 
 
-@pytest.mark.parametrize("protocol", NEXT_LEADER_COLLECTS)
+@pytest.mark.parametrize("protocol", ["creto", "hotstuff"])
 def test_a_mute_leader_votes_but_never_leads(protocol: str) -> None:
     check_attack(protocol, "star", "mute_leader")
 

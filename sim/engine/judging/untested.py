@@ -19,7 +19,6 @@ from sim.engine.genesis import Census, census_of
 from sim.engine.judging.steady_state import unsettled_warnings
 from sim.faults.base import TimedFault, ValidatorFault
 from sim.scenario.model import Scenario
-from sim.scenario.sections.protocols import Creto
 from sim.world.chance import Chance
 from sim.world.network.links import FOREVER_NS
 
@@ -154,4 +153,4 @@ def _is_out_of_reach(when: Any, scenario: Scenario) -> bool:
             return False
     view_ns = min(consensus.min_block_interval_ns, consensus.timer_base_ns)
     # Allow twice the duration, since fast clocks and leaders that do not wait shorten views.
-    return isinstance(scenario.protocol, Creto) and views * view_ns > 2 * scenario.duration_ns
+    return scenario.protocol.has_paced_views and views * view_ns > 2 * scenario.duration_ns

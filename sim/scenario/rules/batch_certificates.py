@@ -8,7 +8,7 @@ from typing import Any
 from sim.scenario.geography import peer_source
 from sim.scenario.rules.rulebook import Finding, needs
 from sim.scenario.sections.chain import Consensus
-from sim.scenario.sections.protocols import Creto, Protocol
+from sim.scenario.sections.protocols import Protocol
 from sim.settings.errors import Path
 from sim.world.crypto.schemes import figures_of
 
@@ -28,7 +28,7 @@ def _certificates_are_carried(
     """Refuse batch certificates outside the main protocol, or over a peer graph."""
     for path in certificate_keys(clients, agents):
         advice = f"set `{'.'.join(map(str, path))}` to null"
-        if not isinstance(protocol, Creto):
+        if not protocol.has_batch_certificates:
             yield path, f"only the main protocol supports batch certificates: {advice}"
         if peer_source(consensus.dissemination) is not None:
             yield path, f"batch certificates are not supported over a peer graph: {advice}"

@@ -12,7 +12,7 @@ from sim.protocol.words import phases_of
 from sim.scenario.rules.batch_certificates import certificate_keys
 from sim.scenario.rules.rulebook import Finding, each, expecting, hint, needs
 from sim.scenario.sections.chain import Consensus
-from sim.scenario.sections.protocols import Creto, ProgramSettings, Protocol, rules_of
+from sim.scenario.sections.protocols import ProgramSettings, Protocol, rules_of
 from sim.settings.errors import Path
 
 _OF_ALL = (*kinds.GROUPS, *kinds.CARRIED, kinds.TRANSACTIONS)
@@ -30,7 +30,7 @@ def _kinds_exist(adversaries: Any, protocol: Protocol, consensus: Consensus) -> 
     if not rules or isinstance(protocol, ProgramSettings):
         return
     try:
-        phases = None if isinstance(protocol, Creto) else phases_of(rules_of(protocol)[0])
+        phases = phases_of(rules_of(protocol)[0]) if protocol.has_rules else None
     except (Exception, SystemExit):
         return  # Loading the protocol reports this error at its line.
     own = kinds.kinds_of_protocol(phases)

@@ -28,7 +28,6 @@ from sim.scenario.sections.protocols import (
     Normal,
     OwnProtocol,
     PbftSettings,
-    ProgramSettings,
     Protocol,
     StreamletSettings,
     is_chained,
@@ -88,8 +87,6 @@ ON_SIGNED_MESSAGES = (
     "withhold",
 )
 """Attacks by validators that work on every protocol, and have no rules to state."""
-NEXT_LEADER_COLLECTS = ("creto", "hotstuff")
-"""The protocols in which a vote goes to the next leader, so that `mute_leader` has a meaning."""
 _ON_ANY = tuple(sorted((*ON_SIGNED_MESSAGES, "adaptive_corruption", "message_rules")))
 
 
@@ -105,7 +102,7 @@ def _only(kind: str, has: str) -> str:
 @needs("protocol", "consensus")
 def _consensus(protocol: Protocol, consensus: Consensus) -> Iterator[Finding]:
     """Refuse `consensus` settings that the chosen protocol does not support."""
-    if isinstance(protocol, Creto | ProgramSettings):
+    if not protocol.has_rules:
         return
     has = dict(_CONSENSUS)
     if isinstance(protocol, StreamletSettings):
@@ -144,7 +141,7 @@ def _first_leader(protocol: Protocol, consensus: Consensus, lockstep: Any) -> It
     if consensus.first_leader is None:
         return
     path = ("consensus", "first_leader")
-    if isinstance(protocol, Creto):
+    if not protocol.has_settable_leaders:
         yield path, "the main protocol rotates its leader in every view: remove this key"
     elif lockstep is not None:
         yield path, "the script selects the leaders: use `lockstep.leaders`"
@@ -229,7 +226,7 @@ def _foes(protocol: Protocol, adversaries: Any) -> Iterator[Finding]:
         shipped = isinstance(adversary, ValidatorAttack) and not isinstance(adversary, OwnAttack)
         is_available = kind in (*_ON_ANY, "forking", "bad_chunks") or protocol.kind == "program"
         if kind == "mute_leader" and protocol.kind != "program":
-            if protocol.kind not in NEXT_LEADER_COLLECTS:
+            if not protocol.next_leader_collects:
                 message = (
                     f"not available for `{protocol.kind}`, whose next leader is not known to "
                     "collect the votes: use `withhold` with `what: [proposals]`"

@@ -38,6 +38,16 @@ class ProtocolFeatures:
     has_backup_leaders: ClassVar[bool] = False
     """Whether `consensus.leader_reputation` gives each view a backup, which is sent the votes too,
     and suspends a failed leader for a number of blocks."""
+    has_batch_certificates: ClassVar[bool] = False
+    """Whether its blocks can name batches by their availability certificates."""
+    has_rules: ClassVar[bool] = True
+    """Whether it is written as a subclass of `Rules`, which `rules_of` returns."""
+    has_settable_leaders: ClassVar[bool] = True
+    """Whether a scenario may name leaders, with `consensus.first_leader` or `lockstep.leaders`."""
+    has_paced_views: ClassVar[bool] = False
+    """Whether every view is known to last for the block interval, or else until its timeout."""
+    next_leader_collects: ClassVar[bool] = False
+    """Whether votes are known to go to the next leader, so that `mute_leader` has a meaning."""
 
 
 @settings
@@ -46,6 +56,8 @@ class Creto(ProtocolFeatures):
 
     has_ledger = has_registration = has_epochs = True
     has_weight_formula = has_quorum_levels = has_backup_leaders = True
+    has_batch_certificates = has_paced_views = next_leader_collects = True
+    has_rules = has_settable_leaders = False
 
     kind: Literal["creto"] = "creto"
 
@@ -76,6 +88,8 @@ class PbftSettings(ProtocolFeatures):
 @settings
 class HotStuffSettings(ProtocolFeatures):
     """Chained HotStuff, with one vote per view. A block is final after three certificates."""
+
+    next_leader_collects = True
 
     kind: Literal["hotstuff"]
     reign: Annotated[int, Count(1, 10**9)] = 1
@@ -254,6 +268,8 @@ class ProgramTwin:
 class ProgramSettings(ProtocolFeatures):
     """An external program in any language that responds to each event with its effects in JSON."""
 
+    has_rules = False
+
     kind: Literal["program"]
     command: Command
     """The program and its arguments, without a shell. It runs in a temporary directory with copies
@@ -335,12 +351,12 @@ def overrides_of(protocol: Protocol) -> tuple[TendermintOverride, ...]:
 
 def is_chained(protocol: Protocol) -> bool:
     """Return whether a protocol's blocks form a chain, and not a DAG."""
-    return isinstance(protocol, Creto | ProgramSettings) or rules_of(protocol)[0].chained
+    return not protocol.has_rules or rules_of(protocol)[0].chained
 
 
 def may_idle(protocol: Protocol) -> bool:
     """Return whether a protocol commits nothing while no transaction waits."""
-    if isinstance(protocol, Creto | ProgramSettings):
+    if not protocol.has_rules:
         return False
     rules, stated = rules_of(protocol)
     return stated.get("empty_blocks", rules.empty_blocks) is False

@@ -205,7 +205,7 @@ def _fits(lockstep: Any, validators: Any, protocol: Protocol) -> Iterator[Findin
     for key in ("byzantine", "leaders"):
         if max(getattr(lockstep, key) or (), default=0) > last:
             yield ("lockstep", key), f"expected validators from 0 to {last}"
-    if lockstep.leaders and isinstance(protocol, Creto):
+    if lockstep.leaders and not protocol.has_settable_leaders:
         yield ("lockstep", "leaders"), "the main protocol selects its leaders by `consensus.leader`"
     phases: dict[str, Phase | None] = dict.fromkeys(MAIN_PHASES)
     if lockstep.script and not isinstance(protocol, Creto):

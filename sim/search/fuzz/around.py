@@ -44,7 +44,7 @@ def draw_around(parts: Mapping[str, Any] | None, seed: int, number: int) -> Sett
     custom = {key: parts[key] for key in WITH_RULES if key in parts}
     for attempt in count():
         rng = Rng(Chance(seed, number).stream(f"fuzz/around/{attempt}"))
-        if protocol.kind == "creto":
+        if not protocol.has_rules:
             drawn = generate.draw(seed, number, custom)
         else:
             heading = generate.heading(rng, seed, number)

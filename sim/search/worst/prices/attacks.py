@@ -10,7 +10,6 @@ from sim.engine.protocol_parameters import ledger_parameters, level_by_stability
 from sim.protocol.units import PPM
 from sim.scenario.model import Scenario
 from sim.scenario.notes.fault_model import fault_model_of
-from sim.scenario.rules.protocol import NEXT_LEADER_COLLECTS
 from sim.search.worst.networks import newcomers_lead_late
 from sim.search.worst.plans import VICTIM, from_level
 from sim.search.worst.trial import PUNISHED, AttackOutcome
@@ -107,7 +106,7 @@ def _spares_offenders(design: Scenario) -> bool:
 
 
 def _can_mute(design: Scenario) -> bool:
-    return design.protocol.kind in NEXT_LEADER_COLLECTS
+    return design.protocol.next_leader_collects
 
 
 def _can_only_withhold(design: Scenario) -> bool:

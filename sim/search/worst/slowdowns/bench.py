@@ -92,7 +92,7 @@ def run_pilot(
         raise Unworkable(f"the fault-free run failed: {why}")
     timers = max(_FEWEST_TIMERS, -(-pilot.ended_ns // timer_ns))
     least_ns = DEADLINES * network.baseline.deadline_ns if goal == "deny" else 0
-    if pilot.has_primary and network.baseline.protocol.kind != "creto":
+    if pilot.has_primary and network.baseline.protocol.has_settable_leaders:
         network = network.led_by_attackers()
     return network, max(least_ns, timers * timer_ns)
 

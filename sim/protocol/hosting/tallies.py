@@ -57,8 +57,6 @@ class Tally:
         self.certificate: Certificate | None = None
         self.certificates: dict[bytes, Certificate] = {}
         """Certificates by value. There can be several if quorums need not intersect."""
-        self.numbers: Any = None
-        """A cached key by which `explore` compares shared tallies."""
 
     @property
     def by(self) -> dict[ValidatorId, Word]:

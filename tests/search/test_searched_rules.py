@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 import sim
+from sim.answers.errors import Unworkable
 from sim.search.explore.rounds.network import SmallNetwork
 from sim.search.explore.rounds.schedule import Step
 from sim.search.explore.rounds.watched import STANDSTILL
@@ -42,10 +43,16 @@ def test_explore_clears_a_quorum_rule_that_never_chooses_the_unsafe_level():
     assert "Stakes were equal." in found.coverage()
 
 
-def test_explore_accepts_all_rules_and_says_that_it_cannot_reach_the_fork_rule():
-    found = sim.explore(network(rules.all_three()), budget="1 s CPU", nodes=7, **QUIET)
+def test_explore_refuses_a_fork_rule_and_points_to_fuzz(tmp_path):
+    with pytest.raises(Unworkable, match=r"cannot test the fork rule.*creto-sim fuzz"):
+        sim.explore(network(rules.all_three()), budget="1 s CPU", out=tmp_path, **QUIET)
+    assert not list(tmp_path.iterdir())
+
+
+def test_explore_follows_a_weight_rule_and_a_quorum_rule_together():
+    both = network(rules.all_three()).set({"consensus.fork_choice": None})
+    found = sim.explore(both, budget="1 s CPU", nodes=7, **QUIET)
     assert found.exit_code == 0
-    assert "consensus.fork_choice" in found.request.unused
     assert not {"weights", "quorum"} & {*found.request.unused}
 
 

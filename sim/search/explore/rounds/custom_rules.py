@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from sim.answers.errors import Unworkable
 from sim.search.explore.rounds.execution import ScheduleExecution
 from sim.search.explore.rounds.schedule import faulty_of, liars_of
 from sim.search.explore.rounds.watched import CONFLICT, LIVELOCK, STANDSTILL
@@ -16,7 +17,16 @@ EPOCH_BLOCKS = 3
 
 
 def searched_sections(custom: Mapping[str, Any]) -> dict[str, Any]:
-    """Return those of the sections with custom rules that a search follows."""
+    """Return those of the sections with custom rules that a search follows.
+
+    Raises Unworkable for a fork rule, which a search without a finding would seem to have checked.
+    """
+    if "consensus" in custom:
+        raise Unworkable(
+            "explore cannot test the fork rule in `consensus.fork_choice`, because it stops at the "
+            "first fork, before that rule acts. Test it with `creto-sim fuzz --protocol FILE`, "
+            "and remove the key to explore the rest of the scenario"
+        )
     return {key: custom[key] for key in SEARCHED if key in custom}
 
 

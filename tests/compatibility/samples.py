@@ -8,6 +8,8 @@
 - `searches_COMMIT.tar.xz`: the folder `results` after one small search or experiment of each kind.
   `answers.json` holds what they printed for `--json`, except for the cards. `small_quorum.py` is
   the protocol that `explore` searched. All pictures but one are left out.
+- `inputs_d34be446.tar.xz`: studies that sweep input files, and two searches with input files. Today
+  most of those files are refused as ambiguous. The user's originals are not in the archive.
 """
 
 import json

@@ -13,6 +13,7 @@ import sim
 from sim.record.migrations.scenarios import digest_as_written
 from sim.settings.input_files import copy_name
 from sim.world.network.graphs import read_graph
+from tests.compatibility.samples import assert_files_are_read, unpacked
 
 MS = 10**6
 GEXF = """<gexf xmlns="http://www.gexf.net/1.2draft"><graph mode="dynamic">
@@ -124,6 +125,14 @@ def test_a_stored_graph_keeps_its_edges(tmp_path, text, keys, first, second):
     assert read_graph(scenario.network.delays).edges[first, second]["delay_ns"] == 7 * MS
 
 
+def test_a_stored_first_edge_that_looks_like_a_header_stays_an_edge(tmp_path):
+    text = b"# by hand\na b {'latency_ms': 7}\nc d {'latency_ms': 9}\n"
+    network = {"delays": {"kind": "graph", "file": "input"}}
+    sections = {"network": network, "validators": {"count": 4, "placement": ["a", "b"]}}
+    edges = read_graph(load_stored(tmp_path, text, sections).network.delays).edges
+    assert (edges["a", "b"]["delay_ns"], edges["c", "d"]["delay_ns"]) == (7 * MS, 9 * MS)
+
+
 def test_a_copy_of_today_is_read_by_the_rules_of_today(tmp_path):
     sections = {"validators": {"file": "input"}}
     with pytest.raises(sim.ScenarioErrors, match="in thousands or millions"):
@@ -138,3 +147,68 @@ def test_an_earlier_scenario_with_nulls_has_the_digest_of_its_manifest_until_it_
     assert digest_as_written(file) == "d"
     file.write_bytes(content + b"seed: 2\n")
     assert digest_as_written(file) != "d"
+
+
+@pytest.fixture(scope="module")
+def results(tmp_path_factory):
+    return unpacked("inputs_d34be446", tmp_path_factory.mktemp("inputs")) / "results"
+
+
+def first_stake(scenario):
+    return scenario.validators.roster.entries[0].stake
+
+
+def first_delay_ms(scenario):
+    (*_, delay_ns), *_ = read_graph(scenario.network.delays).edges(data="delay_ns")
+    return delay_ns / MS
+
+
+def peer_edges(scenario):
+    edges = read_graph(scenario.consensus.dissemination.graph).edges
+    return " ".join(sorted({"".join(sorted((a[-1], b[-1]))) for a, b in edges}))
+
+
+PEERS = ["01 12 23", "01 02 03", "01 03 12 23", "02 12 13", "03 12 23"]
+# The values are those that release 0.7 read at each point.
+SWEPT = {
+    "tables": (first_stake, [7000, 7 * 10**6]),
+    "graphs": (first_delay_ms, [7, 9, 11, 7]),
+    "sections": (first_delay_ms, [7, 9]),
+    "plain_base": (peer_edges, PEERS),
+    "guessed_base": (peer_edges, PEERS),
+}
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("name", SWEPT)
+def test_each_swept_file_keeps_its_values_also_when_it_is_saved_again(results, tmp_path, name):
+    read, values = SWEPT[name]
+    (folder,) = (results / name).iterdir()
+    run = sim.open_run(folder)
+    assert_files_are_read(run)
+    assert [read(point.scenario) for point in run.scenario.points()] == values
+    again = sim.run_study(run.scenario, tmp_path, workers=0, progress=False)
+    stored = sim.load_scenario(again.path / "scenario.yaml")
+    assert [read(point.scenario) for point in stored.points()] == values
+
+
+@pytest.mark.parametrize(
+    ("pattern", "delay_ms"),
+    [
+        ("twin/worst-*/scenario.yaml", 5),
+        ("twin/worst-*/attack.yaml", 5),
+        ("net/capacity-*/scenario.yaml", 7),
+        ("net/capacity-*/trials/*/*b9b9bce9/scenario.yaml", 7),
+    ],
+)
+def test_the_scenarios_in_a_search_folder_read_its_copies(results, pattern, delay_ms):
+    (file,) = results.glob(pattern)
+    scenario = sim.load_scenario(file)
+    assert (first_stake(scenario), first_delay_ms(scenario)) == (7000, delay_ms)
+
+
+@pytest.mark.integration
+def test_a_search_with_input_files_opens_and_its_attack_still_halts_the_chain(results, tmp_path):
+    (folder,) = results.glob("twin/worst-*")
+    assert sim.open(folder).kind == "worst"
+    assert sim.run(folder / "attack.yaml", tmp_path, progress=False).verdict == "met"

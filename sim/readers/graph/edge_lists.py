@@ -39,7 +39,7 @@ END_ROLES = {
 }
 _ENDINGS = (("1", "2"), ("a", "b"), ("u", "v"), ("i", "j"))
 """How the names of two ends may differ, as in `node1` and `node2`. Nodes have such names too."""
-_BY_POSITION = ("from", "to", "delay", "bandwidth")
+BY_POSITION = ("from", "to", "delay", "bandwidth")
 
 
 def edge_grid(lines: EdgeLines, source: TableFile, roles: Roles) -> tuple[Grid, dict[str, str]]:
@@ -64,7 +64,7 @@ def edge_grid(lines: EdgeLines, source: TableFile, roles: Roles) -> tuple[Grid, 
         if {"from", "to"}.isdisjoint(source.columns or ()):
             check_not_lookalike(lines.text, lines.grid, source)
         header = _numbered_header(lines.grid, source)
-        usual = dict(zip(_BY_POSITION, header, strict=False))
+        usual = dict(zip(BY_POSITION, header, strict=False))
         lines.grid.remarks.append("there is no header, so the first row is read as an edge")
     grid = _below(header, lines, first)
     grid.title = ", ".join(filter(None, comments))
@@ -74,7 +74,7 @@ def edge_grid(lines: EdgeLines, source: TableFile, roles: Roles) -> tuple[Grid, 
 def _numbered_header(grid: Grid, source: TableFile) -> list[str]:
     """Return `column 1` and so on for the filled columns. Refuse more than have a usual meaning."""
     width = max(2, *(at + 1 for row in grid.rows for at, cell in enumerate(row) if cell.strip()))
-    if width > len(_BY_POSITION) and not source.columns:
+    if width > len(BY_POSITION) and not source.columns:
         refuse(
             "too many values: expected two endpoints, a latency and a bandwidth; add a header, "
             "or select the columns, as in `columns: {delay: column 5}`"

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import codecs
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from itertools import pairwise
 from pathlib import Path
@@ -16,6 +16,7 @@ from typing import Any
 from xml.etree.ElementTree import Element, ParseError, fromstring, tostring
 
 from sim.readers.graph.edge_lines import split_lines
+from sim.readers.graph.edge_lists import BY_POSITION
 from sim.readers.graph.files import read_tables
 from sim.readers.graph.periods import TIME_KEYS
 from sim.readers.table import numbers
@@ -26,7 +27,6 @@ from sim.record.migrations.scenarios import earlier_format_in, plain_values
 from sim.record.migrations.workbooks import current_workbook
 from sim.settings.document import YamlNode
 from sim.settings.input_files import MAX_BYTES, InputPath
-from sim.settings.values import tree_of
 from sim.text import TextError
 from sim.world.network.graph_settings import GraphFile, Underlay
 from sim.world.network.graph_values import roles_of
@@ -55,7 +55,8 @@ def migrate_input(copy: InputPath, key: Sequence[str], section: YamlNode, folder
         if is_graph and not keys.get("snapshot") and _is_refused(copy, keys):
             text = text_of(content, keys.get("encoding"))
             is_markup = text.lstrip().startswith("<")
-            text = _current_markup(text) if is_markup else _with_stated_ends(text, section)
+            stated = keys.get("columns") or {}
+            text = _current_markup(text) if is_markup else _with_named_ends(text, stated)
             copy.content = codecs.BOM_UTF8 + text.encode()
 
 
@@ -102,24 +103,28 @@ def _current_markup(text: str) -> str:
     return tostring(root, encoding="unicode")
 
 
-def _with_stated_ends(text: str, section: YamlNode) -> str:
-    """Write the ends that were guessed for an edge list into `columns`, and return its text.
+def _with_named_ends(text: str, stated: Mapping[str, str]) -> str:
+    """Return an edge list with a header that names the ends which were guessed.
 
-    Two neighbouring headers of the same name were the ends, and get numbers.
+    Two neighbouring headers of the same name were the ends, and otherwise the first two columns.
+    The text changes, and not the `stated` columns, because the files of a sweep share those.
     """
-    assert isinstance(section.content, dict)
-    rows = [[cell.strip() for cell in row] for row in split_lines(text, lambda _: 0).grid.rows]
-    stated = plain_values(section).get("columns") or {}
+    grid = split_lines(text, lambda _: 0).grid
+    rows = [[cell.strip() for cell in row] for row in grid.rows]
     if len(rows) < 2 or len(rows[0]) < 2:
         return text
-    ends: Sequence[str] = ("column 1", "column 2")
+    lines = text.split("\n")
+    top = grid.lines[0] - 1
     has_numbered_nodes = all(numbers.is_number(cell) for row in rows[1:] for cell in row[:2])
     if any(map(numbers.is_word, rows[0][0 if has_numbered_nodes else 2 :])):
-        ends = rows[0][:2]
-        if twins := [name for name, after in pairwise(rows[0]) if name == after]:
-            ends = f"{twins[0]}1", f"{twins[0]}2"
-            name = re.escape(twins[0])
-            text = re.sub(rf"({name})(\W+{name})", r"\g<1>1\g<2>2", text, count=1)
-    columns = dict(zip(("from", "to"), ends, strict=True)) | stated
-    section.content["columns"] = tree_of(columns, section.place, [])
-    return text
+        ends = next((pair for pair in pairwise(rows[0]) if pair[0] == pair[1]), rows[0][:2])
+        for role, name in zip(("from", "to"), ends, strict=True):
+            if role not in stated:
+                lines[top] = re.sub(rf"(?<!\w){re.escape(name)}(?!\w)", role, lines[top], count=1)
+    else:
+        header = [f"column {at + 1}" for at in range(max(map(len, rows)))]
+        for at, role in enumerate(BY_POSITION[: len(header)]):
+            if role not in stated and header[at] not in stated.values():
+                header[at] = role
+        lines.insert(top, grid.separator.join(f'"{name}"' for name in header))
+    return "\n".join(lines)

@@ -12,7 +12,8 @@ from typing import Any, TypeAlias
 from sim.record.migrations.defaults import earlier_defaults, earlier_rotation, with_value
 from sim.scenario.loading.run_folders import manifest_of
 from sim.settings.document import NullValue, YamlNode, read_document
-from sim.settings.input_files import has_digest
+from sim.settings.input_files import copy_name, has_digest
+from sim.settings.user_code.own import COPIES
 from sim.settings.values import tree_of
 
 _OLD_KEY, _NEW_KEY = "small_stakes_last", "members_first"
@@ -51,7 +52,7 @@ def migrate_scenario(root: YamlNode) -> None:
 
 
 def migrate_finding(root: YamlNode, file: Path) -> None:
-    """Give a scenario that a search of an earlier release found the defaults it was found with.
+    """Give a scenario that a search of an earlier release found its defaults and input files.
 
     Only a file in the search's folder counts. A copy elsewhere is a user's file.
     """
@@ -62,6 +63,27 @@ def migrate_finding(root: YamlNode, file: Path) -> None:
     is_current = stated is not None and str(stated.content) not in _EARLIER_FORMATS
     if not is_current and (name := earlier_format_in(file.parent)):
         _write_earlier_values(root, _EARLIER_FORMATS[name])
+        text = file.with_name("scenario.yaml").read_text(encoding="utf-8", errors="replace")
+        if (searched := read_document(text, str(file), [])) is not None:
+            _name_copies(root, searched, file.parent / COPIES)
+
+
+def _name_copies(found: YamlNode, searched: YamlNode, copies: Path, key: str = "") -> None:
+    """Let a finding name its input files as the searched scenario does, which selects the copies.
+
+    Earlier findings have the paths of the user's files, which may be gone or read differently.
+    """
+    mine, theirs = found.content, searched.content
+    if isinstance(mine, dict) and isinstance(theirs, dict):
+        for name in mine.keys() & theirs.keys():
+            _name_copies(mine[name], theirs[name], copies, name)
+    elif isinstance(mine, list) and isinstance(theirs, list):
+        for pair in zip(mine, theirs, strict=False):
+            _name_copies(*pair, copies, key)
+    elif key == "file" and isinstance(mine, str) and isinstance(theirs, str):
+        is_same = Path(mine).name == Path(theirs).name
+        if is_same and (copies / copy_name(theirs)).exists():
+            found.content = theirs
 
 
 def earlier_format_in(folder: Path) -> str | None:

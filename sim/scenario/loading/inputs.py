@@ -63,7 +63,7 @@ def read_files(root: YamlNode, scenario: str) -> None:
 
     Only paths from the command line are tried in the working folder first.
     """
-    for path, node in list(_leaves(root)):  # A migration may add keys.
+    for path, node in _leaves(root):
         text = node.content
         typed = node.place.file == "--set"
         if not isinstance(text, str) or isinstance(text, OwnKind | InputPath):
@@ -92,10 +92,10 @@ def read_files(root: YamlNode, scenario: str) -> None:
 
 
 def _section_of(root: YamlNode, path: Place) -> YamlNode:
-    """Return the map with the `file` at `path`. A file that a sweep sets gets a copy of its map."""
+    """Return the map with the `file` at `path`. For a swept file, that is the map it goes into."""
     if path[-1] == "file":
         return node_at(root, map(str, path[:-1])) or root
-    return (node_at(root, str(path[2]).split(".")[:-1]) or YamlNode(root.place, {})).copy()
+    return node_at(root, str(path[2]).split(".")[:-1]) or YamlNode(root.place, {})
 
 
 def code_nodes(root: YamlNode) -> Iterator[YamlNode]:

@@ -257,6 +257,7 @@ class StallEvidence:
             return [Observation(self._of_network[cause], 0)]
         if found := (
             self._early_timeouts(cause, part)
+            or self._silenced_in_turn(cause, part)
             or self._as_leaders(cause, part, _OF_THE_BLOCK)
             or part.observations(cause)
             or self._as_leaders(cause, part, _WITHOUT_A_BLOCK)
@@ -290,6 +291,20 @@ class StallEvidence:
             return []
         clause = f"{part.who(nodes)} cut views short with early timeouts"
         return [Observation(clause, float(part.weights[nodes].sum()), tuple(nodes))]
+
+    def _silenced_in_turn(self, cause: Cause, part: Situation) -> list[Observation]:
+        """Return that an attacker moved between leaders, if its victims outnumber those of `part`.
+
+        A part of the stall shows only the victims of that moment, which are not to blame.
+        """
+        if cause.kind != "adaptive_corruption" or part.lacks_quorum:
+            return []
+        victims = {each.validator for each in self.account.views if cause in each.causes} - {None}
+        present = {node for each in part.observations(cause) for node in each.nodes}
+        if len(victims) < 2 or victims <= present:
+            return []
+        clause = f"{len(victims)} validators were silenced one after another as they became leaders"
+        return [Observation(clause, part.harm(cause))]
 
     def _as_leaders(
         self, cause: Cause, part: Situation, failures: Sequence[FailureKind]

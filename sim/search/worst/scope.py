@@ -29,6 +29,12 @@ _SHORT_RUNS = (
 
 def scope_of(steps: SearchSteps) -> tuple[tuple[str, str], ...]:
     """Return what a search tried and what it left out, in the order of its steps."""
+    has_price = steps.scenario.protocol.has_registration and not steps.needs_no_stake
+    cap = _cap_lines(steps.strategy.full.baseline) if has_price and steps.counts_halts else []
+    return (*cap, *_step_lines(steps))
+
+
+def _step_lines(steps: SearchSteps) -> tuple[tuple[str, str], ...]:
     request = steps.request
     if request.quick:
         return tuple(_replayed_lines(steps))
@@ -213,4 +219,4 @@ def _plan_lines(steps: SearchSteps) -> Lines:
         f"Anyone can join the {baseline.validators.count} validators by staking "
         f"{baseline.ledger.min_stake:,} units per identity (`ledger.min_stake`)."
     )
-    return [*_cap_lines(baseline), ("assumes", rule), *lines]
+    return [("assumes", rule), *lines]

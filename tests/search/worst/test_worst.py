@@ -470,11 +470,12 @@ def test_a_flood_is_priced_at_no_more_than_its_uplink_carries() -> None:
 
 
 @pytest.mark.integration
-def test_the_cap_is_named_if_it_binds_once_an_identity_has_joined(tmp_path: Path) -> None:
+@pytest.mark.parametrize("asked", [{}, {"quick": True}, {"trials": 0, "rules": 1}])
+def test_the_cap_is_named_if_it_binds_once_an_identity_has_joined(tmp_path: Path, asked) -> None:
     def scope(count: int) -> dict[str, str]:
         scenario = {**TINY, "validators": {"count": count, "placement": [WEST]}}
         scenario["weights"] = {"stake": "100 %", "reputation": "0 %", "uptime": "0 %"}
-        return dict(search(scenario, tmp_path / str(count), budget="0 s").scope)
+        return dict(search(scenario, tmp_path / str(count), budget="0 s", **asked).scope)
 
     assert "6 validators with 98.4 % of the stake to 90 % of the weight" in scope(6)["weight cap"]
     assert "weight cap" not in scope(7)

@@ -19,6 +19,7 @@ from sim.record.migrations.defaults import OF_KINDS
 from sim.scenario.files.placing import complete_validators
 from sim.scenario.formats import filling
 from sim.scenario.formats.defaults import SWITCHES
+from sim.scenario.formats.region_case import with_defined_case
 from sim.scenario.notes.exposure import genesis_weights
 from sim.scenario.rules.applied import broken_rules
 from sim.scenario.rules.rulebook import inside
@@ -382,6 +383,8 @@ def validate(
     valid["schema"] = FORMAT
     findings += _broken_rules(valid)
     if findings:
+        if (respelled := with_defined_case(plain, valid)) != plain:
+            return validate(respelled, rest)
         return None, findings
     return Scenario(**{item.name: valid[yaml_key(item.name)] for item in fields(Scenario)}), []
 

@@ -178,7 +178,7 @@ class _LoadRows:
         return Spans(begins_ns, ends_ns, self._values[rows] * scale)
 
     def with_empty_ends(self, spans: Spans) -> Spans:
-        """Extend spans to the first and last rows, if these have no value and mean no load.
+        """Extend spans to the first and last rows, if these have no value and `gaps` fills them.
 
         Raises TableErrors if the run would replay such rows and no key says what they mean.
         """
@@ -197,12 +197,19 @@ class _LoadRows:
                 np.array([first_ns - before_ns]), np.array([last_ns + after_ns]), np.zeros(1)
             )
             return _concat_spans([spans, whole])._replace(is_padded=True)
+        if source.gaps == "hold" and after_ns:
+            is_last = spans.ends_ns == last_ns
+            ends_ns = spans.ends_ns + after_ns * is_last
+            spans = spans._replace(ends_ns=ends_ns, is_padded=True)
+            self.remarks.append("the last rate is held through the final rows without a value")
+            after_ns = 0
         ends = ("first", "start", before_ns, first_ns), ("last", "end", after_ns, last_ns)
         for which, key, empty_ns, time_ns in ends:
             if empty_ns and getattr(source, key) is None:
+                hold = "`gaps: hold` to keep the previous rate, " * (which == "last")
                 self._table.complain_of_file(
                     f"the {which} row has no value; add `{key}: '{self._clock.text(time_ns)}'` to "
-                    "skip such rows, or `gaps: zero` if they have no load"
+                    f"skip such rows, {hold}or `gaps: zero` if they have no load"
                 )
         self._table.check()
         return spans

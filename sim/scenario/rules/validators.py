@@ -9,6 +9,7 @@ from itertools import chain
 from typing import Any
 
 from sim.faults.kinds import DelayRule, RegionOutage, ZoneOutage
+from sim.readers.table.files import some
 from sim.scenario.geography import region_named, region_names
 from sim.scenario.notes.exposure import genesis_stakes
 from sim.scenario.rules.faults import empty_place, nobody_there, which_links
@@ -37,6 +38,12 @@ def _fewest(protocol: Any) -> int:
     return 3 if getattr(protocol, "resilience", 3) <= 2 else LEAST_VALIDATORS
 
 
+def _dropped_rows(validators: Validators) -> str:
+    """Return a clause on the rows of `validators.file` that an empty stake has removed, or ""."""
+    lines = validators.roster.unknown_stake if validators.roster else ()
+    return f"; an empty stake excludes {some(lines)}" if lines else ""
+
+
 @needs("validators", maybe=("protocol",))
 def _enough_validators(validators: Validators, protocol: Any) -> Iterator[Finding]:
     """Refuse too few validators, a placement of another total, and a multi-worker `process`."""
@@ -44,7 +51,7 @@ def _enough_validators(validators: Validators, protocol: Any) -> Iterator[Findin
         yield (
             ("validators", "file" if validators.file else "count"),
             f"{validators.count} validators cannot tolerate a fault: Byzantine agreement needs n "
-            f">= 3f + 1, so use at least {LEAST_VALIDATORS}",
+            f">= 3f + 1, so use at least {LEAST_VALIDATORS}{_dropped_rows(validators)}",
         )
     amounts = validators.placement.amounts
     if amounts is not None and sum(amounts) != validators.count:
@@ -72,7 +79,7 @@ def _stakes(validators: Validators, ledger: LedgerSettings, protocol: Any) -> It
         yield (
             ("validators", "file" if validators.file else "stake"),
             f"only {able} validators have the minimum stake of {least}; consensus needs at least "
-            f"{LEAST_VALIDATORS} members{advice}",
+            f"{LEAST_VALIDATORS} members{advice}{_dropped_rows(validators)}",
         )
 
 
@@ -177,14 +184,21 @@ def _regions_exist(
         if name in known_regions() or "/" in name:
             message = "the name cannot be that of a built-in region or contain `/`"
             yield ("network", "regions", Key(name)), message
+    for place, name in named_regions(network, validators, agents, faults, adversaries):
+        if (spelled := region_named(network, name)) != name:
+            meant = hint(spelled or name, region_names(network), "")
+            yield place, f"unknown region `{name}`{meant and f'; {meant}'}"
+
+
+def named_regions(
+    network: NetworkSettings, validators: Validators, agents: Any, faults: Any, adversaries: Any
+) -> Iterator[tuple[Path, str]]:
+    """Yield each region that these sections name, with its path."""
     # The places of a file were checked when it was read.
     stated = replace(validators, placement=Placement(())) if validators.file else validators
     places = inside(("validators",), stated)
     for path, setting in chain(places, _that_select(network, agents, faults, adversaries)):
-        for place, name in _regions_of(path, setting):
-            if (spelled := region_named(network, name)) != name:
-                meant = hint(spelled or name, region_names(network), "")
-                yield place, f"unknown region `{name}`{meant and f'; {meant}'}"
+        yield from _regions_of(path, setting)
 
 
 @needs("agents!", "validators")

@@ -195,6 +195,16 @@ def test_an_empty_value_at_either_end_does_not_shorten_the_trace(
     assert not load_reading(source).is_whole
 
 
+def test_an_empty_last_value_holds_the_previous_rate_if_gaps_do() -> None:
+    table = "time (s),tps\n0,5\n2,9\n4,\n6,"
+    assert steps(table, gaps="hold") == ([0, 2, 8], [5, 9])
+    assert not load_reading(scenario(table, gaps="hold").clients.arrivals).is_whole
+    with pytest.raises(sim.ScenarioErrors, match="`gaps: hold` to keep the previous rate"):
+        scenario(table)
+    with pytest.raises(sim.ScenarioErrors, match="the first row has no value"):
+        scenario("time (s),tps\n0,\n2,9\n4,5\n6,", gaps="hold")
+
+
 def test_the_copy_in_an_earlier_run_still_begins_at_its_first_value() -> None:
     copy = InputPath("earlier.csv")
     copy.content, copy.is_stored = b"time (s),tps\n0,\n2,5\n4,9", True

@@ -326,3 +326,11 @@ def test_reading_takes_memory_in_proportion_to_the_file():
     peak_bytes(10)
     assert peak_bytes(10_000) < 15 * peak_bytes(1_000)
     assert "10,001 validators have stake" in errors("name,stake\n" + "a,1\n" * 10_001)[0]
+
+
+@pytest.mark.parametrize(
+    ("last", "error"), [("", "3 validators cannot"), ("e,1\n", "only 3 validators have")]
+)
+def test_an_error_about_too_few_validators_names_the_row_with_an_empty_stake(last, error):
+    with pytest.raises(sim.ScenarioErrors, match=f"{error}.*an empty stake excludes line 3"):
+        loaded(f"name,stake\na,5\nb,\nc,5\nd,5\n{last}", ledger={"min_stake": 2})

@@ -311,3 +311,16 @@ def test_a_round_trip_takes_both_directions(keys: Any, column: str, expected_ms:
     delays = {"file": "t.csv", "columns": {"delay": column}, **keys}
     scenario = {"network": {"delays": delays}, "validators": {"count": 4, "placement": ["a", "b"]}}
     assert sim.regions("a", "b", scenario=scenario)["rtt_p50_ms"].to_list() == expected_ms
+
+
+def test_a_place_of_the_table_may_be_named_in_any_letter_case() -> None:
+    def written(name: str, placement: Any) -> sim.Scenario:
+        outage = {"kind": "region_outage", "regions": [name], "at": "0 s", "until": "1 s"}
+        more = {"validators.placement": placement, "faults": [outage]}
+        return scenario("from,to,rtt_ms\nTokyo,Lima,200\n", more=more)
+
+    assert written("tokyo", ["TOKYO", "lima"]) == written("Tokyo", ["Tokyo", "Lima"])
+    counted = written("TOKYO", {"TOKYO": 1, "LIMA": 3})
+    assert counted.digest == written("Tokyo", {"Tokyo": 1, "Lima": 3}).digest
+    with pytest.raises(sim.ScenarioErrors, match="`TOKYO`"):
+        written("Tokyo", {"TOKYO": 1, "Tokyo": 1, "Lima": 2})

@@ -7,7 +7,7 @@ from sim.record.metrics.catalogue import METRICS, RunMetric
 from sim.record.metrics.derived import DERIVED
 from sim.record.tables.definitions import TABLES, Column, TableDefinition
 from sim.scenario.sections.alerts import shipped_rules
-from sim.scenario.sections.checks import DIMENSION, measured_name
+from sim.scenario.sections.checks import DIMENSION, MEANS, PER_DECISION, measured_name
 from sim.settings import alerting
 from sim.settings.fields import to_plain
 
@@ -26,7 +26,7 @@ _NEEDS = {
     "replication": "standby sites (`clouds.recovery`)",
 }
 """By table: the part of a scenario that fills it."""
-_EXPECTED_AS = {measured_name(name): name for name in DIMENSION}
+_EXPECTED_AS = {measured_name(name): name for name in (*DIMENSION, *MEANS, *PER_DECISION)}
 _OVER = {"max": "The maximum of", "min": "The minimum of", "increase": "The increase of"}
 
 

@@ -35,6 +35,7 @@ from sim.scenario.sections.checks import (
     ShareCheck,
     SizeCheck,
     bounds,
+    metric_value,
     subject,
     summary_name,
     traits_of,
@@ -323,7 +324,7 @@ def _is_settled(
         return False
     if check.metric == "longest_commit_gap" and halt_text(metrics):
         return True
-    low = (metrics[summary_name(check)] or 0) < (bounds(check)[0] or 0)
+    low = (metric_value(metrics, summary_name(check)) or 0) < (bounds(check)[0] or 0)
     traits = traits_of(check.metric)
     if traits.is_achieved:
         return low and not shortened
@@ -447,7 +448,7 @@ def _judge_metric(
         if bound is not None
     ]
     text = f"{subject(check)} {' and '.join(sides)}"
-    value = metrics.get(name)
+    value = metric_value(metrics, name)
     if value is None:
         return VerdictLine(text, "inconclusive", "nothing to measure")
     figure = _text(check, value, digits=6)
@@ -494,7 +495,7 @@ def _judge_metric(
     return VerdictLine(text, "inconclusive", f"{found} so far")
 
 
-def is_too_close(check: MetricCheck, value: int | None) -> bool:
+def is_too_close(check: MetricCheck, value: float | None) -> bool:
     """Return whether the range of an estimate has values that meet a check and values that miss."""
     if not isinstance(value, Approximate):
         return False
@@ -504,10 +505,11 @@ def is_too_close(check: MetricCheck, value: int | None) -> bool:
     return holds_lower or holds_upper
 
 
-def _text(check: MetricCheck, value: int, digits: int | None = None) -> str:
+def _text(check: MetricCheck, value: float, digits: int | None = None) -> str:
     """Format a value as a scenario would write it, or rounded to `digits` significant digits."""
     if isinstance(check, CountCheck):
-        return f"{value:,}"
+        return f"{round(value, 3):,}"
+    value = round(value)
     dimension = {SizeCheck: SIZE, ShareCheck: SHARE}.get(type(check), DURATION)
     return dimension.format(value) if digits is None else dimension.approximate(value, digits)
 

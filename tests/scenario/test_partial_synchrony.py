@@ -119,3 +119,50 @@ def test_an_expectation_on_gst_needs_one():
     expect = [{"metric": "first_commit_after_gst", "at_most": "1 s"}]
     _, [(path, why)] = validate({"name": "x", "validators": {"count": 4}, "expect": expect})
     assert (path, "requires `partial_synchrony`" in why) == (("expect", 0, "metric"), True)
+
+
+LOADED = PAPER | {"protocol": {"kind": "creto"}, "clients": {"rate": "2000 /s", "size": "1 B"}}
+
+
+def outcomes_of(scenario, *checks):
+    """Return the outcome of each expectation, given as its metric and its other keys."""
+    expect = [{"metric": metric, **keys} for metric, keys in checks]
+    verdict = Probe(sim.load_scenario(scenario | {"expect": expect})).run().verdict
+    return [line.outcome for line in verdict.lines[: len(checks)]]
+
+
+def test_the_main_protocol_commits_a_transaction_in_six_delays_on_average():
+    # A view lasts two delays, so a transaction waits one for its block. That commits after five.
+    mean = "commit_latency_mean"
+    assert outcomes_of(
+        LOADED,
+        (mean, {"at_least": "59 ms", "at_most": "61 ms"}),
+        (mean, {"at_least": "59 ms", "at_most": "61 ms", "after": "1 s"}),
+        (mean, {"at_most": "55 ms"}),
+        ("block_latency_mean", {"at_least": "49 ms", "at_most": "51 ms"}),
+    ) == ["met", "met", "missed", "met"]
+
+
+def test_the_mean_latency_of_a_halted_chain_meets_no_upper_bound():
+    crash = {"kind": "crash", "nodes": {"ids": [0, 1]}, "at": "1 s"}
+    check = "commit_latency_mean", {"at_most": "100 ms"}
+    assert outcomes_of(LOADED | {"faults": [crash]}, check) == ["not tested"]
+
+
+def test_costs_per_decision_are_judged_without_rounding():
+    # The undecided blocks at the end add a fraction to 6 messages and 15 checks.
+    assert outcomes_of(
+        PAPER,
+        ("messages_per_decision", {"at_least": 6, "at_most": 7}),
+        ("messages_per_decision", {"at_most": 6}),
+        ("messages_per_decision", {"at_least": 7}),
+        ("signature_checks_per_decision", {"at_least": 15, "at_most": 16}),
+        ("bytes_per_decision", {"at_least": "216 B", "at_most": "2 kB"}),
+        ("bytes_per_decision", {"at_most": "216 B"}),
+        ("first_commit_after_gst", {"at_least": "70 ms", "at_most": "71 ms"}),
+    ) == ["met", "missed", "missed", "met", "met", "missed", "met"]
+
+
+def test_a_run_without_a_decision_has_no_cost_per_decision():
+    check = "messages_per_decision", {"at_most": 100}
+    assert outcomes_of(PAPER | {"partial_synchrony": {"delta": "1 s"}}, check) == ["inconclusive"]

@@ -20,6 +20,7 @@ BASE = {
     "validators": {"count": 4, "placement": {EAST: 3, EUROPE: 1}},
     "consensus": {"min_block_interval": "100 ms"},
 }
+RATES = ("throughput_per_s", "message_rate_per_s", "block_rate_per_s", "lookup_hops")
 EXPECT = [
     {"metric": "utilisation", "at_most": "0.01 %"},
     {"metric": "cpu_utilisation", "region": EUROPE, "at_most": "50 %"},
@@ -138,10 +139,18 @@ def test_a_misspelt_metric_gets_no_second_error_about_its_bound(bound):
     ]
 
 
-@pytest.mark.parametrize("name", [metric.name for metric in DERIVED])
-def test_a_derived_metric_is_refused_with_one_to_use_instead(name):
+@pytest.mark.parametrize("name", [metric.name for metric in DERIVED if metric.name not in RATES])
+def test_means_and_costs_per_decision_can_be_expected(name):
     bound = "1 s" if name.endswith("_ns") else "1 kB" if "bytes" in name else 1
-    check = {"metric": name, "at_most": bound}
+    check = {"metric": name.removesuffix("_ns"), "at_most": bound}
+    _, findings = validate(BASE | {"expect": [check]})
+    needs_agents = name.endswith("_ns") and not name.startswith("block")
+    assert ["requires an `agents` section" in why for _, why in findings] == [True] * needs_agents
+
+
+@pytest.mark.parametrize("name", RATES)
+def test_another_derived_metric_is_refused_with_one_to_use_instead(name):
+    check = {"metric": name, "at_most": 1}
     _, [(path, why)] = validate(BASE | {"expect": [check]})
     assert (path[-1], "is a derived metric" in why) == ("metric", True)
     usable = check | {"metric": why.split("`")[-2]}

@@ -30,7 +30,7 @@ from sim.monitor.verdict import OUTCOMES
 from sim.record.folder.runs import Run, StoredResult
 from sim.scenario.model import Scenario
 from sim.scenario.names import Names
-from sim.scenario.sections.checks import LivenessCheck, MetricCheck, summary_name
+from sim.scenario.sections.checks import LivenessCheck, MetricCheck, metric_value, summary_name
 from sim.settings.quantities import AtLeast, Between
 
 _FAR_BELOW_PPM = 50_000
@@ -308,7 +308,7 @@ def _why(stored: StoredResult, scenario: Scenario, found: Mapping[str, str]) -> 
     # A verdict begins with one line for each expectation.
     check = dict(enumerate(scenario.expect)).get(lines[0])
     if isinstance(check, MetricCheck):
-        value = stored.result.metrics.get(summary_name(check))
+        value = metric_value(stored.result.metrics, summary_name(check))
         is_open = isinstance(value, AtLeast) or check.metric == "longest_commit_gap"
         if value is not None and not isinstance(value, Between):
             # The wait so far may still be within the bound, which would read like a contradiction.

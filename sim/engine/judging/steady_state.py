@@ -21,6 +21,7 @@ from sim.scenario.model import Scenario
 from sim.scenario.notes.offered import online_share
 from sim.scenario.sections.checks import (
     HONEST,
+    MEANS,
     CountCheck,
     DurationCheck,
     MetricCheck,
@@ -94,7 +95,7 @@ def _drifts(
     if (agents := scenario.agents) is None:
         return
     found = percentile_of(check.metric)
-    metric = (found[0] if found else check.metric).removeprefix(HONEST)
+    metric = (found[0] if found else MEANS.get(check.metric, check.metric)).removeprefix(HONEST)
     at_most = bounds(check)[1]
     held = _offline_queues(scenario, agents, ended_ns, inf if at_most is None else at_most)
     for drift in filter(None, (held, _leases(scenario, agents))):
@@ -110,6 +111,8 @@ def _has_room(check: MetricCheck, share: float, measure: Measure) -> bool:
         return at_least is None or (measure(check) or 0) - round(share * PPM) >= at_least
     if at_most is None:
         return True
+    if check.metric in MEANS:
+        return False  # Any share of unbounded waits can raise a mean above its bound.
     if found := percentile_of(check.metric):
         if found[1] > PPM * (1 - share):
             return False

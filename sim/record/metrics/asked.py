@@ -1,8 +1,8 @@
 """The metrics that are measured only if an expectation names them.
 
-These are the percentiles of latencies other than p50 and p99, the utilisations, and the metrics of
-one region. `sim.engine.judging.asked_metrics` measures them when a replicate has ended. `derived`
-also gives the percentiles of the whole network for any stored run.
+These are the means of latencies, their percentiles other than p50 and p99, the utilisations, and
+the metrics of one region. `sim.engine.judging.asked_metrics` measures them when a replicate has
+ended. `derived` also gives the means and percentiles of the whole network for any stored run.
 """
 
 from __future__ import annotations
@@ -13,11 +13,12 @@ from functools import partial
 import polars as pl
 
 from sim.record.metrics.catalogue import METRICS, RunMetric
-from sim.record.metrics.derived import DERIVED
+from sim.record.metrics.derived import DERIVED, mean_latency_ns
 from sim.record.metrics.measures import Measure, SharedFigure, latency_measure
 from sim.record.metrics.outcomes import Tables
 from sim.scenario.sections.checks import (
     DEADLINE_NS,
+    MEANS,
     UTILISATIONS,
     dimension_of,
     is_regional,
@@ -53,6 +54,8 @@ def asked_metric(
         whole = replace(
             median, name=name, title=title, meaning=meaning, measure=latency_measure(*found)
         )
+    elif metric in MEANS:
+        whole = replace(_LISTED[measured_name(metric)], measure=partial(mean_latency_ns, metric))
     else:
         whole = _LISTED[measured_name(metric)]
     if region is None:

@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from functools import lru_cache, partial
 from pathlib import Path
+from typing import TypeVar
 
 import polars as pl
 
@@ -22,21 +23,16 @@ from sim.record.metrics.measures import (
 )
 from sim.record.metrics.outcomes import Tables
 from sim.record.metrics.rates import rate_per_s
-from sim.scenario.sections.checks import percentile_of
+from sim.scenario.sections.checks import MEANS, PER_DECISION, metric_value, percentile_of
 from sim.settings.quantities import AtLeast, range_of
 
+_Number = TypeVar("_Number", bound=float)
 _RATES = {
     "throughput_per_s": ("transactions per second", "transactions_served", "transactions_offered"),
     "message_rate_per_s": ("messages per second", "messages_served", "messages_offered"),
     "block_rate_per_s": ("blocks per second", "blocks_committed", ""),
 }
 """For each rate: its title, the metric that it counts, and the one that shows a load."""
-_PER_DECISION = {
-    "messages_per_decision": "consensus_messages",
-    "bytes_per_decision": "consensus_bytes",
-    "signature_checks_per_decision": "signature_checks",
-}
-"""The total that each cost of a decision divides."""
 _HOPS = "lookup_hops"
 FRACTIONAL = (
     *(
@@ -52,7 +48,7 @@ FRACTIONAL = (
             None,
             title=name.replace("_", " "),
         )
-        for name, total in _PER_DECISION.items()
+        for name, total in PER_DECISION.items()
     ),
     RunMetric(
         _HOPS,
@@ -97,9 +93,8 @@ def derived_values(
                 found[name] = rate_per_s(tables, stored, counted, result.simulated_ns)
             elif counted in stored:
                 found[name] = None
-        elif _PER_DECISION.get(name) in stored:
-            total, decisions = stored[_PER_DECISION[name]], stored["blocks_committed"]
-            found[name] = total / decisions if decisions and total is not None else None
+        elif PER_DECISION.get(name) in stored:
+            found[name] = metric_value(stored, name)
         elif (basis := _basis(name)) in stored:
             place = run.path, result.point, result.replicate, result.digest
             try:
@@ -107,9 +102,24 @@ def derived_values(
                 value = _from_tables(*place, name, halted_ns) if stored[basis] else None
             except NotRecorded:
                 continue  # The run lacks a table, so the metric shows as not recorded.
-            is_open = name in _MEANS and isinstance(stored[basis], AtLeast)
-            found[name] = AtLeast(int(range_of(value)[0])) if value and is_open else value
+            found[name] = _open_like(stored[basis], value) if name in _MEANS else value
     return found
+
+
+def mean_latency_ns(metric: str, tables: Tables) -> int | None:
+    """Measure one of the `MEANS`, for an expectation that names it."""
+    latency = MEANS[metric]
+    return _open_like(latency_measure(latency, 990_000)(tables), _mean_ns(latency, tables))
+
+
+def _mean_ns(latency: str, tables: Tables) -> int | None:
+    latencies = completed_latencies(latency, tables)
+    return latencies.mean_ns() if latencies.total else None
+
+
+def _open_like(p99_ns: int | None, mean: _Number | None) -> _Number | AtLeast | None:
+    """Return a mean, as a lower bound if the 99th percentile of its latency is one."""
+    return AtLeast(int(range_of(mean)[0])) if mean and isinstance(p99_ns, AtLeast) else mean
 
 
 def _basis(name: str) -> str:
@@ -136,5 +146,4 @@ def _from_tables(
         if isinstance(measure, SharedFigure):
             return measure.derive(SharedMetricData(tables, halted_since_ns))
         return measure(tables)
-    latencies = completed_latencies(name.removesuffix("_mean_ns"), tables)
-    return latencies.mean_ns() if latencies.total else None
+    return _mean_ns(name.removesuffix("_mean_ns"), tables)

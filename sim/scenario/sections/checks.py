@@ -2,8 +2,8 @@
 
 `metrics.csv` lists the metrics that an expectation may name. Each has a dimension, the part of a
 scenario that it needs, and its `MetricTraits`. An expectation may also name a utilisation, any
-percentile of a latency, or a region. Such a metric is measured only in runs whose expectations
-name it.
+percentile or the mean of a latency, a cost per decision, or a region. Such a metric is measured
+only in runs whose expectations name it.
 """
 
 from __future__ import annotations
@@ -106,6 +106,14 @@ _ONSETS = ("halted_since", "stalled_since", "overloaded_since", "machine_overloa
 _LATENCIES = tuple(
     name.removesuffix("_p50") for name in METRICS if _TRAITS[name].is_timed and "_p50" in name
 )
+MEANS: Mapping[str, str] = {f"{name}_mean": name for name in _LATENCIES}
+"""The latency that each mean covers."""
+PER_DECISION: Mapping[str, str] = {
+    "messages_per_decision": "consensus_messages",
+    "bytes_per_decision": "consensus_bytes",
+    "signature_checks_per_decision": "signature_checks",
+}
+"""The total that each cost of a decision divides by `blocks_committed`."""
 _PERCENTILE = rf"({'|'.join(_LATENCIES)})_p(100|[1-9][0-9]?(?:\.[0-9]{{0,3}}[1-9])?)"
 
 
@@ -119,13 +127,15 @@ def dimension_of(metric: str) -> str:
     """Return the dimension of a metric that an expectation may name, or "" for any other text."""
     if metric in UTILISATIONS:
         return "share"
-    return "duration" if percentile_of(metric) else DIMENSION.get(metric, "")
+    return DIMENSION.get(listed_metric(metric), "")
 
 
 def traits_of(metric: str) -> MetricTraits:
     """Return the traits of a metric that an expectation may name. Any other text has none."""
     if metric in UTILISATIONS:
         return _OF_UTILISATIONS
+    if metric in PER_DECISION:
+        return MetricTraits(is_statistic=True)
     return _TRAITS.get(listed_metric(metric), MetricTraits())
 
 
@@ -138,20 +148,30 @@ def listed_metric(metric: str) -> str:
     """Return the metric of `metrics.csv` that needs the same parts of a scenario as `metric`."""
     if found := percentile_of(metric):
         return f"{found[0]}_p50"
-    return "retries" if metric in ("gateway_utilisation", "directory_utilisation") else metric
+    if metric in MEANS:
+        return f"{MEANS[metric]}_p50"
+    if metric in ("gateway_utilisation", "directory_utilisation"):
+        return "retries"
+    return PER_DECISION.get(metric, metric)
+
+
+def metric_value(metrics: Mapping[str, int | None], name: str) -> float | None:
+    """Return one of a run's metrics. A cost per decision is a fraction, and so is never stored."""
+    if name not in PER_DECISION:
+        return metrics.get(name)
+    total = metrics.get(PER_DECISION[name])
+    decisions = metrics.get("blocks_committed")
+    return total / decisions if decisions and total is not None else None
 
 
 _DERIVED = {
     "throughput_per_s": "transactions_served",
     "message_rate_per_s": "messages_served",
     "block_rate_per_s": "blocks_committed",
-    "messages_per_decision": "consensus_messages",
-    "bytes_per_decision": "consensus_bytes",
-    "signature_checks_per_decision": "signature_checks",
     "lookup_hops": "lookup_hops_p50",
-    **{f"{name}_mean{unit}": f"{name}_p50" for name in _LATENCIES for unit in ("", "_ns")},
+    **{name: listed_metric(name) for name in (*PER_DECISION, *MEANS)},
 }
-"""The closest listed metric to each one that is computed only when a stored run is read."""
+"""The closest listed metric to each derived one, for the keys that do not accept it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -163,7 +183,7 @@ class MetricName(OneOf):
         if (name := str(value)) in self.names:
             return name
         if name in _DERIVED:
-            problem = "is a derived metric, available only in results"
+            problem = "is a derived metric, which this key does not accept"
             raise QuantityError(f"`{name}` {problem}; use `{_DERIVED[name]}` instead")
         listing = "only built-in metrics are supported (see `creto-sim explain metrics`)"
         near = hint(name, _ALL, listing, cutoff=0.7)
@@ -185,7 +205,7 @@ class _OrPercentile(MetricName):
         return {"anyOf": [OneOf.json_schema(self), any_rank]}
 
 
-_ALL = (*METRICS, *UTILISATIONS)
+_ALL = (*METRICS, *UTILISATIONS, *MEANS, *PER_DECISION)
 
 
 @settings
@@ -254,7 +274,7 @@ class CountCheck:
 class DurationCheck:
     """An expectation that a duration lies within bounds, inclusive."""
 
-    metric: Annotated[str, _OrPercentile(DURATION_METRICS, "metric")]
+    metric: Annotated[str, _OrPercentile((*DURATION_METRICS, *MEANS), "metric")]
     """Name of the metric, without its unit suffix `_ns` or `_ppm`. A latency may name any
     percentile, such as `commit_latency_p95` or `delivery_latency_p99.9`."""
     at_least_ns: Annotated[int, duration("0 s", "365 d")] | None = None
@@ -273,7 +293,7 @@ class DurationCheck:
 class SizeCheck:
     """An expectation that a number of bytes lies within bounds, inclusive."""
 
-    metric: Annotated[str, MetricName(SIZE_METRICS, "metric")]
+    metric: Annotated[str, MetricName((*SIZE_METRICS, "bytes_per_decision"), "metric")]
     """Name of the metric."""
     at_least_bytes: Annotated[int, size("0 B", "1000000 GB")] | None = None
     """Smallest value that meets the expectation. Default: no lower bound."""

@@ -18,8 +18,8 @@ def with_defined_case(plain: Mapping[str, Any], valid: Mapping[str, Any]) -> Map
     """Return plain YAML values with their regions respelled, given their `valid` sections."""
     if "network" not in valid or "validators" not in valid:
         return plain
-    sections = (valid.get(key) for key in ("validators", "agents", "faults", "adversaries"))
-    for path, name in named_regions(valid["network"], *sections):
+    others = (valid.get(key) for key in ("agents", "faults", "adversaries"))
+    for path, name in named_regions(valid["network"], valid["validators"], *others):
         defined = region_named(valid["network"], name) or name
         if defined != name and defined.casefold() == name.casefold():
             plain = _respelled(plain, path, name, defined)

@@ -28,6 +28,9 @@ from tests.search.explore.scoring import unseen
 BLIND_SCORES = Path(__file__).with_name("measured") / "planted_bugs.csv"
 """The searches of `tests/search/explore/scoring/planted`, which are not repeated, because only the
 first ones were blind. Each was `sim.explore(bug, budget="30 s CPU", workers=1, shorten=False)`."""
+LEFT_OUT = BLIND_SCORES.with_name("left_out.csv")
+"""Searches without one strategy, or without the tactics in `anchors.py`, each with seed 1, 30
+CPU-seconds and compiled validators. They took the bugs that it had found first, slowest first."""
 MUTANT_CPU_S = 30
 FLAW_CPU_S = 30
 FLAW_SEEDS = (1,)

@@ -124,6 +124,7 @@ def _environment() -> Environment:
         "standby_headroom": targets.standby_headroom,
         "own_rate": target_edges.OWN_RATE,
         "planted_bugs": pl.read_csv(bug_searches.BLIND_SCORES),
+        "left_out": pl.read_csv(bug_searches.LEFT_OUT),
     }
     templates.tests["outdated"] = _is_outdated
     return templates

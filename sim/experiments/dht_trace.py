@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 import numpy as np
 import polars as pl
 
@@ -16,7 +18,7 @@ from sim.world.kernels.compiler import interpreted
 from sim.world.kernels.shared import records
 from sim.world.routing.kernels.lookups import route
 from sim.world.routing.kernels.records import is_replica
-from sim.world.routing.nodes import LOOKUP, with_trail
+from sim.world.routing.nodes import LOOKUP, DhtArrays, with_trail
 
 _RINGS = ("global", "region", "zone")
 _COLUMNS = {
@@ -24,6 +26,23 @@ _COLUMNS = {
     **dict.fromkeys(("region", "ring"), pl.String),
     "is_replica": pl.Boolean,
 }
+
+
+class _FastRow(np.void):
+    """A row with its fields as attributes, like `np.record`, which looks them up in Python."""
+
+    __getattr__: Any = np.void.__getitem__
+    __setattr__: Any = np.void.__setitem__
+
+
+def _with_fast_rows(dht: DhtArrays) -> DhtArrays:
+    """Return a view of a DHT on which interpreted lookups run twice as fast."""
+    tables: dict[str, Any] = {
+        name: rows.view(np.dtype((_FastRow, rows.dtype)), np.ndarray)
+        for name, rows in dht._asdict().items()
+        if isinstance(rows, np.recarray)
+    }
+    return dht._replace(**tables)
 
 
 def trace_lookups(scenario: Scenario, lookups: int = 20) -> pl.DataFrame:
@@ -55,7 +74,8 @@ def trace_lookups(scenario: Scenario, lookups: int = 20) -> pl.DataFrame:
     rows = []
     # A few lookups take less time than compiling the kernels would.
     with interpreted():
-        dht = with_trail(DhtNodes(parameters, network, population, keys, streams).dht_arrays)
+        nodes = DhtNodes(parameters, network, population, keys, streams)
+        dht = _with_fast_rows(with_trail(nodes.dht_arrays))
         alive = np.flatnonzero(dht.node["up"])
         found = records(np.zeros(1, dtype=LOOKUP))
         for lookup in range(lookups if len(alive) else 0):

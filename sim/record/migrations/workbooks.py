@@ -15,7 +15,7 @@ from typing import Any
 from xml.etree.ElementTree import Element, fromstring, tostring
 from zipfile import ZipFile, ZipInfo
 
-from sim.readers.table.spreadsheets.xlsx import SCALING, written_cells
+from sim.readers.table.spreadsheets.xlsx import SCALING
 from sim.readers.table.units import title_notation
 
 _HEADING_ROWS = 40
@@ -55,7 +55,8 @@ def _current_xlsx(content: bytes) -> bytes:
     is_changed = False
     for tab in book.worksheets:
         top = list(tab.iter_rows(max_row=_HEADING_ROWS, values_only=True))
-        for cell in written_cells(tab):
+        # `iter_rows` would create every cell up to the farthest, which may have only a format.
+        for cell in list(tab._cells.values()):  # type: ignore[attr-defined]
             code = next(filter(SCALING.search, cell.number_format.split(";")), "")
             if cell.data_type == "e":
                 cell.value = None

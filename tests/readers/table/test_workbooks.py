@@ -173,6 +173,14 @@ def test_a_formula_of_ods_needs_a_result(rest, text):
     assert last_cell(ods(f'<c a:formula="of:=[.A1]" {rest}')) == text
 
 
+def test_a_value_that_a_merged_range_hides_is_not_read():
+    def write(sheet):
+        sheet.merge_range("B2:C2", "shown")
+        sheet.write("C2", "hidden")
+
+    assert workbook_grid(with_formula(write), None).rows[1] == ["ash", "shown", ""]
+
+
 def test_a_far_cell_with_nothing_but_a_format_is_ignored():
     book = openpyxl.Workbook()
     book.active.append(["name", "stake"])

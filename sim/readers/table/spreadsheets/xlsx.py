@@ -5,16 +5,18 @@ from __future__ import annotations
 import io
 import re
 import warnings
-from collections.abc import Callable
 from datetime import timedelta
 from functools import lru_cache
-from typing import TYPE_CHECKING, Any
+from itertools import product
+from typing import Any, TypeAlias
 
 from sim.readers.table.grid import SCALED, UNCALCULATED, check_size
 from sim.readers.table.spreadsheets.sheets import ERROR, Sheet, duration_text, number_text
 
-if TYPE_CHECKING:
-    from openpyxl import Workbook
+_Place: TypeAlias = tuple[int, int]
+"""The row and column of a cell, from 1."""
+_Area: TypeAlias = tuple[int, int, int, int]
+"""The top row, left column, bottom row and right column of a range of cells."""
 
 SCALING = re.compile(r"(?<=[0#?.]),++(?![0#?])")
 """The commas in a format that each divide a number by 1,000."""
@@ -30,42 +32,85 @@ def xlsx_sheets(content: bytes, wanted: str | None, *, is_stale: bool) -> dict[s
     from openpyxl import load_workbook
 
     with warnings.catch_warnings(action="ignore"):  # They concern what saving would lose.
-        book = load_workbook(io.BytesIO(content), keep_links=False)
-        # openpyxl gives either the formulas or their results.
-        results = lru_cache(lambda: load_workbook(io.BytesIO(content), data_only=True))
+        book = load_workbook(io.BytesIO(content), read_only=True, keep_links=False)
         sheets: dict[str, Sheet | None] = dict.fromkeys(book.sheetnames)
         for tab in book.worksheets:
             if tab.title == wanted if wanted else tab.sheet_state == "visible":
-                sheets[tab.title] = _sheet(tab, results, is_stale=is_stale)
+                sheets[tab.title] = _sheet(tab, is_stale=is_stale)
     return sheets
 
 
-def _sheet(tab: Any, results: Callable[[], Workbook], *, is_stale: bool) -> Sheet:
-    """Return the cells of a worksheet. `results()` is its workbook with values for formulas."""
-    sheet = Sheet(merged=[(m.min_row, m.min_col, m.max_row, m.max_col) for m in tab.merged_cells])
-    # Only the first cell of an array formula holds the formula.
-    arrays = [tab[it if ":" in it else f"{it}:{it}"] for it in tab.array_formulae.values()]
-    in_arrays = {cell for rows in arrays for row in rows for cell in row}
-    for cell in written_cells(tab):
-        if cell.data_type == "f" or cell in in_arrays:
-            result = results()[tab.title].cell(cell.row, cell.column)
+def _sheet(tab: Any, *, is_stale: bool) -> Sheet:
+    """Return the cells of a read-only worksheet."""
+    cells, formulas, merged = _parse(tab)
+    for top, left, bottom, right in merged:
+        # Only the first cell of a merged range is shown, but the others may keep their old values.
+        for place in _within(cells, (top, left, bottom, right)):
+            if place != (top, left):
+                del cells[place]
+    texts = {place: _text(cell) for place, cell in cells.items()}
+    for top, left, bottom, right in formulas:
+        check_size(cells=(bottom - top + 1) * (right - left + 1))
+        for place in product(range(top, bottom + 1), range(left, right + 1)):
+            result = cells.get(place)
+            value = result.value if result else None
             # openpyxl stores no result, XlsxWriter 0, and Excel an empty text for `=""`.
-            is_open = result.value is None and (is_stale or result.data_type != "str")
-            text = UNCALCULATED if is_open or (is_stale and result.value == 0) else _text(result)
-        else:
-            text = _text(cell)
+            is_open = value is None and (is_stale or not result or result.data_type != "str")
+            if is_open or (is_stale and value == 0):
+                texts[place] = UNCALCULATED
+    sheet = Sheet(merged=merged)
+    for (row, column), text in sorted(texts.items()):
         if text:
-            sheet.rows.setdefault(cell.row, {})[cell.column] = text
+            sheet.rows.setdefault(row, {})[column] = text
     check_size(max(sheet.rows, default=1) - 1, max(map(max, sheet.rows.values()), default=0))
     return sheet
 
 
-def written_cells(tab: Any) -> list[Any]:
-    """Return the cells that a worksheet stores, row by row.
+def _within(cells: dict[_Place, Any], area: _Area) -> list[_Place]:
+    """Return the places of the stored cells in an area, which may span the whole sheet."""
+    rows = range(area[0], area[2] + 1)
+    columns = range(area[1], area[3] + 1)
+    if len(rows) * len(columns) < len(cells):
+        return [place for place in product(rows, columns) if place in cells]
+    return [(row, column) for row, column in cells if row in rows and column in columns]
 
-    `iter_rows` would create every cell up to the farthest, which may have nothing but a format.
+
+def _parse(tab: Any) -> tuple[dict[_Place, Any], list[_Area], list[_Area]]:
+    """Return a worksheet's stored cells, the areas that formulas fill, and the merged areas.
+
+    openpyxl's public readers give either the formulas or their results, and would need two passes.
     """
-    return [cell for _, cell in sorted(tab._cells.items())]
+    from openpyxl.cell.read_only import ReadOnlyCell
+    from openpyxl.worksheet._reader import FORMULA_TAG, WorkSheetParser
+
+    formulas: list[_Area] = []
+
+    class ResultParser(WorkSheetParser):
+        def parse_cell(self, element: Any) -> dict[str, Any]:
+            cell: dict[str, Any] = super().parse_cell(element)
+            if (formula := element.find(FORMULA_TAG)) is not None:
+                # Only the first cell of an array formula holds the formula.
+                is_array = formula.get("t") == "array"
+                own = cell["row"], cell["column"], cell["row"], cell["column"]
+                formulas.append(_area(formula.get("ref")) if is_array else own)
+            return cell
+
+    book = tab.parent
+    dates = book.epoch, book._date_formats, book._timedelta_formats
+    with tab._get_source() as source:
+        parser = ResultParser(source, tab._shared_strings, True, *dates)
+        found = (cell for _, row in parser.parse() for cell in row)
+        cells = {(cell["row"], cell["column"]): ReadOnlyCell(tab, **cell) for cell in found}
+    merged = parser.merged_cells.mergeCell if parser.merged_cells else ()
+    return cells, formulas, [_area(each.ref) for each in merged]
+
+
+def _area(reference: str) -> _Area:
+    """Return the area that a reference such as `B2:C5` names."""
+    from openpyxl.worksheet.cell_range import CellRange
+
+    named: Any = CellRange(reference)
+    return named.min_row, named.min_col, named.max_row, named.max_col
 
 
 def _text(cell: Any) -> str:

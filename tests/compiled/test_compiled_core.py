@@ -138,10 +138,22 @@ sim.run(*sys.argv[1:], progress=progress)
 """
 
 
+OF_RULES = """\
+duration: 8 s
+protocol: {kind: pbft}
+validators: {count: 4}
+clients: {rate: 100 /s}
+faults: [{kind: crash, nodes: {ids: [1]}, at: 3 s, until: 6 s}]
+"""
+
+
+@pytest.mark.parametrize("text", [SCENARIO, OF_RULES], ids=["creto", "pbft"])
 @pytest.mark.parametrize("compiled", ["0", "1"])
-def test_a_resumed_run_has_the_same_digest(built: Path, compiled: str, tmp_path: Path) -> None:
+def test_a_resumed_run_has_the_same_digest(
+    built: Path, compiled: str, text: str, tmp_path: Path
+) -> None:
     scenario, settings = tmp_path / "killed.yaml", environment(built, compiled)
-    scenario.write_text(SCENARIO, encoding="utf-8")
+    scenario.write_text(text, encoding="utf-8")
     command = [sys.executable, "-c", KILLED_AFTER_A_CHECKPOINT, scenario, tmp_path]
     assert subprocess.run(command, env=settings, check=False).returncode == 9
     (path,) = (tmp_path / "killed").glob("2*")

@@ -75,9 +75,10 @@ class Broadcasts(Forwarder):
         self.priorities: list[int] | None = None
         """If it is set, a broadcast goes first to the validators with the highest priority."""
         self._mesh = _random_mesh(dissemination, len(self._nodes), streams)
+        self._mesh_peers = [] if self._mesh is None else self._mesh.peers()
         if self._mesh is not None:
             key = streams.key("validators/relays")
-            paths.floods = FloodPeers(dissemination, self._mesh.peers(), key)
+            paths.floods = FloodPeers(dissemination, self._mesh_peers, key)
         self._mesh_revision = (-1, -1)
         """The revision of the paths whose windows the mesh has."""
         self._members = list(range(len(self._nodes)))
@@ -210,6 +211,9 @@ class Broadcasts(Forwarder):
         departure.started_ns = now - int(sending_ns[source.id])
         departure.delays_ns = arrivals_ns = mesh.arrivals_ns(source.id, hops, relaying, size, now)
         departure.bits = [draws.bits(to, number & _SEQUENCE_MASK) for to in self._members]
+        if (windows := self._outbound.connections.windows) is not None:
+            relays = [i for i in self._members if relaying[i] and arrivals_ns[i] < UNREACHED]
+            windows.on_computed_flood(relays, self._mesh_peers)
         stalled: list[tuple[int, int]] = []
         if ruled is not None and self._outbound.connections.outages is not None:
             stalled = [edge for edge in mesh.blocked_edges(ruled) if relaying[edge[0]]]

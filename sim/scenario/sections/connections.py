@@ -59,9 +59,8 @@ class SlowStart:
     initial_window: Annotated[int, Count(1, 10**6)] = 10
     """Initial congestion window, in 1,460-byte segments. The default matches Linux."""
     after_idle: Annotated[bool, Flag()] = True
-    """Whether the window shrinks again while the connection is idle or carries only a few small
-    messages, as it does by default in Linux (`tcp_slow_start_after_idle`). With `bbr` it never
-    does."""
+    """Whether the window shrinks again while the connection is idle, as it does by default in Linux
+    (`tcp_slow_start_after_idle`). With `bbr` it never does."""
 
 
 @settings
@@ -102,6 +101,12 @@ class ConnectionSettings:
         """Whether a congestion window may delay a message."""
         return self.slow_start is not None or self.congestion_control is not None
 
+    @property
+    def restarts_after_idle(self) -> bool:
+        """Whether the window of an idle connection shrinks, unless it has settings of its own."""
+        start = self.slow_start
+        return self.congestion_control != "bbr" and start is not None and start.after_idle
+
     def new_connection(self, max_bytes: int | None = None, own: Tcp | None = None) -> Connection:
         """Return all streams to one peer as one new connection. Batches may have `own` settings."""
         start = self.slow_start
@@ -110,7 +115,7 @@ class ConnectionSettings:
             initial = own.initial_window
         else:
             initial = _WIDE_OPEN if start is None else start.initial_window
-            restarts = restarts and start is not None and start.after_idle
+            restarts = self.restarts_after_idle
         nagle = own is not None and own.nagle
         most_bytes = self.own_window_bytes(max_bytes, own)
         return Connection(

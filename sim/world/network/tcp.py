@@ -1,10 +1,13 @@
 """A model of a TCP sender: slow start, Nagle's algorithm, loss, and the retransmission timer.
 
 The rules follow Linux (net/ipv4/tcp_output.c). The congestion window grows by the bytes
-acknowledged, up to twice what is in use, and is halved for each retransmission timeout of idle
-time. A trickle of small messages counts as idle, since Linux also shrinks a window that goes unused
-(`tcp_cwnd_application_limited`). A partial segment waits while another partial segment is
-unacknowledged. Loss caps the window at its long-run mean.
+acknowledged, up to twice what is in use. It is halved for each retransmission timeout in which
+nothing at all was sent (`tcp_cwnd_restart`). A partial segment waits while another partial segment
+is unacknowledged. Loss caps the window at its long-run mean.
+
+A trickle of small messages keeps the window as it is. Linux's rule for an under-used window
+(`tcp_cwnd_application_limited`) needs a whole timeout without an acknowledgement (`tcp_cong_avoid`
+resets its clock), and on a steady path that happens only to an idle connection.
 
 Not modelled are a window that leaves slow start early, pacing and delayed acknowledgements. Each of
 these omissions makes latency too low.
@@ -86,7 +89,7 @@ class Connection:
         self._most = self._least = self._window = self._initial
         self._flying = self._used = self._sent_ns = self._small_acked_ns = 0
         self._idle_from_ns = 0
-        """The start of the idle time for which the window has not been halved yet."""
+        """When the last byte left, including that of a message that only `keep_open` has seen."""
         self.limit(max_bytes)
         self._after_idle = after_idle
         self._nagle = nagle
@@ -107,15 +110,17 @@ class Connection:
         self._window = max(self._least, min(self._window, self._most))
         self._used = min(self._used, self._window // 2)
 
-    def catch_up(self, now_ns: int, round_trip_ns: int) -> None:
-        """Process the ACKs until `now_ns`, and shrink the window after idling if so configured."""
-        self._acknowledge(now_ns)
-        timeout_ns = round_trip_ns + TIMEOUT_MARGIN_NS
-        halvings = (now_ns - self._idle_from_ns) // timeout_ns
-        if halvings > 0 and self._after_idle:
-            self._window = max(self._least, self._window >> halvings)
-            self._idle_from_ns += halvings * timeout_ns
-            self._used = 0
+    def keep_open(self, from_ns: int, until_ns: int, round_trip_ns: int) -> None:
+        """Shrink the window for the idle time before `from_ns`, and count none until `until_ns`."""
+        self.acknowledge(from_ns)
+        idle_ns = from_ns - self._idle_from_ns
+        if idle_ns > TIMEOUT_MARGIN_NS and self._after_idle and not self._flying:
+            halvings = (idle_ns - 1) // first_timeout_ns(round_trip_ns, TIMEOUT_MARGIN_NS)
+            if halvings:
+                self._window = max(self._least, self._window >> halvings)
+                self._used = 0
+        if until_ns > self._idle_from_ns:
+            self._idle_from_ns = until_ns
 
     def send(
         self, now_ns: int, size_bytes: int, round_trip_ns: int, filled_ns: int, sending_ns: int = 0
@@ -128,8 +133,7 @@ class Connection:
         # Every copy of a batch passes here, so conditions stand in for the slower `min` and `max`.
         at = now_ns if now_ns > self._sent_ns else self._sent_ns
         flights = self._flights
-        self.catch_up(at, round_trip_ns)
-        is_trickle = 2 * (self._flying + size_bytes) <= self._initial
+        self.keep_open(at, at, round_trip_ns)
         left = size_bytes
         while left:
             room = self._window - self._flying
@@ -143,13 +147,13 @@ class Connection:
                 at += sending_ns * part // size_bytes
             else:
                 at = flights[0][0] if flights[0][0] > at else at
-                self._acknowledge(at)
+                self.acknowledge(at)
         self._sent_ns = at
-        if not is_trickle:
+        if at > self._idle_from_ns:
             self._idle_from_ns = at
         return self._tail_ns(at, round_trip_ns, filled_ns) if self._nagle else at
 
-    def _acknowledge(self, now_ns: int) -> None:
+    def acknowledge(self, now_ns: int) -> None:
         """Process the ACKs that have arrived by `now_ns`, and grow the window as in slow start."""
         while self._flights and self._flights[0][0] <= now_ns:
             _, part = self._flights.popleft()

@@ -2,15 +2,18 @@
 
 import random
 from dataclasses import replace
+from types import SimpleNamespace
 
 import polars as pl
 import pytest
 
+from sim import load_scenario
 from sim.engine.probe import Probe
 from sim.engine.transport.broadcasts import Broadcasts
-from sim.engine.transport.connections.windows import SenderWindows
+from sim.engine.transport.connections.windows import SenderWindows, _SentMessage
+from sim.record.metrics.measures import completed_latencies
 from sim.scenario.sections.connections import PLAIN, Retransmission, SlowStart
-from sim.world.network.tcp import Connection
+from sim.world.network.tcp import SEGMENT_BYTES, Connection
 from tests.engine.transport.test_paths import (
     ONE_BLOCK,
     RECOVERY,
@@ -72,13 +75,79 @@ def test_the_window_of_each_algorithm_is_multiplied_by_the_streams(
     assert stated.max_window_bytes(loss_ppb, 100 * MS) == streams * window_bytes
 
 
+@pytest.mark.parametrize(
+    ("size_bytes", "every_ms", "windows"),
+    [
+        (200, 50, [80] * 60),
+        (200, 270, [80] * 12),
+        (4_700, 200, [80] * 18),
+        (30_000, 200, [80] * 16),
+        (200, 400, [40, 20, 10, 10]),
+        (200, 750, [20, 10]),
+        (200, 1_050, [10]),
+    ],
+)
+def test_only_silence_shrinks_a_window_as_in_linux(size_bytes, every_ms, windows):
+    """The windows are `tcpi_snd_cwnd` of Linux 7.3 with CUBIC, whose timeout was 304 ms."""
+
+    def leaves_at_once(messages, segments):
+        connection = Connection(10, nagle=False)
+        at = connection.send(0, (10 + 20 + 40) * SEGMENT_BYTES, 100 * MS, 0)
+        for _ in range(messages):
+            at = connection.send(at + every_ms * MS, size_bytes, 100 * MS, 0)
+        at += 100 * MS
+        return connection.send(at, segments * SEGMENT_BYTES, 100 * MS, 0) == at
+
+    for messages, segments in enumerate(windows, 1):
+        assert leaves_at_once(messages, segments)
+        assert not leaves_at_once(messages, segments + 1)
+
+
 @pytest.mark.parametrize(("algorithm", "round_trips"), [("cubic", 2), ("bbr", 0)])
-def test_votes_do_not_keep_a_window_open_but_bbr_does(algorithm, round_trips):
+def test_silence_does_not_shrink_the_window_of_bbr(algorithm, round_trips):
     connection = settings(slow_start=SlowStart(), congestion_control=algorithm).new_connection()
     connection.send(0, 100_000, 20 * MS, 0)
-    for ms in range(100, 2_000, 100):
-        assert connection.send(ms * MS, 4_700, 20 * MS, 0) == ms * MS
     assert connection.send(2_000 * MS, 100_000, 20 * MS, 0) == (2_000 + 20 * round_trips) * MS
+
+
+NO_TIMEOUTS = {"message": "timeouts", "action": "drop"}
+ROTATING = {
+    "duration": "5 s",
+    "signatures": {"kind": "ed25519"},
+    "network": {"delays": {"kind": "constant", "delay": "50 ms"}, "loss": "0 %"},
+    "validators": {"count": 4, "placement": ["aws:us-east-1"]},
+    "consensus": {"leader": "round_robin", "timer_base": "300 ms"},
+    "clients": {"rate": "200 /s"},
+}
+
+
+def mean_latency_ms(changes):
+    tables = Probe(load_scenario(ROTATING).set(changes)).run().tables
+    return completed_latencies("commit_latency", tables).mean_ns() / MS
+
+
+def test_votes_keep_the_windows_of_rotating_leaders_open():
+    """A transaction takes five delays and half a block interval, and seldom waits for a window.
+
+    A model of Linux's sender that follows each segment also gives 330 ms.
+    """
+    assert mean_latency_ms({"network.connections.slow_start": None}) == pytest.approx(300, abs=15)
+    assert mean_latency_ms({}) == pytest.approx(330, abs=15)
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [
+        MESH,
+        {"adversaries": [{"kind": "message_rules", "nodes": {"ids": [0]}, "rules": [NO_TIMEOUTS]}]},
+    ],
+    ids=["computed mesh", "attacker"],
+)
+def test_votes_that_bypass_the_windows_keep_them_open_too(changes):
+    """A leader's proposals are further apart than the timeout, and its votes fill the gaps."""
+    changes = changes | {"protocol.kind": "tendermint", "consensus.timer_base": "20 s"}
+    never_shrinking = changes | {"network.connections.slow_start.after_idle": False}
+    assert mean_latency_ms(changes) == mean_latency_ms(never_shrinking)
 
 
 def test_large_messages_keep_a_window_open():
@@ -174,6 +243,32 @@ def test_skipping_windows_changes_no_result(seed, monkeypatch):
     skipping = probe_of(CHAIN, changes).table_digests
     monkeypatch.setattr(SenderWindows, "skips", lambda *_: False)
     assert probe_of(CHAIN, changes).table_digests == skipping
+
+
+@pytest.mark.interpreted
+@pytest.mark.parametrize("seed", range(10))
+def test_skipped_votes_keep_the_same_windows_open_as_entered_ones(seed):
+    rng = random.Random(seed)
+    trips_ns = [0, 2 * MS, 20 * MS, 100 * MS, 250 * MS]
+    skipping, entering = (SenderWindows(settings(slow_start=SlowStart())) for _ in range(2))
+    for sender in (skipping, entering):
+        sender.set_paths(0, trips_ns, [1 << 20] * 5, {3} if seed % 2 else set())
+    now_ns = skipped = 0
+    for _ in range(1_000):
+        size_bytes = 100_000 if rng.random() < 0.1 else 200
+        sent = SimpleNamespace(connection=5 * (rng.random() < 0.1), size_bytes=size_bytes)
+        targets = rng.sample([1, 2, 3, 4], rng.choice([1, 2, 4, 4]))
+        started_ns = now_ns + rng.choice([0, 50, 150, 199, 210, 300, 500]) * MS
+        now_ns = started_ns + rng.choice([0, 20]) * MS
+        departure = SimpleNamespace(targets=targets, sent=sent, started_ns=started_ns)
+        flight = _SentMessage(departure, now_ns, skipping.longest_trip_ns)
+        is_skipped = skipping.skips(flight, True)
+        skipped += is_skipped
+        for to in targets:
+            is_entered = not is_skipped or to in skipping.ruled
+            left_ns = skipping.enter(flight, to) if is_entered else now_ns
+            assert left_ns == entering.enter(flight, to)
+    assert skipped > 300
 
 
 @pytest.mark.interpreted

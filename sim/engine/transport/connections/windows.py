@@ -5,7 +5,9 @@ two times. `sim.world.network.tcp` has the rules of the window.
 
 Entering every vote in the window of every peer would double the cost of a large run. A sender
 therefore skips its windows while all its unacknowledged messages together are a trickle for the
-smallest of them, and enters those messages later if a larger one follows. The results are the same.
+smallest of them, and enters those messages later if a larger one follows. A trickle also keeps a
+window from going idle, so consecutive broadcasts are merged into one busy period, which the windows
+learn of when it ends or when they are needed. The results are the same.
 """
 
 from __future__ import annotations
@@ -23,7 +25,7 @@ from sim.engine.transport.wire import Wire
 from sim.protocol.messages import proposed_block
 from sim.scenario.sections.connections import ConnectionSettings
 from sim.world.network.link_effects import UNCHANGED, joint_loss_ppb
-from sim.world.network.tcp import Connection
+from sim.world.network.tcp import TIMEOUT_MARGIN_NS, Connection
 
 _FEW_RULED: Final = 4
 """If rules alter at most one in this many of a sender's links, the others can still be skipped."""
@@ -48,6 +50,7 @@ class SenderWindows:
 
     def __init__(self, settings: ConnectionSettings) -> None:
         self._settings = settings
+        self._restarts = settings.restarts_after_idle
         self.revision = (-1, -1)
         """The revision of the paths for which `trips_ns` and `most_bytes` hold."""
         self.trips_ns: list[int] = []
@@ -67,6 +70,9 @@ class SenderWindows:
         """Until this time, more may be unacknowledged than `_flights` shows."""
         self._acked_ns = 0
         """When all that has been entered in the windows is acknowledged."""
+        self._busy_peers: list[int] = []
+        self._busy_from_ns = self._busy_until_ns = 0
+        """The busy period of the first connection to each of `_busy_peers`."""
 
     def set_paths(
         self, now_ns: int, trips_ns: list[int], most_bytes: list[int], ruled: set[int]
@@ -77,7 +83,7 @@ class SenderWindows:
         self.enter_skipped()
         for to, connections in self.open.items():
             for connection in connections.values():
-                connection.catch_up(now_ns, self.trips_ns[to])
+                connection.acknowledge(now_ns)
                 connection.limit(most_bytes[to])
         self.trips_ns = trips_ns
         self.most_bytes = most_bytes
@@ -109,13 +115,59 @@ class SenderWindows:
         is_skipped = is_known and self._flying_bytes <= self._trickle_bytes
         if is_skipped:
             self._skipped += 1
+            self.keep_open(flight)
         else:
             self.enter_skipped()
         flights.append(flight)
         return is_skipped
 
+    def keep_open(self, flight: _SentMessage) -> None:
+        """Keep the connections of a message from going idle, without entering it in a window."""
+        if not self.open or not self._restarts:
+            return
+        until_ns = flight.started_ns + flight.sending_ns
+        if not flight.connection and self._are_all(flight.targets):
+            self.keep_busy(flight.targets, flight.started_ns, until_ns)
+            return
+        for to in flight.targets:
+            self._enter_busy_period(to)
+            self._keep_one_open(to, flight.connection, flight.started_ns, until_ns)
+
+    def keep_busy(self, peers: list[int], from_ns: int, until_ns: int) -> None:
+        """Add a broadcast to the busy period, or begin another if a window may have shrunk."""
+        are_same = peers is self._busy_peers or (
+            self._are_all(peers) and self._are_all(self._busy_peers)
+        )
+        if not are_same or from_ns - self._busy_until_ns > TIMEOUT_MARGIN_NS:
+            self._end_busy_period()
+            self._busy_peers = peers
+            self._busy_from_ns = from_ns
+            self._busy_until_ns = until_ns
+        elif until_ns > self._busy_until_ns:
+            self._busy_until_ns = until_ns
+
+    def _are_all(self, peers: list[int]) -> bool:
+        return len(peers) == len(self.trips_ns) - 1
+
+    def _end_busy_period(self) -> None:
+        if self._busy_peers:
+            for to in self._busy_peers:
+                self._keep_one_open(to, 0, self._busy_from_ns, self._busy_until_ns)
+            self._busy_peers = []
+
+    def _enter_busy_period(self, to: int) -> None:
+        """Tell one window of the busy period so far."""
+        if self._are_all(self._busy_peers) or to in self._busy_peers:
+            self._keep_one_open(to, 0, self._busy_from_ns, self._busy_until_ns)
+
+    def _keep_one_open(self, to: int, connection: int, from_ns: int, until_ns: int) -> None:
+        between = self.open.get(to)
+        if between is not None and (window := between.get(connection)) is not None:
+            window.keep_open(from_ns, until_ns, self.trips_ns[to])
+
     def enter_skipped(self) -> None:
         """Add the messages whose window updates were skipped to their receivers' TCP windows."""
+        self._end_busy_period()
         if self._skipped:
             for flight in islice(self._flights, len(self._flights) - self._skipped, None):
                 for to in flight.targets:
@@ -125,6 +177,8 @@ class SenderWindows:
 
     def enter(self, flight: _SentMessage, to: int) -> int:
         """Enter one copy in its window, and return when its last bit leaves."""
+        if self._busy_peers:
+            self._enter_busy_period(to)
         between = self.open.get(to)
         if between is None:
             between = self.open[to] = {}
@@ -197,6 +251,10 @@ class Windows:
         """Launch the copies that have passed the uplink, each as soon as its window allows."""
         if departure.source.attacked is not None and proposed_block(departure.sent.message) is None:
             # No attacker lets its own TCP stack throttle a flood. Its proposals keep honest timing.
+            if self._settings.restarts_after_idle:
+                self.of_sender(departure.source.id).keep_open(
+                    _SentMessage(departure, self._queue.now_ns, 0)
+                )
             self._wire.launch(departure)
             return
         sender = self.of_sender(departure.source.id)
@@ -217,6 +275,15 @@ class Windows:
                 self._hold_back(departure.single(place), left_ns)
         self._wire.launch_copies(departure, first, len(departure.targets))
         self._wire.end_flight()
+
+    def on_computed_flood(self, relays: list[int], peers: list[list[int]]) -> None:
+        """Keep the connections from each relay to its `peers` from going idle."""
+        if self._settings.restarts_after_idle:
+            now = self._queue.now_ns
+            for relay in relays:
+                sender = self._senders[relay]
+                if sender.open:
+                    sender.keep_busy(peers[relay], now, now)
 
     def _hold_back(self, copy: Departure, left_ns: int) -> None:
         """Keep a copy waiting until `left_ns`, when its window lets it leave."""

@@ -28,7 +28,7 @@ _COLUMNS = {
 }
 
 
-class _FastRow(np.void):
+class _FastRow(np.void):  # type: ignore[misc]  # np.record does the same.
     """A row with its fields as attributes, like `np.record`, which looks them up in Python."""
 
     __getattr__: Any = np.void.__getitem__

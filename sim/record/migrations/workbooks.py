@@ -56,7 +56,7 @@ def _current_xlsx(content: bytes) -> bytes:
     for tab in book.worksheets:
         top = list(tab.iter_rows(max_row=_HEADING_ROWS, values_only=True))
         # `iter_rows` would create every cell up to the farthest, which may have only a format.
-        for cell in list(tab._cells.values()):  # type: ignore[attr-defined]
+        for cell in list(tab._cells.values()):
             code = next(filter(SCALING.search, cell.number_format.split(";")), "")
             if cell.data_type == "e":
                 cell.value = None

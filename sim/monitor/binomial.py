@@ -23,9 +23,13 @@ def upper_bound_ppm(failures: int, runs: int, confidence_ppm: int = 950_000) -> 
         raise ValueError(f"a confidence lies between 0 and 1,000,000 ppm: {confidence_ppm}")
     if failures == runs:
         return PPM
-    from scipy.special import betaincinv  # `scipy.stats` takes three times as long to import.
+    if failures:
+        from scipy.special import betaincinv  # `scipy.stats` takes three times as long to import.
 
-    bound = float(betaincinv(failures + 1, runs - failures, confidence_ppm / PPM))
+        bound = float(betaincinv(failures + 1, runs - failures, confidence_ppm / PPM))
+    else:
+        # The usual case has a closed form, which spares a command the 0.2 s of importing SciPy.
+        bound = 1 - ((PPM - confidence_ppm) / PPM) ** (1 / runs)
     # A bound that is a whole number of ppm must not be rounded up for an error in its last bit.
     return ceil(round(bound * PPM, 6))
 

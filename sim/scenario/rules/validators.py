@@ -16,7 +16,7 @@ from sim.scenario.rules.faults import empty_place, nobody_there, which_links
 from sim.scenario.rules.rulebook import Finding, each, hint, inside, needs
 from sim.scenario.sections import chain as sections
 from sim.scenario.sections.chain import Consensus, LedgerSettings, NetworkSettings
-from sim.scenario.sections.protocols import Creto, Protocol, overrides_of
+from sim.scenario.sections.protocols import overrides_of
 from sim.scenario.sections.recording import Record
 from sim.scenario.sections.validators import ListedStake, Validators
 from sim.settings import selection
@@ -152,21 +152,6 @@ def _consensus_fits(consensus: Consensus, validators: Validators) -> Iterator[Fi
             ("consensus", "dissemination", "fanout"),
             f"{fanout} must be less than the number of validators ({validators.count}); use "
             "`{kind: star}`",
-        )
-
-
-@needs("consensus", "protocol")
-def _interval_fits(consensus: Consensus, protocol: Protocol) -> Iterator[Finding]:
-    """Refuse a block interval of `timer_base` or more, except in the main protocol.
-
-    The main protocol adds the interval to its timer, so any interval fits there.
-    """
-    is_too_long = consensus.min_block_interval_ns >= consensus.timer_base_ns
-    if is_too_long and not isinstance(protocol, Creto):
-        yield (
-            ("consensus", "min_block_interval"),
-            f"{DURATION.format(consensus.min_block_interval_ns)} must be less than `timer_base` "
-            f"({DURATION.format(consensus.timer_base_ns)}), or every view would time out",
         )
 
 

@@ -26,7 +26,6 @@ validators:
     - az:usgovvirginia
   stake: {kind: lognormal, median: 1000000, sigma: 0.5}
   workers: {consensus: 8, agents: 8}
-  disk: {retention: 1 d}
 
 consensus:
   timer_base: 2 s
@@ -80,7 +79,9 @@ compliance:
 # Any `clouds` section enables encryption keys and audit trails. The standby replicates each region.
 clouds:
   recovery: {standby: warm}
-  backups: {keep: 1 d}
+  # Validators keep blocks for 2 days and backups for 35, which are the defaults. Two regions keep
+  # the chain for a year, as long as the audit trail. Retention changes the cost, but not a run.
+  history: {retention: 365 d, object_storage: 2}
 
 expect:
   - safety: held

@@ -8,12 +8,15 @@ from __future__ import annotations
 import hashlib
 import math
 from collections.abc import Iterable, Mapping
+from dataclasses import replace
 from functools import cache
 from typing import NamedTuple, TypeAlias
 
 import sim
 from sim.engine.probe import Probe
 from sim.scenario.model import Scenario
+from sim.world.cloud.machines import Disk
+from sim.world.cloud.settings import DiskBackups
 
 Metrics: TypeAlias = Mapping[str, float | None]
 TOLERANCE = 0.005
@@ -79,9 +82,25 @@ def by_position(values: Iterable[float]) -> Metrics:
     return {f"case {number}": value for number, value in enumerate(values)}
 
 
-def of_settings(scenario: Scenario) -> str:
-    """Return the digest of a scenario's settings, which a new title or question does not change."""
-    return scenario.set(title="Any", question="Any?").digest
+def of_settings(scenario: Scenario, *, shows_cost: bool = False) -> str:
+    """Return the digest of a scenario's settings, which a new title or question does not change.
+
+    Retention that outlasts a run changes only its cost, so it counts only with `shows_cost`.
+    """
+    kept = scenario if shows_cost else _with_default_retention(scenario)
+    return kept.set(title="Any", question="Any?").digest
+
+
+def _with_default_retention(scenario: Scenario) -> Scenario:
+    disk, clouds = scenario.validators.disk, scenario.clouds
+    # A disk of a stated size can be too small for its retention, which fails a verdict.
+    if disk and not disk.size_bytes and (disk.retention_ns or 0) >= scenario.duration_ns:
+        disk = replace(disk, retention_ns=None)
+    if clouds:
+        backups = replace(clouds.backups, keep_ns=DiskBackups().keep_ns)
+        clouds = replace(clouds, backups=backups, history=None)
+    validators = replace(scenario.validators, disk=None if disk == Disk() else disk)
+    return replace(scenario, validators=validators, clouds=clouds)
 
 
 def of_run(scenario: Scenario) -> Metrics:

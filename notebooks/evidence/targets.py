@@ -61,7 +61,8 @@ def side_by_side(work: Any, jobs: Any) -> list[Any]:
 
 def fingerprint() -> Fingerprint:
     designs = (DOCUMENTED, RECOMMENDED)
-    settings = [fingerprints.of_settings(sim.load_scenario(each)) for each in designs]
+    scenarios = map(sim.load_scenario, designs)
+    settings = [fingerprints.of_settings(each, shows_cost=True) for each in scenarios]
     return fingerprints.of(settings, runs=fingerprints.of_designs(*designs))
 
 

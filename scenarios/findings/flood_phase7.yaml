@@ -3,8 +3,8 @@ extends: ../phase7.yaml
 title: Four peers flood the leaders (Phase 7 as documented)
 question: >-
   Can four peers without stake halve the block rate by flooding the upcoming leaders with forged
-  votes? Expected: yes, and at least half of the transactions miss their deadline. A fault-free run
-  commits about 38 blocks.
+  votes? Expected: yes, and at least half of the transactions miss their deadline. `calm_phase7` is
+  the baseline.
 duration: 15 s
 # These peers connect to the validators, but never register.
 validators: {candidates: {placement: {aws:us-gov-west-1: 4}}}

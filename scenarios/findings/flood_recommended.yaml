@@ -4,7 +4,7 @@ title: Six peers flood the leaders (recommended design)
 question: >-
   Can six peers without stake slow the chain by flooding the upcoming leaders? They send valid
   votes, because a peer that forges signatures would be blocked. Expected: the chain stays close to
-  its fault-free total of about 35 blocks.
+  its fault-free block rate.
 duration: 8 s
 # Agents play no part in this attack.
 agents: null

@@ -301,8 +301,8 @@ class Clouds:
     ports: Ports = Ports()
     """The TCP ports on which validators listen."""
     tunnels: Tunnels | None = None
-    """Limits the bandwidth between providers. `{}` selects the defaults. If omitted, only the
-    validators' own links limit it."""
+    """Limits the bandwidth between providers. `{}` selects the defaults. If omitted,
+    `network.between_clouds` applies."""
     keys: Keys = Keys()
     """The keys that encrypt data at rest."""
     custody: dict[str, Custody] = field(default_factory=dict)

@@ -20,7 +20,7 @@ from notebooks.evidence.fingerprints import Fingerprint
 from notebooks.evidence.measurement import IMAGES, Measurement, save_picture
 from sim.api.scenarios import Scenario, load_scenario
 from sim.engine.probe import Probe
-from sim.plots.style import MARKERS, SERIES, new_figure, style
+from sim.plots.style import DESIGN_COLOURS, MARKERS, new_figure, style
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.metrics.unfinished import CommitWaits, commits_ns
 from sim.scenario.sybils import groups_of
@@ -130,7 +130,8 @@ def draw(runs: pl.DataFrame, file: Path) -> None:
     caption = f"{runs['validators'][0]} honest validators; mean and range of the seeds"
     figure, panels = new_figure(caption, columns=len(_PANELS), size=(7.5, 2.7))
     for axes, (name, (title, factor)) in zip(panels, _PANELS.items(), strict=True):
-        for design, colour, marker in zip(DESIGNS, SERIES, MARKERS, strict=False):
+        for design, marker in zip(DESIGNS, MARKERS, strict=False):
+            colour = DESIGN_COLOURS[design.lower()]
             curve = rates.filter(design=design, figure=name)
             percent = 100 * curve["stake"]
             axes.plot(percent, factor * curve["mean"], marker=marker, ms=3, c=colour, label=design)

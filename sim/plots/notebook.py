@@ -5,15 +5,16 @@ from __future__ import annotations
 import polars as pl
 
 from sim.extras import missing_library
-from sim.plots.style import COLOURS, HOUSE_STYLE, PALETTE
+from sim.plots.style import COLOURS, DESIGN_COLOURS, HOUSE_STYLE, PALETTE
 
 
 def use_notebook_style() -> None:
     """Apply the shipped notebooks' style to all subsequent Matplotlib figures and Polars tables.
 
     Colours `C0` to `C6` become a colour-blind-safe palette. The report's colours get the names
-    `fault`, `attack`, `stall`, `failure`, `block`, `message` and `transaction`. Figure text is
-    rendered literally, so a dollar sign in a validator's name does not start a formula.
+    `fault`, `attack`, `stall`, `failure`, `block`, `message` and `transaction`, and the designs'
+    colours the names `as documented`, `as coded` and `recommended`. Figure text is rendered
+    literally, so a dollar sign in a validator's name does not start a formula.
     """
     try:
         import matplotlib.pyplot as plt
@@ -21,7 +22,7 @@ def use_notebook_style() -> None:
     except ModuleNotFoundError as error:
         raise missing_library("drawing a figure", "matplotlib") from error
 
-    get_named_colors_mapping().update(PALETTE)
+    get_named_colors_mapping().update(PALETTE | DESIGN_COLOURS)
     plt.style.use(HOUSE_STYLE)
     plt.rc("figure", figsize=(7.5, 3.0), dpi=115)
     plt.rc("figure.constrained_layout", use=True)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from sim.plots.style import PALETTE, literal, new_figure, style
+from sim.plots.style import PALETTE, design_colour, literal, new_figure, style
 
 if TYPE_CHECKING:
     import polars as pl
@@ -31,7 +31,8 @@ def attack_prices(prices: pl.DataFrame) -> Figure:
         panel = panels[goals.index(row["goal"])]
         place = designs.index(row.get("design", ""))
         percent = 100 * (row["stake"] or 0)
-        panel.barh(place, percent, height=0.7, color=PALETTE["attack"])
+        colour = design_colour(designs[place], PALETTE["attack"])
+        panel.barh(place, percent, height=0.7, color=colour)
         label = f" {percent:.{1 if percent >= 0.1 else 2}f}" if percent else " none"
         panel.text(percent, place, label, va="center", fontsize=6.5)
     for panel, goal in zip(panels, goals, strict=True):

@@ -42,6 +42,9 @@ PALETTE = {
 is a fork, a halt, a missed target or a request that was not served."""
 SERIES = (COLOURS[0], COLOURS[2], COLOURS[4], "#8A6FD1", COLOURS[5], "#A3A83B", COLOURS[6])
 """Colours for arbitrary series. None of them stands for a fault, attack, stall or failure."""
+DESIGN_COLOURS = {"as documented": "#1B4F8F", "as coded": COLOURS[5], "recommended": COLOURS[2]}
+"""The colour of each version of the design, in every figure. They are cool colours, because the
+warm ones stand for faults, attacks, stalls and failures."""
 MARKERS = ("o", "s", "^", "D", "v", "P", "X")
 """One marker for each colour, which tells curves apart in grey print."""
 INK = "#010203"
@@ -80,6 +83,12 @@ def style() -> Iterator[None]:
     house = mpl.rc_params_from_file(HOUSE_STYLE, use_default_template=False)
     with mpl.rc_context(house), missing_glyphs_allowed():
         yield
+
+
+def design_colour(name: str, otherwise: str) -> str:
+    """Return the colour of the design that a label such as "Phase 7 as coded" ends with."""
+    known = (colour for each, colour in DESIGN_COLOURS.items() if name.lower().endswith(each))
+    return next(known, otherwise)
 
 
 def can_draw() -> bool:

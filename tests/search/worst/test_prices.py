@@ -5,7 +5,10 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
+import matplotlib
+import polars as pl
 import pytest
+from matplotlib.colors import to_hex
 
 import sim
 from sim.search.worst.prices.arithmetic import Market
@@ -123,3 +126,14 @@ def test_the_cheapest_slowdown_wastes_turns_unless_that_suspends_the_leader(
     row = sim.price_attacks(design, "slow", seeds=1, out=tmp_path).row(0, named=True)
     assert row["attack"].startswith(attack)
     assert row["stake"] < 0.33
+
+
+def test_a_design_has_one_colour_in_the_plots_and_in_notebooks() -> None:
+    names = ["Phase 7 as documented", "As coded", "recommended"]
+    prices = pl.DataFrame({"design": names, "goal": "halt", "stake": 0.1})
+    bars = sim.plots.attack_prices(prices).axes[0].patches
+    with matplotlib.rc_context(), pl.Config():
+        sim.plots.use_notebook_style()
+    named = [to_hex(name) for name in ("as documented", "as coded", "recommended")]
+    assert [to_hex(bar.get_facecolor()) for bar in bars] == named
+    assert len({*named, *map(to_hex, ("fault", "attack", "stall", "failure"))}) == 7

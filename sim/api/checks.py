@@ -47,9 +47,9 @@ _TIMES |= {"punished": "punished_s", "out": "excluded_s"}
 _TIMES |= {"worst gap": "longest_gap_s", "recovered": "recovered_s"}
 _LEGEND = (
     "start: when the attack or fault began; worst gap: the longest time without a commit.",
-    "The other columns are seconds from that start to: the first alert that it caused, the first",
-    "proof of an offence, a higher quorum level, slashing or jailing (punished), the offenders'",
-    "exclusion from voting (out), and the end of the last stall or service outage (0 if there",
+    "The other columns are seconds from that start to: the first alert that it caused, the first "
+    "proof of an offence, a higher quorum level, slashing or jailing (punished), the offenders' "
+    "exclusion from voting (out), and the end of the last stall or service outage (0 if there "
     "was none). A dash means never.",
 )
 _SHARED = "*: may have been caused by a concurrent attack or fault"

@@ -79,12 +79,12 @@ def answer(
     return found.exit_code
 
 
-def _written_files(folder: Path | None) -> list[Path]:
-    """Return the files that a stored search lists as its outputs, or [] if there is no search."""
+def _written_files(folder: Path | None) -> list[str]:
+    """Return the names of a stored search's output files, or [] if there is no search."""
     from sim.answers.stored import read_search
 
     stored = None if folder is None else read_search(folder)
-    return [] if folder is None or stored is None else [folder / n for n in stored.get("files", ())]
+    return [] if stored is None else list(stored.get("files", ()))
 
 
 def screen_for(csv: bool, json: bool) -> Console:
@@ -94,7 +94,7 @@ def screen_for(csv: bool, json: bool) -> Console:
     return console(stderr=csv or json)
 
 
-def print_answer(found: Answer, csv: bool, json: bool, files: Sequence[Path] = ()) -> None:
+def print_answer(found: Answer, csv: bool, json: bool, files: Sequence[str] = ()) -> None:
     """Print an answer as its card with its files and its folder, as CSV, or as JSON."""
     from sim.analysis.frames import csv_text
 
@@ -107,8 +107,8 @@ def print_answer(found: Answer, csv: bool, json: bool, files: Sequence[Path] = (
     else:
         card = found.card()
         print_card(screen, replace(card, footer="") if card.footer == str(found.path) else card)
-        for file in files:
-            screen.out(f"wrote {file}")
+        if files:
+            print_hanging(screen, "wrote ", f"{', '.join(files)} to:")
         if found.path is not None:
             screen.out(found.path)
 

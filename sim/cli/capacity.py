@@ -65,6 +65,9 @@ def capacity(
     With --recover-from, the search also finds the highest load at which the network recovers, which
     retries can make much lower.
 
+    For the utilisations extrapolated to 10 and 100 million agents, open the search's `report`, or
+    run `creto-sim show DIR --table extrapolated --csv`.
+
     Repeat the command to continue an interrupted search. Exits with 0 if the original scenario is
     within capacity and, with --recover-from, also recovers.
     """

@@ -20,20 +20,22 @@ from sim.cli import options
 from sim.cli.answers import print_answer, print_card, print_frame, print_table, screen_for
 from sim.cli.consent import NoCode, Trust, with_consent
 from sim.cli.exit_codes import UsageError, print_error, with_exit_code
-from sim.cli.result_lines import print_gaps, print_labelled, print_lines, print_rates
+from sim.cli.result_lines import print_labelled, print_lines, print_rates
 from sim.cli.scenarios import find
 from sim.cli.screenful import print_parts
 from sim.cli.stored_runs import latest_run, names_only_runs, run_folder
 from sim.cli.terminal import COLOURS, console, print_data, print_hanging
 from sim.escapes import command_line
+from sim.scenario.loading.run_folders import LATEST
 
 if TYPE_CHECKING:
-    from sim.record.folder.runs import Run
     from sim.scenario.model import Scenario
 
 app = typer.Typer()
 ROWS = 40
 """The most points that a printed table shows."""
+_POINT_COLUMNS = 4
+"""The columns that describe a point, before those of the metrics."""
 _FEW_LINES = 3
 _Causes = Annotated[
     bool,
@@ -57,26 +59,49 @@ class Spent(NamedTuple):
 
 
 def print_summary(
-    screen: Console, run: sim.Result, scenario: Scenario | None, *, no_causes: bool = False
+    screen: Console,
+    run: sim.Result,
+    scenario: Scenario | None,
+    *,
+    no_causes: bool = False,
+    resume_hint: str = "",
 ) -> None:
-    """Print the summary of a run or study that has just ended, and then its verdict.
+    """Print the summary of a run or study that has just ended, and its verdict as the last line.
 
-    If the run is repeated to test causes, its verdict is also printed before that.
+    `resume_hint` replaces the suggested commands if the run is unfinished.
     """
-    from sim.analysis.diagnosis.incidents import causes_command
+    from sim.analysis.results import is_single
+    from sim.analysis.story.overview import left_out, point_table
+    from sim.record.machine import cpu_time_ns
+
+    wall_ns, cpu_ns = time.monotonic_ns(), cpu_time_ns()
+    then = _print_status(screen, run, scenario, no_causes=no_causes)
+    spent = Spent(time.monotonic_ns() - wall_ns, cpu_time_ns() - cpu_ns)
+    if not is_single(run):
+        _print_means(screen, point_table(run, (), 0.95, ROWS), is_sweep=len(run.settings) > 1)
+        for line in left_out(run):
+            screen.out(line)
+        screen.out(supervision_line(run.summary["supervision"]), style="dim")
+    if "error" in run.manifest:
+        screen.out(f"not finished: {run.manifest['error']}")
+    print_verdict(screen, run, spent, then if run.state == "complete" else [resume_hint])
+
+
+def _print_status(
+    screen: Console, run: sim.Result, scenario: Scenario | None, *, no_causes: bool
+) -> list[str]:
+    """Print what happened in the run, and return the lines that suggest the next commands."""
     from sim.analysis.results import is_single, shown_replicate
     from sim.analysis.story import summary
     from sim.analysis.story.headlines import Headlines
     from sim.record.folder.runs import ReadOnce
-    from sim.record.machine import cpu_time_ns
 
     has_tables = any(result.tables for result in run.results)
     if scenario is None or not has_tables or (stored := shown_replicate(run)) is None:
-        return print_verdict(screen, run)
-    wall_ns, cpu_ns = time.monotonic_ns(), cpu_time_ns()
+        return []
 
     def announce() -> None:
-        screen.out(f"{_verdict_text(run)}; now repeating the run to test the causes", style="bold")
+        screen.out("repeating the run to test the causes; --no-causes skips this", style="dim")
 
     of_point = scenario.points()[stored.result.point].scenario
     held = ReadOnce(run.path, run.manifest)
@@ -86,25 +111,39 @@ def print_summary(
         status = summary.study_lines(run, scenario, stored) + status
     screen.out("")
     print_labelled(screen, status, summary.failures(lines.diagnosis))
-    screen.out("")
     if is_single(run):
+        screen.out("")
         print_rates(screen, summary.rates_table(lines))
     for note in summary.notes(lines):
         print_hanging(screen, "Note: ", note)
     diagnosis = lines.diagnosis
     is_untested = any(each.suspects for each in (*diagnosis.incidents, *diagnosis.shortfalls))
-    command = causes_command(run) if is_untested else command_line("show", run.path)
-    spent = Spent(time.monotonic_ns() - wall_ns, cpu_time_ns() - cpu_ns)
-    return print_verdict(screen, run, spent, [command, command_line("view", run.path)])
+    path = _short_path(run.path)
+    show = command_line("show", path, *["--causes"] * is_untested)
+    return [f"Next: {show}", f"      {command_line('view', path)}"]
+
+
+def _print_means(screen: Console, points: TextTable, *, is_sweep: bool) -> None:
+    """Print the means of a study: a row for each point of a sweep, or else for each metric."""
+    if is_sweep or not points.rows:
+        return print_table(screen, points, _POINT_COLUMNS)
+    rows = list(zip(points.heads, points.rows[0], strict=True))[_POINT_COLUMNS:]
+    return print_table(screen, TextTable(("metric", "mean"), rows, 1, points.notes), 1)
+
+
+def _short_path(run: Path) -> Path:
+    """Return the link `latest` if it leads to this run, and otherwise the run's own path."""
+    link = run.with_name(LATEST)
+    return link if link.is_symlink() and link.resolve() == run.resolve() else run
 
 
 def print_verdict(
     screen: Console, outcome: sim.Result, answering: Spent | None = None, then: Sequence[str] = ()
 ) -> None:
-    """Print each unmet expectation, a count of the others, the next commands, and the verdict.
+    """Print each unmet expectation, a count of the others, the cost, `then`, and the verdict.
 
-    The last line has the time and memory that the run took, and its digest. The times include those
-    of `answering`, which may have repeated the run.
+    The cost is the run's time and memory. The times include those of `answering`, which may have
+    repeated the run.
     """
     from sim.analysis.story.expectations import with_remarks
     from sim.monitor.verdict import tally
@@ -127,9 +166,6 @@ def print_verdict(
     count = f"met: {plural(met, 'other expectation' if shown else 'expectation')}"
     if met and not verdict.points:
         screen.out(count)
-    for place, command in enumerate(then):
-        screen.out(f"{'' if place else 'Next:':<6}{command}")
-    screen.out(_verdict_text(outcome), style=f"bold {COLOURS[verdict.outcome]}")
     wall_ns, cpu_ns = answering or Spent()
     peak_bytes = max((result.peak_memory_bytes for result in outcome.results), default=0)
     digest = outcome.digest or ""
@@ -141,6 +177,9 @@ def print_verdict(
         by=", ",
     )
     screen.out(taken, style="dim")
+    for line in then:
+        screen.out(line)
+    screen.out(_verdict_text(outcome), style=f"bold {COLOURS[verdict.outcome]}")
 
 
 def _verdict_text(outcome: sim.Result) -> str:
@@ -300,14 +339,6 @@ def _test_suspects(path: Path, *, test: bool) -> None:
         places.add((0, 0))
     for place in sorted(places):
         run.diagnosis(*place, test=True, progress=print_error)
-
-
-def print_points(screen: Console, run: Run, metrics: Sequence[str], confidence: float) -> None:
-    """Print the means of each point, and what is missing from them."""
-    from sim.analysis.story.overview import point_table
-
-    print_table(screen, point_table(run, metrics, confidence, ROWS), 4)
-    print_gaps(screen, run)
 
 
 @app.command(epilog="Example: creto-sim compare results/a/latest results/b/latest")

@@ -19,7 +19,7 @@ from sim.cli import options
 from sim.cli.answers import answer, print_answer, screen_for
 from sim.cli.consent import NoCode, Trust, with_consent
 from sim.cli.exit_codes import USAGE, UsageError, invocation, print_error, with_exit_code
-from sim.cli.results import print_points, print_summary, supervision_line
+from sim.cli.results import print_summary
 from sim.cli.scenarios import load, print_found, size_of
 from sim.escapes import command_line, printable
 from sim.study.progress import run_progress, study_progress
@@ -66,9 +66,9 @@ def run(
 ) -> int:
     """Run a scenario and print its summary and verdict. Use `creto-sim show` for the details.
 
-    The first and last lines of the output give the run's path. Ctrl-C, SIGTERM or SIGHUP saves a
-    checkpoint within two simulated seconds and marks the run as interrupted, so that `creto-sim
-    resume` can finish it. A second Ctrl-C stops immediately.
+    The first line of the output is the run's path, and the last is the verdict. Ctrl-C, SIGTERM or
+    SIGHUP saves a checkpoint within two simulated seconds and marks the run as interrupted, so that
+    `creto-sim resume` can finish it. A second Ctrl-C stops immediately.
 
     Sweeps and replicates run on all cores. Datasets and digests do not depend on the number of
     workers.
@@ -103,13 +103,12 @@ def run(
         )
     if quiet:
         result, code = _until_stopped(lambda: sim.run(loaded, out, progress=False, **recorded))
-        output.end(result)
+        output.end(result, loaded)
         return code
     with run_progress(screen, sparse=True) as status:
         recorded |= {"progress": status, "phase": status.phase, "started": introduce}
         result, code = _until_stopped(lambda: sim.run(loaded, out, **recorded))
-    print_summary(screen, result, loaded, no_causes=no_causes)
-    output.end(result)
+    output.end(result, loaded)
     return code
 
 
@@ -122,20 +121,24 @@ class _Output(NamedTuple):
     json: bool
     no_causes: bool
 
-    def end(self, result: sim.Result, arguments: Sequence[str] = ()) -> None:
-        """Print how to continue a run that ended early, its folder, and its data if asked for.
+    def end(
+        self, result: sim.Result, scenario: Scenario | None, arguments: Sequence[str] = ()
+    ) -> None:
+        """Print a run's summary, or only its folder if `quiet`, and its data if asked for.
 
         With `no_causes`, note that in the run, so that later commands do not repeat it either.
         """
         from sim.record.folder.writer import decline_causes
 
+        hint = _resume_hint(result.path, arguments)
+        if not self.quiet:
+            print_summary(self.screen, result, scenario, no_causes=self.no_causes, resume_hint=hint)
+        else:
+            if result.state != "complete":
+                print_error(f"{result.state}; {hint}")
+            self.screen.out(result.path)
         if self.no_causes:
             decline_causes(result.path)
-        if result.state != "complete" and self.quiet:
-            print_error(f"{result.state}; {_resume_hint(result.path, arguments)}")
-        elif result.state != "complete":
-            self.screen.out(_resume_hint(result.path, arguments))
-        self.screen.out(result.path)
         if self.csv or self.json:
             print_answer(result, self.csv, self.json)
 
@@ -220,7 +223,7 @@ def _supervise(
 
     `arguments` are the options that a later `resume` should repeat.
     """
-    from sim.analysis.results import is_single, readable_scenario
+    from sim.analysis.results import readable_scenario
     from sim.study.workers import ExecutorLost
 
     screen = output.screen
@@ -238,21 +241,14 @@ def _supervise(
         remedy = f"; {_resume_hint(folders[0], arguments)}" if folders else ""
         raise UsageError(f"{error}{remedy}") from None
     if output.quiet:
-        output.end(run, arguments)
+        output.end(run, None, arguments)
         return code
     texts = (text for result in run.results for text in result.evidence)
     if own := next((text for text in texts if "AuthorError: " in text), None):
         # The user's own class has failed. Resuming cannot help until the file is fixed.
         print_error(own.partition("AuthorError: ")[2])
-        screen.out(run.path)
         return USAGE
-    print_summary(screen, run, readable_scenario(run), no_causes=output.no_causes)
-    if not is_single(run):
-        screen.out(supervision_line(run.summary["supervision"]), style="dim")
-        print_points(screen, run, (), 0.95)
-    if "error" in run.manifest:
-        screen.out(f"not finished: {run.manifest['error']}")
-    output.end(run, arguments)
+    output.end(run, readable_scenario(run), arguments)
     return code
 
 

@@ -1,10 +1,9 @@
-"""The commands that work on scenarios without running them: check, list, new and schema."""
+"""The commands that work on scenarios without running them: check, new and schema."""
 
 from __future__ import annotations
 
 import json
 import os
-import re
 import shlex
 import shutil
 import sys
@@ -15,12 +14,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 from rich.console import Console
-from rich.padding import Padding
-from rich.table import Table
-from rich.text import Text
 
-from sim.analysis.formatting import plural
-from sim.cli.completion import folder_names
 from sim.cli.exit_codes import (
     INCONCLUSIVE,
     MET,
@@ -31,21 +25,17 @@ from sim.cli.exit_codes import (
 )
 from sim.cli.options import Overrides, scenario_argument
 from sim.cli.program_starters import STARTERS
-from sim.cli.stored_runs import print_newest_runs, print_runs
 from sim.cli.terminal import console, print_data
 from sim.escapes import command_line, printable
 from sim.extras import MissingLibrary, install_command
 from sim.scenario.loading import library
 from sim.scenario.loading.library import (
-    FOLDER,
     files_of,
     find_folder,
     shipped,
     ships,
     short_name,
-    subfolders,
 )
-from sim.text import LINE_END, TextError, read_text
 
 if TYPE_CHECKING:
     from sim.scenario.model import Scenario
@@ -166,7 +156,7 @@ def _print_checked(screen: Console, name: str, loaded: Scenario) -> int:
         f"about {count:,} {what}, " for what, count in offered_requests(loaded).items()
     )
     digest = f"scenario digest {loaded.digest[:8]}"
-    screen.out(f"{name}: ok: {size_of(loaded)}, {traffic}{digest}")
+    screen.out(f"{name}: ok: {size_of(loaded)}; {traffic}{digest}")
     # The files of a program are inputs, and checking does not run them.
     code_files = [file for file in input_files(loaded) if not file.startswith("inputs/")]
     if command := getattr(loaded.protocol, "command", None):
@@ -182,93 +172,6 @@ def _print_checked(screen: Console, name: str, loaded: Scenario) -> int:
         code = INCONCLUSIVE
         screen.out(f"{name}: not tested: {sentence}")
     return code
-
-
-@app.command("list", epilog="Example: creto-sim list threats")
-@with_exit_code
-def list_(
-    folder: Annotated[
-        str | None,
-        typer.Argument(
-            metavar="DIR",
-            help="A folder of scenarios or results, or a shipped folder such as threats. Default: "
-            "scenarios/, the shipped scenarios and the newest runs in results/.",
-            autocompletion=folder_names,
-        ),
-    ] = None,
-) -> int:
-    """List scenarios with their questions, and stored runs with their dates, verdicts and sizes."""
-    screen = console()
-    if folder is not None:
-        return _list_folder(screen, find_folder(folder))
-    folders = [FOLDER] if files_of(FOLDER) else []
-    if not FOLDER.is_dir() or not FOLDER.samefile(shipped()):
-        folders.append(shipped())
-    code = max(_list(screen, each) for each in folders)
-    print_newest_runs(screen)
-    return code
-
-
-def _list_folder(screen: Console, folder: Path) -> int:
-    """Print the scenarios in a folder, and all runs in it."""
-    from sim.record.folder.listing import stored_runs
-
-    runs = stored_runs(folder)
-    # Each run holds a copy of its scenario, and must not pass for a folder of scenarios.
-    code = MET if runs and not files_of(folder) else _list(screen, folder)
-    print_runs(screen, runs)
-    return code
-
-
-def _list(screen: Console, folder: Path) -> int:
-    """Print the title, question and size of each scenario in a folder, then its subfolders."""
-    from sim.scenario.loading.load import load_scenario
-    from sim.settings.errors import ScenarioErrors
-
-    inside = subfolders(folder)
-    files = files_of(folder) if inside else files_in(folder)
-    screen.out(f"{label(folder)}\n", style="dim")
-    code = MET
-    for file in files:
-        name = (short_name(file), "bold")
-        try:
-            loaded = load_scenario(file, run_code=False)
-        except ScenarioErrors as errors:
-            code = USAGE
-            count = plural(len(errors.errors), "error")
-            heading = Text.assemble(name)
-            details = Text(f"{count}: creto-sim check {file}", style="red")
-        except OSError as error:
-            code = USAGE
-            heading = Text.assemble(name)
-            details = Text(str(error.strerror), style="red")
-        else:
-            heading = Text.assemble(name, f"  {loaded.title}")
-            details = Text.assemble(loaded.question, "\n", (size_of(loaded, needs=False), "dim"))
-        screen.print(heading)
-        screen.print(Padding(details, (0, 0, 1, 2), expand=False))
-    if inside:
-        folders = Table(box=None, padding=(0, 2, 0, 0), show_header=False)
-        folders.add_column(no_wrap=True, style="bold")
-        folders.add_column(justify="right", no_wrap=True)
-        for each in inside:
-            scenarios = len(files_of(each))
-            folders.add_row(f"{short_name(each)}/", str(scenarios), _subject(each))
-        screen.out(f"more, by subject: creto-sim list {short_name(inside[-1])}")
-        screen.print(folders)
-        screen.print()
-    return code
-
-
-def _subject(folder: Path) -> str:
-    """Return the first clause of a folder's README, or an empty text if it has none."""
-    try:
-        text = LINE_END.sub("\n", read_text(folder / "README.md", 1 << 20))
-    except (OSError, TextError):
-        return ""
-    prose = [part for part in text.split("\n\n") if not part.startswith(("#", "|", "<"))]
-    first = " ".join(prose[0].split()) if prose else ""
-    return re.split(r"[.;:?](?:\s|$)|, and ", first)[0]
 
 
 _DATA: dict[str, Any] = {"metavar": "FILE", "exists": True, "dir_okay": False}

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 RESULTS = Path("results")
 """The folder in which runs are stored unless `--out` names another."""
-_NEWEST = 10
+_NEWEST = 3
 """So many runs follow the scenarios in `list`, and still leave room on one screen."""
 _SCENARIO_SUFFIXES = (".yaml", ".yml", ".json")
 
@@ -97,6 +97,8 @@ def print_newest_runs(screen: Console) -> None:
     from sim.record.folder.listing import stored_runs
 
     runs = stored_runs(RESULTS)
+    if runs:
+        screen.out("")
     print_runs(screen, runs[-_NEWEST:])
     if len(runs) > _NEWEST:
         screen.out(f"the newest {_NEWEST} of {len(runs):,}; all: {command_line('list', RESULTS)}")

@@ -475,15 +475,19 @@ def lacks(machine: Machine, simulated: Hardware, memory: int) -> Iterator[str]:
         )
 
 
-def shortfalls(scenario: Scenario) -> list[str]:
-    """Return a sentence for each way in which a machine or a disk is too small, or not sold."""
+def shortfalls(scenario: Scenario, *, of_workers: bool = True) -> list[str]:
+    """Return a sentence for each way in which a machine or a disk is too small, or not sold.
+
+    Without `of_workers`, a machine may have fewer cores than workers, which then share them.
+    """
     groups = fleet(scenario)
     memory = memory_bytes(scenario)
+    ignored: dict[str, Any] = {} if of_workers else {"consensus_workers": 0, "agent_workers": 0}
     found = [
         f"{group.machine.name} {lack}"
         for group in groups
         if group.machine is not None
-        for lack in lacks(group.machine, group.simulated, memory)
+        for lack in lacks(group.machine, replace(group.simulated, **ignored), memory)
     ]
     sites = scenario.clouds.recovery.sites if scenario.clouds else {}
     standbys = [
@@ -526,14 +530,13 @@ def machine_warnings(scenario: Scenario) -> list[str]:
     named = [each.machine for each in hardware_of(scenario.network, validators) if each.machine]
     found = []
     asked = validators.workers.consensus + validators.workers.agents
-    workers = "`validators.workers`"
-    if validators.workers == Workers():
-        workers = "default CPU workers of a validator"
+    # The default workers only give the ratio in which a machine's cores are divided.
+    is_stated = validators.workers != Workers()
     for machine in dict.fromkeys(named):
-        if machine.cores < asked:
+        if is_stated and machine.cores < asked:
             found.append(
                 f"{machine.name} has {plural(machine.cores, 'physical core')}, fewer than the "
-                f"{asked} {workers}; its cores are divided among them"
+                f"{asked} `validators.workers`; its cores are divided among them"
             )
         if machine.is_arm and scenario.crypto.costs == Crypto().costs:
             found.append(
@@ -545,7 +548,10 @@ def machine_warnings(scenario: Scenario) -> list[str]:
                 f"no bandwidth is listed for {machine.name}, so `network.bandwidth` applies"
             )
     if named:
-        found += shortfalls(scenario) + crowding_notes(scenario)
+        roster = validators.roster
+        has_own_cores = any(row.cores for row in roster.entries) if roster else False
+        found += shortfalls(scenario, of_workers=is_stated or has_own_cores)
+        found += crowding_notes(scenario)
     found = [f"validators.machine: {text}" for text in found]
     return found + [f"validators.disk: {text}" for text in full_disk(scenario)]
 

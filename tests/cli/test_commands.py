@@ -244,17 +244,17 @@ def test_a_wrong_scenario_gives_all_errors_and_writes_nothing(
 
 
 @pytest.mark.integration
-def test_run_prints_the_path_first_and_last(call: Callable[..., Result], here: Path) -> None:
+def test_run_prints_path_first_and_verdict_last(call: Callable[..., Result], here: Path) -> None:
     result = call("run", "small")
     lines = result.stdout.splitlines()
     assert result.exit_code == 0, result.output
-    assert lines[0] == lines[-1]
+    assert result.stdout.count(lines[0]) == result.stdout.count("verdict") == 1
     assert lines[0].startswith("results/small/")
     run = open_run(here / lines[0])
     assert (run.state, run.verdict) == ("complete", "met")
     assert any(line.startswith("met: ") for line in lines)
     assert "met: blocks committed at least 2" in call("show", lines[0]).stdout
-    assert "verdict: met" in lines
+    assert lines[-1] == "verdict: met"
     assert "\x1b" not in result.stdout
 
 
@@ -341,8 +341,10 @@ def test_ctrl_c_leaves_a_run_that_says_so(here: Path) -> None:
     os.kill(process.pid, signal.SIGINT)
     rest, complaints = process.communicate(timeout=60)
     assert process.returncode == 130, complaints
-    assert rest.splitlines()[-1] == first
-    assert "verdict: inconclusive (the run was interrupted)" in rest.splitlines()
+    assert rest.splitlines()[-2:] == [
+        f"to continue: creto-sim resume {first}",
+        "verdict: inconclusive (the run was interrupted)",
+    ]
     assert open_run(here / first).state == "interrupted"
 
 
@@ -392,7 +394,7 @@ def test_list_gives_every_question(call: Callable[..., Result], here: Path) -> N
     (here / "scenarios" / "worse.yaml").write_text("title: 5\n")
     result = call("list")
     assert result.exit_code == 2
-    assert "Do they commit?" in result.stdout
+    assert "Do they commit?" in call("list", "scenarios", "--all").stdout
     assert "creto-sim check scenarios/worse.yaml" in " ".join(result.stdout.split())
     assert call("list", ROOT / "scenarios").exit_code == 0
 

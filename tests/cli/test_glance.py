@@ -113,7 +113,7 @@ def test_the_shape_of_the_main_job_fits_a_screen(
     lines = ran(like_the_main_job(), columns=columns, terminal=True) if terminal else main
     labels = {line[:14].strip() for line in lines}
     assert labels >= {"Safety", "Liveness", "Service", "Blocks", "Transactions", "Messages"}
-    assert lines[0] == lines[-1]
+    assert lines[-1] == "verdict: met"
     assert any(line.startswith("╭") for line in lines) == terminal
     rows = sum(-(-len(line) // columns) for line in lines)
     assert rows <= SCREEN_LINES - OCCASIONAL_LINES - (0 if terminal else PROGRESS_LINES), "\n".join(
@@ -129,9 +129,9 @@ def test_the_main_job_fits_a_terminal_of_80_columns() -> None:
 
 
 def test_the_result_opens_with_a_summary_and_ends_as_programs_expect(main: list[str]) -> None:
-    run = sim.open_run(main[-1])
+    run = sim.open_run(main[0])
     metrics = run.results[0].metrics
-    assert main[2] == "verdict: met; now repeating the run to test the causes"
+    assert main[2] == "repeating the run to test the causes; --no-causes skips this"
     assert main[3] == "Safety        held; 1 validator was slashed or jailed"
     assert main[4].startswith("Liveness ")
     assert f" {time_text(metrics['longest_commit_gap_ns'])} at " in main[4]
@@ -141,16 +141,17 @@ def test_the_result_opens_with_a_summary_and_ends_as_programs_expect(main: list[
     assert rest.startswith(f"{share_text(metrics['served_in_time_ppm'])} of honest requests")
     latencies = " ".join(time_text(metrics[f"block_latency_{p}_ns"]) for p in ("p50", "p99"))
     assert f"Blocks {metrics['blocks_committed'] / 12:.3g}/s {latencies} Transactions" in rest
-    assert main[0] == main[-1]
-    assert main[-6] == "met: 6 expectations"
-    assert flowing(main[-5:-3]) == f"Next: creto-sim show {main[-1]} creto-sim view {main[-1]}"
-    assert main[-3] == "verdict: met"
-    assert main[-2].endswith(f"run digest {run.digest[:16]}")
+    assert flowing(main).count(main[0]) == flowing(main).count("verdict") == 1
+    assert main[-5] == "met: 6 expectations"
+    assert main[-4].endswith(f"run digest {run.digest[:16]}")
+    latest = Path(main[0]).with_name("latest")
+    assert flowing(main[-3:-1]) == f"Next: creto-sim show {latest} creto-sim view {latest}"
+    assert main[-1] == "verdict: met"
 
 
 @pytest.mark.slow
 def test_run_show_the_card_and_the_report_give_the_same_figures(main: list[str]) -> None:
-    run = sim.open_run(main[-1])
+    run = sim.open_run(main[0])
     metrics = run.results[0].metrics
     page = html.unescape(re.sub(r"<[^>]+>", " ", render(run).partition("<h2>Figures")[0]))
     others = [flowing(each) for each in (printed("show", run.path, "--all"), [repr(run)], [page])]
@@ -183,15 +184,15 @@ def test_each_expectation_that_is_not_met_is_printed_and_show_has_all() -> None:
     lines = ran({"duration": "500 ms", "validators": {"count": 4}, "expect": expect})
     outcomes = [line.rpartition(":")[0] for line in lines if line.startswith("missed: ")]
     assert outcomes == [f"missed: blocks_committed at least {least}" for least in (500, 600)]
-    assert lines[-6] == "met: 2 other expectations"
-    shown = printed("show", lines[-1])
+    assert lines[-5] == "met: 2 other expectations"
+    shown = printed("show", lines[0])
     assert sum(bool(re.match("(met|missed): blocks committed at least", e)) for e in shown) == 4
 
 
 @pytest.mark.slow
 def test_a_met_expectation_is_printed_if_it_says_what_was_not_tested() -> None:
     lines = ran({**FORK, "adversaries": [TWINS]})
-    assert lines[-3].startswith("verdict: met, but an invariant was violated")
+    assert lines[-1].startswith("verdict: met, but an invariant was violated")
     assert "accountability was not tested" in flowing(lines)
 
 
@@ -232,7 +233,7 @@ SPAM = {
 @pytest.mark.slow
 def test_spam_does_not_read_as_service() -> None:
     lines = ran(simple(SPAM))
-    text, run = flowing(lines), sim.open_run(lines[-1])
+    text, run = flowing(lines), sim.open_run(lines[0])
     metrics = run.results[0].metrics
     in_time_ppm = metrics["transactions_served_in_time_ppm"]
     assert in_time_ppm < 500_000

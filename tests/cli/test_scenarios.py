@@ -12,6 +12,7 @@ import pytest
 from typer.testing import CliRunner, Result
 
 from sim.cli import scenarios
+from sim.cli.listing import FIRST
 from sim.cli.main import app
 from sim.docs import starters
 from sim.record.folder.runs import open_run
@@ -88,20 +89,39 @@ def test_every_command_looks_in_the_same_places(call: Callable[..., Result], com
     assert "did you mean threats/double_voting" in result.stderr
 
 
-@pytest.mark.slow
-def test_list_shows_the_projects_own_and_then_what_ships(
+def _listed(result: Result) -> list[str]:
+    """Return the names in the rows of `list`."""
+    assert result.exit_code == 0, result.output
+    return re.findall(r"^  (\S+)  ", result.stdout, re.M)
+
+
+@pytest.mark.integration
+def test_list_fits_a_screen_and_starts_with_the_quickest_scenario(
     call: Callable[..., Result], tmp_path: Path
 ) -> None:
-    result = call("list")
-    assert result.exit_code == 0, result.output
-    assert "smoke  Smoke test" in result.stdout
-    assert re.search(r"^threats/ +\d+  Each file asks what an attack can do", result.stdout, re.M)
-    _own(tmp_path / "scenarios" / "harbour.yaml", "Harbour")
-    shown = call("list").stdout
-    assert shown.index("harbour  Harbour") < shown.index("smoke  Smoke test")
-    inside = call("list", "drills").stdout
-    assert "drills/registry_alone  " in inside
-    assert max(map(len, inside.splitlines())) <= 80
+    assert _listed(call("list")) == list(FIRST)
+    for number in range(9):
+        _own(tmp_path / "scenarios" / f"harbour{number}.yaml", "Harbour")
+        (tmp_path / "results" / "old" / f"2023010{number + 1}T030405Z-0123abcd").mkdir(parents=True)
+    full = call("list")
+    assert _listed(full) == ["harbour0", "harbour1", "harbour2", *FIRST]
+    lines = full.stdout.splitlines()
+    assert len(lines) <= 24
+    assert max(map(len, lines)) <= 80
+    assert f"threats ({len(list(SHIPPED.glob('threats/*.yaml')))})" in full.stdout
+
+
+@pytest.mark.integration
+def test_list_takes_a_folder_or_a_word(call: Callable[..., Result], tmp_path: Path) -> None:
+    drills = sorted(f"drills/{file.stem}" for file in SHIPPED.glob("drills/*.yaml"))
+    assert _listed(call("list", "drills")) == drills
+    _own(tmp_path / "scenarios" / "harbour.yaml", "A `retry` storm at sea")
+    found = call("list", "RETRY")
+    assert {"harbour", "retry_storm"} <= set(_listed(found))
+    assert "smoke" not in _listed(found)
+    whole = call("list", "retry", "--all").stdout
+    assert "Does the network recover" in whole
+    assert "`" not in found.stdout + whole
     assert "folders are baselines, clouds" in call("list", "nonesuch").stderr
 
 

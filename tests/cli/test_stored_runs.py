@@ -38,9 +38,7 @@ def original(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def project(original: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A working folder with `mine.yaml`, whose scenario is called `tiny`, and two of its runs."""
     monkeypatch.chdir(tmp_path)
-    Path("shipped").mkdir()
-    Path("shipped/other.yaml").write_text("validators: {count: 4}")
-    monkeypatch.setattr("sim.cli.scenarios.shipped", lambda: Path("shipped"))
+    monkeypatch.setattr("sim.cli.listing.FIRST", ("smoke",))
     Path("mine.yaml").write_text(TINY)
     for path, started in ((OLD, "2024-01-02T03:04:05Z"), (NEW, "2025-06-07T08:09:10Z")):
         _restate(shutil.copytree(original, path), started_utc=started)
@@ -95,9 +93,9 @@ def test_of_a_thousand_runs_only_the_newest_are_opened(monkeypatch: pytest.Monke
     monkeypatch.setattr(listing, "open_run", lambda path: opened.append(path) or open_run(path))
     monkeypatch.setattr(listing, "manifest_of", opened.append)
     result = call("list")
-    assert "the newest 10 of 1,000; all: creto-sim list results" in result.stdout
+    assert "the newest 3 of 1,000; all: creto-sim list results" in result.stdout
     assert [path for path in opened if path.parent == OLD.parent][-2:] == [OLD, NEW]
-    assert len(opened) == 11  # The folder of the scenario, and ten runs.
+    assert len(opened) == 4  # The folder of the scenario, and three runs.
 
 
 @pytest.mark.parametrize("name", ["tiny", "mine", "mine.yaml"])

@@ -1,4 +1,4 @@
-"""A run prints its verdict before it tests causes, counts them, and qualifies a hollow `met`."""
+"""A run announces the tests of causes, counts their time, and qualifies a hollow `met`."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from sim.settings.quantities import Between
 from tests.analysis.diagnosis.test_experiments import FOUR, crash
 from tests.cli.test_glance import printed, ran
 
-ANNOUNCEMENT = "verdict: missed; now repeating the run to test the causes"
+ANNOUNCEMENT = "repeating the run to test the causes; --no-causes skips this"
 HALTING = FOUR | {"duration": "1 s", "faults": [crash(0, 1)]}
 
 
@@ -31,7 +31,7 @@ def _in_a_folder_of_its_own(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
 
 
 @pytest.mark.integration
-def test_repetitions_follow_the_verdict_and_count_in_the_cpu_time(monkeypatch) -> None:
+def test_repetitions_are_announced_and_count_in_the_cpu_time(monkeypatch) -> None:
     """Each repetition prints a mark, and takes 100 s on the clock of CPU time."""
     marks = []
     repeat = Repetitions.shows
@@ -46,22 +46,23 @@ def test_repetitions_follow_the_verdict_and_count_in_the_cpu_time(monkeypatch) -
     lines = ran(HALTING)
     assert lines.count(ANNOUNCEMENT) == 1
     assert lines.index("repetition") == lines.index(ANNOUNCEMENT) + 1
-    own_s = sim.open_run(lines[-1]).manifest["cpu_ns"] / 1e9
-    stated_s = float(re.search(r"([\d.]+) s of CPU", lines[-2])[1])
+    own_s = sim.open_run(lines[0]).manifest["cpu_ns"] / 1e9
+    stated_s = float(re.search(r"([\d.]+) s of CPU", lines[-4])[1])
     assert stated_s >= 100 * len(marks) + own_s - 0.05
 
 
 @pytest.mark.integration
 def test_a_run_that_is_not_repeated_announces_nothing() -> None:
     lines = ran(FOUR | {"duration": "300 ms"})
-    assert [line for line in lines if line.startswith("verdict")] == ["verdict: met"]
+    assert ANNOUNCEMENT not in lines
+    assert lines[-1] == "verdict: met"
 
 
 @pytest.mark.integration
 def test_a_suggested_command_is_whole_on_a_narrow_screen(monkeypatch) -> None:
     monkeypatch.setattr("sim.analysis.diagnosis.experiments._AUTOMATIC_S", 0.001)
     lines = ran(HALTING, columns=40)
-    assert f"Next: creto-sim show {lines[-1]} --causes" in lines
+    assert f"Next: creto-sim show {Path(lines[0]).with_name('latest')} --causes" in lines
 
 
 @pytest.mark.integration
@@ -69,10 +70,10 @@ def test_met_never_stands_alone_above_a_run_that_served_nobody_in_time() -> None
     """No commit takes as little as a millisecond, and the scenario expects only safety."""
     hollow = {"duration": "1 s", "clients": {"rate": "100 /s"}, "request_deadline": "1 ms"}
     lines = ran(FOUR | hollow | {"expect": [{"safety": "held"}]})
-    run = sim.open_run(lines[-1])
+    run = sim.open_run(lines[0])
     but = "but none of the transactions were served in time"
     assert (run.verdict, run.exit_code) == ("met", 0)
-    assert lines[-3] == f"verdict: met, {but}"
+    assert lines[-1] == f"verdict: met, {but}"
     assert printed("show", run.path)[0].endswith(f"met, {but}")
     assert repr(run).splitlines()[0].endswith(f"met, {but}")
     assert but in run.card().html()
@@ -83,15 +84,15 @@ def test_met_never_stands_alone_above_a_run_that_served_nobody_in_time() -> None
 @pytest.mark.integration
 def test_a_halt_is_missed_even_if_only_safety_is_expected() -> None:
     lines = ran(HALTING | {"expect": [{"safety": "held"}]})
-    assert sim.open_run(lines[-1]).exit_code == 1
-    assert lines[-3] == "verdict: missed"
+    assert sim.open_run(lines[0]).exit_code == 1
+    assert lines[-1] == "verdict: missed"
 
 
 @pytest.mark.integration
 def test_met_never_stands_alone_below_a_halted_chain() -> None:
     lines = ran(HALTING | {"expect": [{"metric": "halted_since", "at_most": "1 s"}]})
-    assert sim.open_run(lines[-1]).exit_code == 0
-    assert lines[-3] == "verdict: met, but the chain halted"
+    assert sim.open_run(lines[0]).exit_code == 0
+    assert lines[-1] == "verdict: met, but the chain halted"
     assert "Safety        held" in lines
     assert any(line.startswith("Liveness      halted ") for line in lines)
 
@@ -110,7 +111,7 @@ def test_a_study_says_how_many_of_its_met_runs_failed() -> None:
 def test_a_violation_of_liveness_is_not_reported_as_one_of_safety() -> None:
     lines = ran(HALTING | {"expect": [{"liveness": {"commit_within": "300 ms"}}]})
     assert {"verdict: violated", "Safety        held"} <= set(lines)
-    run = sim.open_run(lines[-1])
+    run = sim.open_run(lines[0])
     diagnosis = Diagnosis(run, sim.open(run.path).scenario, run.results[0], test=False)
     assert failures(diagnosis) == {"Liveness": "halted"}
 
@@ -140,6 +141,6 @@ def test_no_causes_repeats_nothing_and_says_how_to_test_the_suspects(more, monke
     Path("halting.yaml").write_text(sim.load_scenario(HALTING).to_yaml(), "utf-8")
     ended = CliRunner().invoke(app, ["run", "halting.yaml", "--no-causes", *more])
     assert ended.exit_code == 1
-    assert "now repeating" not in ended.output
+    assert ANNOUNCEMENT not in ended.output
     assert re.search(r"^Next: creto-sim show \S+ --causes$", ended.output, re.M)
     assert not list(Path("results").rglob("causes.json"))

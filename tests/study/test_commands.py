@@ -47,7 +47,8 @@ def test_a_sweep_runs_to_one_verdict_and_a_table(
     result = call("run", path, "--out", tmp_path / "out", *SERIAL)
     assert result.exit_code == 0, result.output
     lines = result.stdout.splitlines()
-    assert lines[0] == lines[-1]
+    assert lines[-1] == "verdict: met"
+    assert result.stdout.count(lines[0]) == 1
     assert open_run(lines[0]).state == "complete"
     assert "4/4 runs  2/2 points" in result.stdout
     assert result.stdout.count("2 of 2 runs passed") == 2
@@ -224,7 +225,7 @@ def test_a_paused_unit_shows_in_the_exit_code(call: Callable[..., Result], tmp_p
     assert result.exit_code == 3
     assert "verdict: inconclusive (the run is paused)" in result.stdout
     assert "not finished: point 1, replicate 0: paused at " in result.stdout
-    *_, hint, run = result.stdout.splitlines()
+    run, *_, hint, _ = result.stdout.splitlines()
     assert hint == f"to continue: creto-sim resume {run} --workers 0 --time-limit '2 s'"
 
 
@@ -234,7 +235,7 @@ def test_a_single_run_has_a_time_limit_too(call: Callable[..., Result], tmp_path
     result = call("run", path, "--out", tmp_path / "out", *SERIAL, "--time-limit", "500 ms")
     assert result.exit_code == 3
     assert "of simulated time by the 0.5 s time limit" in result.stdout
-    shown = call("show", result.stdout.splitlines()[-1]).stdout
+    shown = call("show", result.stdout.splitlines()[0]).stdout
     assert "1 checkpoint to resume from" in shown
     assert "verdicts" not in shown
 

@@ -344,11 +344,10 @@ class Capacity(SearchResult, Answer):
             answer=" ".join(self.answer()),
             lines=[(_LABELS.get(label, label), text) for label, text in self.facts()],
             table=utilisation_table(self),
-            more_tables=[*filter(None, [forecast_table(self)])],
         )
 
     def _page(self, more: Sequence[TextTable] = ()) -> str:
-        return super()._page([trial_table(self)])
+        return super()._page([*filter(None, [trial_table(self), forecast_table(self)])])
 
     def _limit_text(self) -> str:
         """State the limit as the amounts that passed and failed, or say why none was found."""

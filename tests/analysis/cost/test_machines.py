@@ -139,7 +139,7 @@ def test_a_bandwidth_that_no_machine_sustains_is_reported() -> None:
 def test_machines_and_disks_that_are_too_small_are_reported() -> None:
     small = scenario(LOAD, machine="aws:c6i.large", disk={"size": "10 GiB", "retention": "1 d"})
     found = "\n".join(warnings_of(small))
-    assert "aws:c6i.large has 1 physical core, fewer than the 8 default CPU workers of a" in found
+    assert "workers" not in found
     stated = scenario(LOAD, machine="aws:c6i.large", workers={"agents": 2})
     assert "fewer than the 6 `validators.workers`" in "\n".join(warnings_of(stated))
     assert "aws:c6i.large has 4 GiB of memory, but a validator needs about 4.1 GiB" in found

@@ -65,7 +65,7 @@ def test_check_verdict_and_report_say_what_never_happens(tmp_path: Path) -> None
     file = written(tmp_path, scenario_text(duration="2 s", faults=[RARE], adversaries=[attack]))
     checked, done = call("check", file), call("run", file, "--out", tmp_path)
     assert checked.exit_code == done.exit_code == 3
-    stored = open_run(done.stdout.splitlines()[-1])
+    stored = open_run(done.stdout.splitlines()[0])
     page = render(stored)
     for name in ("faults.0 (crash)", "adversaries.0 (double_vote)"):
         assert f"not tested: {name}" in checked.stdout

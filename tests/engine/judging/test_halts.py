@@ -185,7 +185,7 @@ def printed(folder: Path, *options: str, **sections: Any) -> tuple[list[str], si
     file = written(folder, scenario_text(**sections))
     done = CliRunner().invoke(app, ["run", str(file), "--out", str(folder), *options])
     lines = done.stdout.splitlines()
-    return [line for line in lines if line[:1].isalpha()], sim.open_run(lines[-1])
+    return [line for line in lines if line[:1].isalpha()], sim.open_run(lines[0])
 
 
 def leads(lines: list[str], label: str) -> bool:

@@ -549,7 +549,7 @@ def test_the_page_fits_the_terminal(
     assert found.bracket.held is not None
     for said in ("capacity", "headroom", "bottleneck", "confirmed"):
         assert said in page
-    assert "extrapolated" not in page  # Ten million agents are too far from a few hundred.
+    assert "extrapolated" not in page
     assert amount_text("load", found.bracket.held) in page
 
 

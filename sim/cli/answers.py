@@ -75,7 +75,7 @@ def answer(
     except KeyboardInterrupt:
         print_error(f"creto-sim: interrupted; {remedy()}")
         return INTERRUPTED
-    print_answer(found, csv, json, _written_files(found.path) if folders else ())
+    print_answer(found, csv, json, names=_written_files(found.path) if folders else ())
     return found.exit_code
 
 
@@ -94,8 +94,13 @@ def screen_for(csv: bool, json: bool) -> Console:
     return console(stderr=csv or json)
 
 
-def print_answer(found: Answer, csv: bool, json: bool, files: Sequence[str] = ()) -> None:
-    """Print an answer as its card with its files and its folder, as CSV, or as JSON."""
+def print_answer(
+    found: Answer, csv: bool, json: bool, files: Sequence[Path] = (), names: Sequence[str] = ()
+) -> None:
+    """Print an answer as its card with its files and its folder, as CSV, or as JSON.
+
+    `names` are the files inside the answer's folder, and `files` those elsewhere.
+    """
     from sim.analysis.frames import csv_text
 
     screen = screen_for(csv, json)
@@ -107,8 +112,10 @@ def print_answer(found: Answer, csv: bool, json: bool, files: Sequence[str] = ()
     else:
         card = found.card()
         print_card(screen, replace(card, footer="") if card.footer == str(found.path) else card)
-        if files:
-            print_hanging(screen, "wrote ", f"{', '.join(files)} to:")
+        for file in files:
+            screen.out(f"wrote {file}")
+        if names:
+            print_hanging(screen, "wrote ", f"{', '.join(names)} to:")
         if found.path is not None:
             screen.out(found.path)
 

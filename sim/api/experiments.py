@@ -1,6 +1,6 @@
 """The fixed experiments. Each stores its data in a folder below `out`, and returns an `Answer`.
 
-`workers`, `progress` and `budget` are those of every search: see `sim/docs/guide/searches.md`.
+`workers`, `progress` and `budget` are those of every search: see `sim/docs/guide/long-runs.md`.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 The built-in rules are `weighted_voting.Phase7Weights`, `adaptive_quorum.Phase7Quorum` and
 `LongestBranch`. The module is never compiled, because users subclass these interfaces. See
-`sim/docs/guide/write-a-rule.md`.
+`sim/docs/guide/extend.md`.
 """
 
 from __future__ import annotations

@@ -10,7 +10,7 @@ import pytest
 from tests.docs.examples import PAGES, renew_page, run_examples
 from tests.docs.excerpts import first_missing
 
-FURTHER_LIBRARIES = {"guide/share": ("duckdb", "pandas", "pyarrow")}
+FURTHER_LIBRARIES = {"guide/python": ("duckdb", "pandas", "pyarrow")}
 LONG = {page for page in PAGES if page.startswith(("first-study", "guide/"))} - {"guide/python"}
 
 

@@ -101,7 +101,7 @@ def test_the_site_builds_and_loads_nothing_from_other_hosts(site: Path) -> None:
 
 @pytest.mark.integration
 def test_a_guide_leads_to_its_notebook_with_pictures_and_tables(site: Path) -> None:
-    assert "../notebooks/05_forks.html" in (site / "guide/diagnose.html").read_text("utf-8")
+    assert "../notebooks/05_forks.html" in (site / "guide/output.html").read_text("utf-8")
     page = (site / "notebooks/05_forks.html").read_text("utf-8")
     pictures = re.findall(r'<img [^>]*src="(.*?)"', page)
     assert [(site / "notebooks" / name).is_file() for name in pictures] == [True] * 3

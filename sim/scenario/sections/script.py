@@ -1,6 +1,6 @@
 """The rules of a scripted attack, which decide the fate of messages by phase, view and link.
 
-A script is the key `lockstep.script`. `sim/docs/guide/script-an-attack.md` is the guide, and
+A script is the key `lockstep.script`. `sim/docs/guide/find-bugs.md` is the guide, and
 `sim.engine.validators.script` carries it out.
 """
 

@@ -22,6 +22,8 @@ from sim.answers.work import stored_study
 from sim.experiments.recovery import lose_places, simulate_losses, survivals_of
 from sim.experiments.scorecard.answer import Scorecard, targets_answer
 from sim.experiments.scorecard.catalogue import TargetLimits, limits_of
+from sim.experiments.scorecard.experience import experience_of
+from sim.experiments.scorecard.of_forks import detect_fork, fork_figures
 from sim.experiments.scorecard.of_losses import SCOPES, loss_figures
 from sim.experiments.scorecard.of_runs import run_figures, scenario_of_run, without_a_run
 from sim.experiments.scorecard.timed import timed_figures
@@ -41,6 +43,7 @@ TOPOLOGY = "clouds/dr_five_regions_warm"
 """The scenario whose regions are lost if no other is given."""
 PAGE = "targets.html"
 _OF_LOSSES = ("recovery_time", "recovery_point")
+_FORK = "fork_detection"
 
 
 def check_targets(
@@ -52,22 +55,24 @@ def check_targets(
     """Measure and judge all targets, and store the answer with its page.
 
     The first of the `sources` gives the scorecard at its busiest times, and the bill at its mean
-    load. A further one only adds readings. The places of `topology` are lost. The timings come
-    first, while the machine is still quiet.
+    load. A further one only adds readings. The places of `topology` are lost, and its chain is
+    forked. The timings come first, while the machine is still quiet.
     """
     subject = _scenario_behind(sources[0]) if sources else topology
     work.status("running benchmarks")
     figures = list(timed_figures(subject, limits.by_key))
     needs_losses = any(key in limits.by_key for key in _OF_LOSSES)
+    trials = [*SCOPES[::-1]] * needs_losses + [_FORK] * (_FORK in limits.by_key)
     peaks = _peaks(sources[0]) if sources else []
-    made, losses = _simulate(work, [*sources, *peaks], topology if needs_losses else None)
+    made, results = _simulate(work, [*sources, *peaks], topology, trials)
     runs = made[: len(sources)]
-    figures += _figures_of(
-        made[len(sources) :] or runs[:1], runs[1:], limits, subject if peaks else None
-    )
-    if losses:
-        figures += loss_figures(topology, survivals_of(topology, losses))
-    found = Scorecard(subject, limits, judge_all(figures, limits))
+    judged = made[len(sources) :] or runs[:1]
+    figures += _figures_of(judged, runs[1:], limits, subject if peaks else None)
+    if _FORK in results:
+        figures += fork_figures(topology, results.pop(_FORK))
+    if needs_losses:
+        figures += loss_figures(topology, survivals_of(topology, results))
+    found = Scorecard(subject, limits, judge_all(figures, limits), experience=experience_of(judged))
     if runs and runs[0].state == "complete" and subject.sweep is None:
         found = replace(found, bill=bill(runs[0]), workload=workload_lines(runs[0], subject))
     answer = replace(targets_answer(found), path=work.path)
@@ -87,22 +92,21 @@ def _peaks(source: Run | Scenario) -> list[Scenario]:
 
 
 def _simulate(
-    work: ExperimentWork, sources: Sequence[Run | Scenario], topology: Scenario | None
-) -> tuple[list[Run], dict[str, list[dict[str, Any]]]]:
-    """Return a run of each source, and the results of `lose_places`. All are made side by side."""
+    work: ExperimentWork, sources: Sequence[Run | Scenario], topology: Scenario, trials: list[str]
+) -> tuple[list[Run], dict[str, Any]]:
+    """Return a run of each source, and each trial's result from `_job`. All run side by side."""
     out = work.out.parent
     stored = [each if isinstance(each, Run) else _finished_run(each, out) for each in sources]
-    scopes = () if topology is None else SCOPES[::-1]
-    jobs: list[tuple[Any, ...]] = [(scope, topology) for scope in scopes]
+    jobs: list[tuple[Any, ...]] = [(kind, topology) for kind in trials]
     # The journal keeps a job's result, but the user may delete the run. So no such job repeats.
     missing = [each for each, run in zip(sources, stored, strict=True) if run is None]
     jobs += [("run", each, out.resolve(), uuid4().hex) for each in missing]
     results = work.starmap(_job, jobs) if jobs else []
-    losses = {scope: results.pop(0) for scope in scopes}
+    found = {kind: results.pop(0) for kind in trials}
     runs = [run or open_run(Path(results.pop(0))) for run in stored]
     if any(run.state == "interrupted" for run, old in zip(runs, stored, strict=True) if not old):
         raise SearchInterrupted(str(work.path))
-    return runs, losses
+    return runs, found
 
 
 def _finished_run(scenario: Scenario, out: Path) -> Run | None:
@@ -111,7 +115,9 @@ def _finished_run(scenario: Scenario, out: Path) -> Run | None:
 
 
 def _job(kind: str, scenario: Scenario, out: Path = Path(), _: str = "") -> Any:
-    """Return the results of the losses of a scope, or the folder of a "run" below `out`."""
+    """Return the results of a scope's losses or of a fork, or the folder of a "run" in `out`."""
+    if kind == _FORK:
+        return detect_fork(scenario)
     if kind in SCOPES:
         return lose_places(scenario, kind)
     return str(run_study(scenario, out, workers=0).path)
@@ -153,7 +159,7 @@ def measure_targets(*runs: Run, topology: Scenario | str | Path = TOPOLOGY) -> p
     Args:
         runs: Runs with agents, used for the capacity and latency rows. Without runs, those rows
             stay "open".
-        topology: The scenario in which outages are simulated for the recovery rows.
+        topology: The scenario in which outages and a fork are simulated.
 
     Returns:
         One row per interpretation of a target, with its `limit` and `value` in `unit`, and the
@@ -163,5 +169,6 @@ def measure_targets(*runs: Run, topology: Scenario | str | Path = TOPOLOGY) -> p
     limits = limits_of()
     figures = list(timed_figures(_scenario_behind(runs[0]) if runs else lost, limits.by_key))
     figures += _figures_of(runs[:1], runs[1:], limits)
+    figures += fork_figures(lost, detect_fork(lost))
     figures += loss_figures(lost, simulate_losses(lost, SCOPES))
     return checks_frame(judge_all(figures, limits))

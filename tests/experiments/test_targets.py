@@ -5,6 +5,7 @@ import sys
 
 import polars as pl
 import pytest
+from markupsafe import escape
 from rich.console import Console
 
 import sim
@@ -36,7 +37,7 @@ ONLY_RUNS = {
 def in_a_folder_with_quick_timings(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "mine.yaml").write_text(MINE)
-    monkeypatch.setattr(timed, "TIMINGS", {timed.fork_figures: ("fork_detection",)})
+    monkeypatch.setattr(timed, "TIMINGS", {timed.block_tree_figures: ("fork_detection",)})
 
 
 def exit_code_of(words, monkeypatch):
@@ -85,6 +86,7 @@ def test_each_target_has_one_row_that_fits_the_terminal(capsys):
 @pytest.mark.slow
 def test_a_users_scenario_is_judged_by_their_limits(monkeypatch, capsys, tmp_path):
     own = "--limit agents=200 --limit recovery-time=off --limit Recovery_Point=off --workers 0"
+    own += " --limit fork_detection=1min"
     assert exit_code_of(f"mine.yaml {own}", monkeypatch) == 0
     said = capsys.readouterr().out
     assert "All targets meet your limits. Not checked: Recovery" in said
@@ -94,7 +96,8 @@ def test_a_users_scenario_is_judged_by_their_limits(monkeypatch, capsys, tmp_pat
     assert "Ours &lt;b&gt;&amp; theirs&lt;/b&gt;" in page
     assert "<b>& theirs" not in page
     assert f"${sim.cost('results/mine/latest').total_usd:,.0f} per month" in page
-    assert TARGETS["fork_detection"].reading in page
+    assert "for agents at p99, including their access links" in page
+    assert escape(TARGETS["fork_detection"].reading) in page
 
     assert exit_code_of(f"mine.yaml {own} --limit agent_query=1us", monkeypatch) == 1
     assert len(list(tmp_path.glob("results/mine/2*"))) == 1
@@ -113,6 +116,25 @@ def test_the_regions_that_are_lost_are_the_scenarios_own():
     assert found.exit_code == sim.open("results/targets").exit_code == 1
 
 
+@pytest.mark.integration
+def test_the_card_leads_with_what_agents_experience():
+    link = {"share": "100 %", "delay": "40 ms", "spread": "0 ms"}
+    scenario = sim.load_scenario(
+        "mine.yaml", {"agents.access": [link], "request_deadline": "0.5 s"}
+    )
+    found = sim.targets(scenario, limits=ONLY_RUNS, workers=0, progress=False)
+    values = found.values()
+    gateway_ns = found.frame("scorecard").filter(key="agent_query")["value"].item()
+    assert values["lookup_latency_p99_ns"] - gateway_ns == pytest.approx(80e6, rel=0.05)
+    assert values["transactions_served_in_time_ppm"] == 0 < values["served_in_time_ppm"]
+    (_, lookups), (_, served), (label, _) = found.card().lines
+    assert ("at the gateway" in lookups, served[:19], label) == (
+        True,
+        "0 % of transactions",
+        "cost",
+    )
+
+
 @pytest.mark.slow
 def test_a_run_that_was_deleted_is_made_again():
     def judged():
@@ -129,7 +151,7 @@ def test_stored_runs_are_judged_and_a_second_one_only_adds_readings(monkeypatch)
     one_hop = sim.load_scenario("mine.yaml", {"agents.directory.routing": {"kind": "one_hop"}})
     first, second = (sim.run(each, progress=False).path for each in (one_hop, "mine.yaml"))
     words = f"--run {first} --dht-run {second} --limit recovery_time=off --limit recovery_point=off"
-    assert exit_code_of(words, monkeypatch) == 3
+    assert exit_code_of(f"{words} --limit fork_detection=off", monkeypatch) == 3
     rows = pl.read_parquet("results/targets/targets.parquet").filter(target="agent capacity")
     assert rows.select("part", "is_main").rows() == [
         ("4 validators, one hop", True),

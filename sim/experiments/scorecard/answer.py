@@ -15,6 +15,7 @@ from sim.analysis.formatting import capitalise, number_text
 from sim.answers.answer import FAILED, INCONCLUSIVE, MET
 from sim.experiments.base import PlainAnswer
 from sim.experiments.scorecard.catalogue import TARGETS, DesignTarget, TargetLimits
+from sim.experiments.scorecard.experience import AgentExperience
 from sim.experiments.scorecard.verdicts import Basis, JudgedFigure, Verdict, checks_frame
 from sim.plots.style import can_draw
 from sim.plots.targets import MarginBar, margins
@@ -31,6 +32,7 @@ _BASIS_TEXTS: dict[Basis, str] = {
 _FARTHEST = 10
 """A nearly idle resource says little about what fills first, so no larger headroom is named."""
 _MACHINE_NOTE = "Benchmarks measure our Python code on this machine, not CretoAI's code."
+_NO_AGENTS = AgentExperience()
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,6 +44,7 @@ class Scorecard:
     rows: Sequence[JudgedFigure]
     bill: MonthlyCosts | None = None
     workload: Sequence[tuple[str, str]] = ()
+    experience: AgentExperience = _NO_AGENTS
 
     @property
     def main(self) -> list[JudgedFigure]:
@@ -83,8 +86,15 @@ class Scorecard:
             sentences.append(f"Not checked: {', '.join(titles)}.")
         return " ".join(sentences)
 
+    @property
+    def experience_lines(self) -> list[tuple[str, str]]:
+        """Labelled lines on what the agents experience."""
+        queries = (row.figure for row in self.main if row.figure.key == "agent_query")
+        gateway_ns = next((each.value for each in queries), None)
+        return list(self.experience.lines(gateway_ns, self.scenario.deadline_ns))
+
     def card(self) -> Card:
-        """Return the scorecard, the further targets and the bill."""
+        """Return what agents experience, the bill, the scorecard and the further targets."""
         is_marked = any(row.figure.is_of_this_machine for row in (*self.main, *self.further))
         notes = [*_reasons(self.main), *([_MACHINE_NOTE] if is_marked else [])]
         further = TextTable(
@@ -98,7 +108,7 @@ class Scorecard:
         return Card(
             title=title_of(self.scenario),
             answer=self.headline,
-            lines=[("cost", "\n".join(bill))] if bill else [],
+            lines=[*self.experience_lines, *([("cost", "\n".join(bill))] if bill else [])],
             table=TextTable(_HEADS, [*map(self.cells, self.main)], labels=2, notes=notes),
             more_tables=[further] if further.rows else [],
         )
@@ -171,6 +181,7 @@ class TargetsAnswer(PlainAnswer):
             "heading": f"{self.summary.title}: target scorecard",
             "title": self.summary.title,
             "headline": found.headline,
+            "experience": found.experience_lines,
             "main": [_page_row(found, row) for row in found.main],
             "further": [_page_row(found, row) for row in found.further],
             "machine_note": _MACHINE_NOTE,
@@ -224,6 +235,7 @@ def targets_answer(found: Scorecard) -> TargetsAnswer:
     values: dict[str, object] = {name: len(found.having(name)) for name in get_args(Verdict)}
     is_priced = found.bill is not None and found.bill.is_complete
     values["monthly_usd"] = found.bill.total_usd if found.bill and is_priced else None
+    values |= found.experience._asdict()
     frames = {"targets": checks_frame(found.rows), "scorecard": found.frame()}
     draw = partial(margins, [*map(_margin_bar, found.main)])
     return TargetsAnswer(

@@ -73,7 +73,7 @@ _TARGETS = (
         unit="ns",
         reading="The p99 latency of agents' queries that reach the registry, measured at the "
         "gateway. Lookups for message routing are reported separately. The agent's access link is "
-        "excluded because the design cannot influence it.",
+        "excluded because the design cannot influence it, so agents wait longer.",
     ),
     DesignTarget(
         key="recovery_time",
@@ -121,8 +121,10 @@ _TARGETS = (
         group="fork detection",
         limit=5 * SECOND_NS,
         unit="ns",
-        reading="The time to resolve all forks in the slowest of three 1,000-block trees. "
-        "Signature checks are excluded because a validator performs them when a block arrives.",
+        reading="Attackers fork the chain by voting on both sides of a partition, in runs without "
+        "load. The time runs from the end of the partition until most honest validators on one "
+        "side have seen the conflicting commits. It includes TCP's backoff, so the slowest of "
+        "three partitions of 15 to 25 s counts. The other side may never notice the fork.",
     ),
     DesignTarget(
         key="compliance_query",

@@ -99,20 +99,15 @@ def _timing_figure(part: str, found: timings.AggregationTimings, timed: int, not
     )
 
 
-def fork_figures(scenario: Scenario) -> Iterator[Figure]:
-    """Time finding and resolving the forks among 1,000 blocks. The slowest tree counts."""
-    times_ns = {width: timings.fork(width).elapsed_ns for width in WIDTHS}
-    slowest = max(times_ns, key=times_ns.__getitem__)
-    for width, time_ns in times_ns.items():
-        part = f"{timings.BLOCKS:,} blocks, {width} branches"
-        note = "fork detection, fork choice and reconciliation"
+def block_tree_figures(_: Scenario) -> Iterator[Figure]:
+    """Time finding and resolving the forks among 1,000 blocks, with the default fork choice."""
+    for width in WIDTHS:
         yield Figure(
             key="fork_detection",
-            part=part,
-            value=time_ns,
-            note=note,
-            is_main=width == slowest,
-            doubt="`consensus.fork_choice` was not timed" if scenario.consensus.fork_choice else "",
+            part=f"{timings.BLOCKS:,} blocks, {width} branches",
+            value=timings.fork(width).elapsed_ns,
+            note="fork detection, default fork choice and reconciliation, without a network",
+            is_main=False,
         )
 
 
@@ -154,7 +149,7 @@ def registry_figures(_: Scenario) -> Iterator[Figure]:
 TIMINGS: dict[Callable[[Scenario], Iterator[Figure]], tuple[str, ...]] = {
     weight_figures: ("vote_weights",),
     signature_figures: ("aggregation",),
-    fork_figures: ("fork_detection",),
+    block_tree_figures: ("fork_detection",),
     audit_figures: ("compliance_query",),
     registry_figures: ("agent_query", "registry_read", "registry_memory", "registrations"),
 }

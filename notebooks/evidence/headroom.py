@@ -32,6 +32,7 @@ from sim.study.survival.outcomes import CARRIED, FALLS_BEHIND
 from sim.study.survival.trials import Trials
 
 _STEP_TENTHS = 2
+_LEAST_TENTHS = 10
 _GOAL_TENTHS = 20
 """The design should sustain twice the assumed load with one validator down."""
 
@@ -71,19 +72,25 @@ def trial(case: str, tenths: int, seed: int) -> dict[str, Any]:
     return row | dict(zip(("is_sustained", "verdict", "reason"), found, strict=True))
 
 
+def _step_down(case: str, tenths: int) -> tuple[list[dict[str, Any]], int]:
+    """Return the trials down to the first load that is sustained, and that load or 0."""
+    rows = []
+    for load in range(tenths, _LEAST_TENTHS - 1, -_STEP_TENTHS):
+        rows.append(trial(case, load, SEEDS[0]))
+        if rows[-1]["is_sustained"]:
+            return rows, load
+    return rows, 0
+
+
 def _rows() -> pl.DataFrame:
-    """Step up while the fault-free network sustains the load, and then down for each loss."""
-    seed, tenths = SEEDS[0], _GOAL_TENTHS
-    rows = [trial("fault-free", tenths, seed)]
-    while rows[-1]["is_sustained"]:
-        tenths += _STEP_TENTHS
-        rows.append(trial("fault-free", tenths, seed))
-    tenths -= _STEP_TENTHS
+    """Find the highest load of the fault-free network, and step down from it for each loss."""
+    rows, tenths = _step_down("fault-free", _GOAL_TENTHS)
+    while tenths >= _GOAL_TENTHS and rows[-1]["is_sustained"]:
+        rows.append(trial("fault-free", tenths + _STEP_TENTHS, SEEDS[0]))
+        tenths += _STEP_TENTHS * rows[-1]["is_sustained"]
     for case in ("one validator down", "one region down"):
-        rows.append(trial(case, tenths, seed))
-        while not rows[-1]["is_sustained"]:
-            tenths -= _STEP_TENTHS
-            rows.append(trial(case, tenths, seed))
+        found, tenths = _step_down(case, max(tenths, _LEAST_TENTHS))
+        rows += found
     rows += [trial("one validator down", _GOAL_TENTHS, other) for other in SEEDS[1:]]
     return pl.DataFrame(rows)
 

@@ -14,11 +14,12 @@ from notebooks.evidence import fingerprints
 from notebooks.evidence.fingerprints import Fingerprint
 from notebooks.evidence.measurement import IMAGES, Measurement, save_picture
 from notebooks.evidence.targets import RECOMMENDED
-from sim.plots.style import PALETTE, SERIES, new_figure, style
+from sim.plots.style import DESIGN_COLOURS, PALETTE, new_figure, style
 from sim.protocol.units import SECOND_NS
 
 SCENARIO = f"{RECOMMENDED}_hour"
 _MINUTE_S = 60
+_COLOUR = DESIGN_COLOURS["recommended"]
 _MISSED = ("failed", "late", "late_at_departure")
 _METRICS = (
     "longest_commit_gap_ns",
@@ -52,14 +53,15 @@ def timeline(folder: Path) -> pl.DataFrame:
     )
     committed_in = (pl.col("committed_s") // _MINUTE_S).cast(pl.Int64).alias("minute")
     blocks = run.frame("blocks").filter(status="committed").group_by(committed_in).len("blocks")
-    rows = rows.join(blocks, "minute", "left")
-    for kind, table in (("transaction", "latency"), ("lookup_id", "lookup_latency")):
-        counts = run.frame(table).filter(kind=kind).sort("latency_to_s")
+    rows = rows.join(blocks, "minute", "left").with_columns(pl.col("blocks").fill_null(0))
+    for kind in ("transaction", "lookup_id"):
+        counts = run.frame("latency").filter(kind=kind).sort("latency_to_s")
         is_slow = pl.col("count").cum_sum() >= 0.99 * pl.sum("count")
         p99 = pl.col("latency_to_s").filter(is_slow).first().round_sig_figs(3)
         rows = rows.join(counts.group_by(minute).agg(p99.alias(f"{kind}_p99_s")), "minute", "left")
     stored = sim.open_run(folder)
-    whole = {name: int(stored.results[0].metrics[name]) for name in _METRICS}
+    metrics = stored.results[0].metrics
+    whole = {name: None if metrics[name] is None else int(metrics[name]) for name in _METRICS}
     whole |= {name: stored.manifest[name] for name in ("peak_memory_bytes", "wall_ns", "verdict")}
     minutes = run.scenario.duration_ns // SECOND_NS // _MINUTE_S
     rows = rows.filter(pl.col("minute") < minutes).sort("minute")
@@ -83,11 +85,11 @@ def draw(rows: pl.DataFrame) -> None:
         "Blocks per second": rows["blocks"] / _MINUTE_S,
         "Requests that fail or miss their deadline (%)": 100 * rows["missed"],
         "Transaction latency, p99 (s)": rows["transaction_p99_s"],
-        "Query latency at the gateway, p99 (ms)": 1_000 * rows["lookup_id_p99_s"],
+        "Lookup latency at the agent, p99 (ms)": 1_000 * rows["lookup_id_p99_s"],
     }
     for axes, (title, values) in zip(panels, curves.items(), strict=True):
         axes.axvspan(outage.start, outage.stop, color=PALETTE["fault"], alpha=0.15, linewidth=0)
-        axes.stairs(values, range(rows.height + 1), baseline=None, color=SERIES[0], linewidth=1.5)
+        axes.stairs(values, range(rows.height + 1), baseline=None, color=_COLOUR, linewidth=1.5)
         axes.set(title=title, xlim=(0, rows.height), ylim=(0, 1.15 * values.max()))
     middle = (outage.start + outage.stop) / 2
     panels[0].text(middle, 0.4, "region outage", ha="center", color=PALETTE["fault"])

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import tempfile
 from collections.abc import Mapping
+from functools import partial
 from typing import Any, NamedTuple
 
 import polars as pl
@@ -18,7 +19,7 @@ from notebooks.evidence.targets import DOCUMENTED, RATE, SEEDS, SHORT, fingerpri
 from sim.experiments.scorecard.catalogue import limits_of
 from sim.experiments.scorecard.of_runs import run_figures
 from sim.experiments.scorecard.verdicts import judge_all
-from sim.plots.style import INK, PALETTE, SERIES, new_figure, style
+from sim.plots.style import DESIGN_COLOURS, INK, PALETTE, new_figure, style
 
 SIZE = "agents.workload.transactions.size"
 OWN_RATE = 0.011
@@ -31,6 +32,7 @@ _LINK_BOUND_KIB_PER_S = 0.27
 """What an agent may send, if its gateway has 6,000 and makes 149 copies over 2 Gbit/s."""
 _MAP_KIB = (10, 20, 50)
 _HOUR_S = 3_600
+_COLOUR = DESIGN_COLOURS["as documented"]
 
 
 class Walk(NamedTuple):
@@ -83,7 +85,7 @@ def _trial(walk: Walk, text: str, seed: int) -> dict[str, Any]:
 
 
 def _run_walk(walk: Walk) -> list[dict[str, Any]]:
-    """Return all trials of a walk. `edge` marks the last value that holds, and the next one."""
+    """Return all trials of a walk. `edge` marks any last value that holds, and the next one."""
     trials: dict[int, list[dict[str, Any]]] = {}
 
     def holds(step: int, seeds: tuple[int, ...]) -> bool:
@@ -94,10 +96,10 @@ def _run_walk(walk: Walk) -> list[dict[str, Any]]:
                 made.append(_trial(walk, text, seed))
         return all(each["verdict"] == "met" for each in made)
 
-    failing = next(step for step in range(_MOST_STEPS) if not holds(step, walk.seeds[:1]))
-    easier = range(failing - 1, -_MOST_STEPS, -1)
-    held = next(step for step in easier if holds(step, walk.seeds))
-    marks = {held: "holds", held + 1: "beyond"}
+    harder = (step for step in range(_MOST_STEPS) if not holds(step, walk.seeds[:1]))
+    easier = range(next(harder, -_MOST_STEPS) - 1, -_MOST_STEPS, -1)
+    held = next((step for step in easier if holds(step, walk.seeds)), None)
+    marks = {} if held is None else {held: "holds", held + 1: "beyond"}
     return [row | {"edge": marks.get(step)} for step, rows in trials.items() for row in rows]
 
 
@@ -117,9 +119,9 @@ def draw_map(trials: pl.DataFrame) -> None:
     points = map_points(trials)
     edge = points.filter(edge="holds")
     figure, (axes,) = new_figure("", size=(6.0, 3.6))
-    axes.fill_betweenx(edge["kib"], 1, edge["per_hour"], color=SERIES[0], alpha=0.15, linewidth=0)
+    axes.fill_betweenx(edge["kib"], 1, edge["per_hour"], color=_COLOUR, alpha=0.15, linewidth=0)
     for holds, marker, colour, label in (
-        (True, "o", SERIES[0], "sustained"),
+        (True, "o", _COLOUR, "sustained"),
         (False, "X", PALETTE["failure"], "not sustained, or inconclusive"),
     ):
         some = points.filter(holds=holds)
@@ -146,4 +148,5 @@ def _rows() -> pl.DataFrame:
     return trials
 
 
-MEASUREMENTS = (Measurement("target_edges", _rows, fingerprint, "about 7 CPU-minutes"),)
+_FINGERPRINT = partial(fingerprint, shows_cost=False)
+MEASUREMENTS = (Measurement("target_edges", _rows, _FINGERPRINT, "about 7 CPU-minutes"),)

@@ -6,9 +6,9 @@ import json
 import subprocess
 import sys
 import tempfile
-from collections.abc import Mapping, Sequence
+from collections import Counter
+from collections.abc import Mapping
 from concurrent.futures import ProcessPoolExecutor
-from functools import partial
 from math import floor
 from multiprocessing import get_context
 from typing import Any, NamedTuple
@@ -19,37 +19,39 @@ import sim
 from notebooks.evidence import fingerprints
 from notebooks.evidence.fingerprints import Fingerprint
 from notebooks.evidence.measurement import Measurement
+from sim.analysis.cost.bill import MonthlyCosts
 from sim.engine.judging.load.disturbance import after_loss
 from sim.engine.judging.machine_use import MachineAccount
 from sim.engine.probe import Probe
 from sim.experiments import recovery
 from sim.experiments.scorecard.catalogue import OFF, TARGETS
+from sim.experiments.scorecard.experience import AgentExperience
 from sim.experiments.scorecard.of_losses import LOSSES
 from sim.experiments.scorecard.timed import TIMINGS
+from sim.scenario import sizing
 from sim.scenario.standby import standby_streams
 from sim.search.capacity.recovery import Disturbance, recovery_trial
+from sim.world.cloud.limits import tunnel_counts
+from sim.world.cloud.settings import TUNNEL_BITS_PER_S
+from sim.world.cloud.tunnels import pair_rates
 
 DOCUMENTED = "phase7"
 RECOMMENDED = "designs/recommended"
+DESIGNS = (DOCUMENTED, RECOMMENDED)
 SEEDS = (2026, 1, 2)
 """The first is the scenarios' own. A seed draws the stakes, the leaders and the requests."""
 SHORT = {"duration": "20 s"}
 """This suffices for a latency, a bill, or a resource that is full."""
 RATE = "agents.workload.transactions.arrivals.rate"
 WORKERS = 2
-TIMED = {key for keys in TIMINGS.values() for key in keys} - {"agent_query"}
+_BENCHMARKED = {key for keys in TIMINGS.values() for key in keys} - {
+    "agent_query",
+    "fork_detection",
+}
+_WITHOUT_BENCHMARKS = [f"--limit={key}={OFF}" for key in sorted(_BENCHMARKED)]
 IN_THE_DOCUMENT = [key for key, target in TARGETS.items() if target.is_documented]
-_COLUMNS = [
-    "key",
-    "part",
-    "is_main",
-    "verdict",
-    "value",
-    "margin",
-    "is_impossible",
-    "reason",
-    "basis",
-]
+_COLUMNS = ("key", "part", "is_main", "verdict", "value", "share_ppm", "reason", "basis", "note")
+"""The extrapolated `margin` is left out, because `headroom` measures it."""
 _SPIKE = "for 5 s within 30 s"
 
 
@@ -59,11 +61,10 @@ def side_by_side(work: Any, jobs: Any) -> list[Any]:
         return list(pool.map(work, jobs))
 
 
-def fingerprint() -> Fingerprint:
-    designs = (DOCUMENTED, RECOMMENDED)
-    scenarios = map(sim.load_scenario, designs)
-    settings = [fingerprints.of_settings(each, shows_cost=True) for each in scenarios]
-    return fingerprints.of(settings, runs=fingerprints.of_designs(*designs))
+def fingerprint(*, shows_cost: bool = True) -> Fingerprint:
+    scenarios = map(sim.load_scenario, DESIGNS)
+    settings = [fingerprints.of_settings(each, shows_cost=shows_cost) for each in scenarios]
+    return fingerprints.of(settings, runs=fingerprints.of_designs(*DESIGNS))
 
 
 def standby_headroom() -> float:
@@ -71,31 +72,71 @@ def standby_headroom() -> float:
     return floor(10 / standby_streams(sim.load_scenario(RECOMMENDED))[0].used) / 10
 
 
-def _scorecard(design: str, seed: int) -> pl.DataFrame:
-    """Run the command as a user would. Only the first seed needs the timings of this machine."""
-    is_first = seed == SEEDS[0]
-    left_out = [] if is_first else [f"--limit={key}={OFF}" for key in sorted(TIMED)]
+def _priced_tunnels(bill: MonthlyCosts) -> int | None:
+    """Return the slowest link between the clouds that a bill buys, unless its run had the same."""
+    bought = bill.usage.tunnel_rates(bill.scenario)
+    simulated = pair_rates(sizing.cloud_links(bill.scenario))
+    if all(bought[pair] >= rate for pair, rate in simulated.items()):
+        return None
+    return TUNNEL_BITS_PER_S * min(min(each.values()) for each in tunnel_counts(bought).values())
+
+
+def _bill_columns(bill: MonthlyCosts) -> dict[str, Any]:
+    """Return what a bill costs and buys. The mappings are JSON."""
+    machines = Counter[str]()
+    for group in bill.machines:
+        machines[group.machine.name] += group.count
+    return {
+        "monthly_usd": round(bill.total_usd),
+        "assumed_usd": round(bill.assumed_usd),
+        "items_usd": json.dumps({item: round(usd) for item, usd in bill.by_item().items()}),
+        "machines": json.dumps(machines),
+        "tunnel_bits_per_s": _priced_tunnels(bill),
+    }
+
+
+def _scorecard(design: str, seed: int, *options: str) -> pl.DataFrame:
+    """Run the command as a user would. The figures of the whole run are in the agents' row."""
     with tempfile.TemporaryDirectory() as out:
-        arguments = [sys.executable, "-m", "sim", "targets", design, f"--seed={seed}", *left_out]
+        arguments = [sys.executable, "-m", "sim", "targets", design, f"--seed={seed}", *options]
         done = subprocess.run(
-            [*arguments, "--out", out, "--json"], capture_output=True, check=False
+            [*arguments, "--out", out, "--json"], stdout=subprocess.PIPE, check=False
         )
         answer = json.loads(done.stdout)
-        bill = sim.cost(f"{out}/{sim.load_scenario(design).name}/latest")
-    checks = pl.DataFrame(answer["frames"]["targets"], infer_schema_length=None).select(_COLUMNS)
+        whole = _bill_columns(sim.cost(f"{out}/{sim.load_scenario(design).name}/latest"))
+    whole |= {name: answer["values"][name] for name in AgentExperience._fields}
     print(f"{design}, seed {seed}: {answer['card']['answer']}", flush=True)
-    return checks.filter(pl.col("is_main") | is_first).with_columns(
-        design=pl.lit(design),
-        seed=seed,
-        monthly_usd=round(bill.total_usd),
-        assumed_usd=round(bill.assumed_usd),
-        cost=pl.when(key="agents").then(pl.lit(bill.estimate)),
+    rows = (
+        {name: row[name] for name in _COLUMNS}
+        | {"design": design, "seed": seed}
+        | (whole if row["key"] == "agents" else dict.fromkeys(whole))
+        for row in answer["frames"]["targets"]
     )
+    return pl.DataFrame(rows, infer_schema_length=None)
 
 
-def _scorecards(designs: Sequence[str], seeds: Sequence[int]) -> pl.DataFrame:
-    frames = [_scorecard(design, seed) for seed in seeds for design in designs]
-    return pl.concat(frames, how="vertical_relaxed").with_columns(pl.col("margin").round(4))
+def _first_seed() -> pl.DataFrame:
+    return pl.concat([_scorecard(each, SEEDS[0]) for each in DESIGNS], how="vertical_relaxed")
+
+
+def _other_seeds() -> pl.DataFrame:
+    frames = [_scorecard(RECOMMENDED, seed, *_WITHOUT_BENCHMARKS) for seed in SEEDS[1:]]
+    return pl.concat(frames, how="vertical_relaxed").filter("is_main")
+
+
+def _as_priced() -> pl.DataFrame:
+    """Check each design on just the instance types and tunnels that its stored bill buys."""
+    frames = []
+    for bill in _TARGETS.stored().filter("is_main", key="agents").to_dicts():
+        types = json.loads(bill["machines"])
+        by_provider = {name.partition(":")[0]: name for name in types}
+        if len(by_provider) < len(types):
+            raise SystemExit(f"{bill['design']} needs several types at one provider: {types}")
+        options = [f"--set=validators.machine={json.dumps(by_provider)}"]
+        if bits_per_s := bill["tunnel_bits_per_s"]:
+            options.append(f"--set=clouds.tunnels.bandwidth={bits_per_s} bit/s")
+        frames.append(_scorecard(bill["design"], bill["seed"], *options, *_WITHOUT_BENCHMARKS))
+    return pl.concat(frames, how="vertical_relaxed").filter("is_main")
 
 
 class Change(NamedTuple):
@@ -118,6 +159,7 @@ _SIGNED = {
 }
 _OUTAGE = {"kind": "region_outage", "regions": _GOVCLOUD[1:], "at": "2 s"}
 LYING_HOSTS = {"kind": "lying_host", "hosts": {"ids": [1, 5, 7, 8, 9]}, "lie": "deny"}
+_GIVE_UP_AFTER = "network.connections.reconnect.give_up_after"
 _LONG_PARTITION = {
     "duration": "3 min",
     "faults": [_OUTAGE | {"regions": ["az:usgovtexas"], "at": "1 s", "cut_off": True}],
@@ -130,6 +172,7 @@ CHANGES = {
     "lying hosts": Change("agents", {"adversaries": [LYING_HOSTS]}),
     "query without a region": Change("agent_query", {"faults": [_OUTAGE]}),
     "quorum reads": Change("agent_query", {"agents.directory.reads": "quorum"}),
+    "quick reconnect": Change("fork_detection", {_GIVE_UP_AFTER: "5 s"}),
     "backups": Change("recovery_point", {"clouds.recovery.standby": "backup"}),
 }
 SPIKE_FACTOR = 10
@@ -199,10 +242,9 @@ def _changes() -> pl.DataFrame:
     return pl.DataFrame(rows, infer_schema_length=None)
 
 
-_FIRST_SEED = partial(_scorecards, (DOCUMENTED, RECOMMENDED), SEEDS[:1])
-_OTHER_SEEDS = partial(_scorecards, (RECOMMENDED,), SEEDS[1:])
+_TARGETS = Measurement("targets", _first_seed, fingerprint, "about 7 CPU-minutes; a quiet machine")
 MEASUREMENTS = (
-    Measurement("targets", _FIRST_SEED, fingerprint, "5 minutes on a quiet machine"),
-    Measurement("target_seeds", _OTHER_SEEDS, fingerprint, "about 8 CPU-minutes"),
-    Measurement("target_changes", _changes, fingerprint, "about 5 CPU-minutes"),
+    _TARGETS,
+    Measurement("target_seeds", _other_seeds, fingerprint, "about 8 CPU-minutes"),
+    Measurement("target_changes", _changes, fingerprint, "about 6 CPU-minutes"),
 )

@@ -238,8 +238,8 @@ def targets(
         agents: A scenario such as "phase7", or a stored run or its folder. Without it, targets that
             need a run are inconclusive.
         dht: A second scenario or run, which only adds measurements to the main frame.
-        topology: The scenario used for region outages; by default, that of `agents`. For a stored
-            run, this executes any custom classes stored with it.
+        topology: The scenario used for outages and forks; by default, that of `agents`. For a
+            stored run, this executes any custom classes stored with it.
         limits: Limits by target name, such as `{"recovery_time": "5 min"}`. "off" disables a
             target.
         out: The folder for the runs. The result and its report go in the `targets` subfolder.

@@ -49,7 +49,7 @@ _Limits = Annotated[
         "registry_read, registrations and registry_memory.",
     ),
 ]
-_Topology = Annotated[str | None, scenario_option("Use this scenario for the region outages.")]
+_Topology = Annotated[str | None, scenario_option("Use this scenario for the outages and forks.")]
 _SkipAgents = Annotated[
     bool,
     typer.Option("--skip-agents", help="Simulate no agents; only the chain has to recover."),
@@ -81,7 +81,7 @@ def targets(
 ) -> int:
     """Check a network against the Phase 7 design targets or your own limits.
 
-    Runs the scenario, simulates region outages and benchmarks some operations on this machine.
+    Runs the scenario, simulates outages and forks, and benchmarks some operations on this machine.
     Prints one row per target and writes a report with the details and monthly cost. Exits with 1 if
     a target is missed, otherwise with 3 if one is inconclusive.
     """

@@ -1,8 +1,8 @@
 """Write the stored figures into the pages of `sim/docs/evidence/` and into the README.
 
 A page is made from the template of its name, in which each measurement is a variable that holds
-its data frame. In the README, the text between `<!-- measured: NAME -->` and `<!-- end -->` is the
-block NAME of `README.j2`.
+its data frame. In the README and in `limits.md`, the text between `<!-- measured: NAME -->` and
+`<!-- end -->` is the block NAME of `README.j2` or `limits.j2`.
 """
 
 from __future__ import annotations
@@ -30,13 +30,14 @@ from notebooks.evidence.measurement import COMMAND, ROOT, outdated_names
 from sim.analysis.cost.bill import cost_range, rounded_dollars
 from sim.analysis.formatting import capitalise, time_text
 from sim.docs.entries import code
+from sim.docs.pages import MEASURED
 from sim.experiments.scorecard.answer import verdict_text
 from sim.experiments.scorecard.catalogue import TARGETS
 from sim.search.worst.halting import HALTING_TIMERS, HALTING_VIEWS
 
 README = ROOT / "README.md"
 _TEMPLATES = Path(__file__).with_name("templates")
-_MEASURED = re.compile(r"(<!-- measured: (\w+) -->\n).*?(<!-- end -->)", re.S)
+_WITH_BLOCKS = (README, ROOT / "sim/docs/evidence/limits.md")
 
 
 def stored_frames() -> dict[str, pl.DataFrame]:
@@ -46,7 +47,7 @@ def stored_frames() -> dict[str, pl.DataFrame]:
 def page_texts(frames: Mapping[str, pl.DataFrame]) -> dict[Path, str]:
     """Return the text of every page that shows measured figures."""
     templates = _environment()
-    texts = {README: _readme(templates, frames)}
+    texts = {page: _fill_blocks(page, templates, frames) for page in _WITH_BLOCKS}
     for file in sorted(_TEMPLATES.glob("*.md.j2")):
         title, _, rest = templates.get_template(file.name).render(frames).partition("\n")
         source = file.relative_to(ROOT).as_posix()
@@ -55,14 +56,14 @@ def page_texts(frames: Mapping[str, pl.DataFrame]) -> dict[Path, str]:
     return texts
 
 
-def _readme(templates: Environment, frames: Mapping[str, pl.DataFrame]) -> str:
-    template = templates.get_template("README.j2")
+def _fill_blocks(page: Path, templates: Environment, frames: Mapping[str, pl.DataFrame]) -> str:
+    template = templates.get_template(f"{page.stem}.j2")
 
     def render_block(found: re.Match[str]) -> str:
         block = template.blocks[found[2]](template.new_context(dict(frames)))
         return f"{found[1]}{''.join(block).strip()}\n{found[3]}"
 
-    return _MEASURED.sub(render_block, README.read_text("utf-8"))
+    return MEASURED.sub(render_block, page.read_text("utf-8"))
 
 
 def _where(frame: pl.DataFrame, **values: Any) -> pl.DataFrame:

@@ -25,6 +25,9 @@ COMMAND = "creto-sim explain --write"
 _LONG = 10
 """A column's description of fewer words is quicker to read than a link is to follow."""
 _SEE_SHARED = "A [shared column](#shared-columns)."
+_LIMITS = "evidence/limits.md"
+MEASURED = re.compile(r"(<!-- measured: (\w+) -->\n).*?(<!-- end -->)", re.S)
+"""A block of a page that `notebooks.evidence` fills in with measured figures."""
 
 
 def _render_page(name: str, **parts: str) -> str:
@@ -87,7 +90,8 @@ def generated_pages(program: Any) -> dict[str, str]:
     )
     pages["scenarios.md"] = _render_page("scenarios.md", **scenario_page.folders())
     reference = {f"reference/{name}": text for name, text in (pages | result_pages()).items()}
-    return reference | {"evidence/limits.md": _render_page("limits.md", topics=_limits())}
+    limits = _render_page("limits.md", headlines=_measured_block(_LIMITS), topics=_limits())
+    return reference | {_LIMITS: limits}
 
 
 def navigation(index: str) -> dict[str, dict[str, str]]:
@@ -97,6 +101,12 @@ def navigation(index: str) -> dict[str, dict[str, str]]:
         section.partition("\n")[0]: dict(re.findall(r"^- \[(.+?)\]\((.+?)\)", section, re.M))
         for section in sections
     }
+
+
+def _measured_block(page: str) -> str:
+    """Return a page's block of measured figures as it stands, since its data is not ours."""
+    (block,) = MEASURED.finditer((MANUAL / page).read_text("utf-8"))
+    return block[0]
 
 
 def _limits() -> str:

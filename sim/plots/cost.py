@@ -34,7 +34,9 @@ def bill(found: MonthlyCosts) -> Figure:
         others = (f"{len(rest)} other regions", [line for _, lines in rest for line in lines])
         by_region = [*by_region[: _MOST_REGIONS - 1], others]
     rows = (len(by_item), len(by_region))
-    caption = f"{found.scenario.name}: hatched parts use assumed prices"
+    caption = found.scenario.name
+    if priced_usd(line for line in found.lines if line.is_assumed):
+        caption += ": hatched parts use assumed prices"
     size = (5.2, 1.3 + _ROW_INCHES * sum(rows))
     figure, panels = new_figure(caption, 2, size=size, heights=[count + 0.5 for count in rows])
     for axes, groups in zip(panels, (list(by_item.items()), by_region), strict=True):

@@ -28,10 +28,14 @@ MOST_LANES = 28
 """The most rows with which a timeline can be read. The title counts those that are left out."""
 _MOST_ROWS = 10
 _PANELS_INCHES = 1.9
+_HEADING_INCHES = 0.35
+"""The height of the title and the legend of each further panel."""
 _ROW_INCHES = 0.115
 """The height of a row of labels for faults and attacks."""
 _ROW_CHARACTERS = 75
 """About this many characters of such labels fit across a plot."""
+_LATE = 0.88
+"""After this share of the time axis, a word no longer fits before its end."""
 _SHORTEST_BAR = 0.006
 """The least width of a bar as a share of the time axis, so that an instant is visible."""
 
@@ -48,7 +52,7 @@ def figure_over_time(data: RunData, panels: int, ax: Axes | None) -> tuple[Figur
         rest = len(found) - sum(map(len, rows))
         rows.append([(EventLane("", f"and {rest} more: see the events plot", "fault", ()), 0.0)])
     heights = ([_ROW_INCHES * len(rows)] if rows else []) + [_PANELS_INCHES / panels] * panels
-    size = (4.7, 1 + sum(heights))
+    size = (4.7, 1 + sum(heights) + _HEADING_INCHES * (panels - 1))
     figure, axes = new_figure(
         data.caption, len(heights), size=size, ax=ax, heights=heights, sharex=True
     )
@@ -73,7 +77,10 @@ def _mark_halt(data: RunData, axes: Sequence[Axes]) -> None:
         at_s, colour = since_ns / SECOND_NS, PALETTE["failure"]
         for axis in axes:
             axis.axvline(at_s, color=colour, ls="--", lw=1)
-        axes[0].text(at_s, 0.5, " halted", color=colour, transform=axes[0].get_xaxis_transform())
+        # Nothing commits after the halt, so the label is on that side unless it would not fit.
+        side = "left" if at_s < _LATE * data.edges[-1] else "right"
+        where = axes[0].get_xaxis_transform()
+        axes[0].text(at_s, 0.85, " halted ", color=colour, ha=side, transform=where)
 
 
 def _draw_event_strip(strip: Axes, rows: Sequence[Sequence[tuple[EventLane, float]]]) -> None:

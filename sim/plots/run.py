@@ -16,6 +16,7 @@ import polars as pl
 from sim.analysis import series
 from sim.analysis.formatting import compact, thousands
 from sim.analysis.replicate import RunData
+from sim.analysis.standing import standing_over_run
 from sim.analysis.stats.intervals import F64
 from sim.plots.over_time import figure_over_time
 from sim.plots.style import (
@@ -24,12 +25,14 @@ from sim.plots.style import (
     PALETTE,
     SERIES,
     draw_heat_map,
+    legend_above,
     legend_beside,
     literal,
     new_figure,
     shorten_name,
     style,
 )
+from sim.protocol.units import SECOND_NS
 from sim.scenario.names import Names, place_text, place_texts
 
 if TYPE_CHECKING:
@@ -74,8 +77,12 @@ def throughput(data: RunData, ax: Axes | None = None) -> Figure | None:
         axis.stairs(rates, data.edges, baseline=None, color=colour, lw=1.4, label="served")
         if data.step_s > 1:
             axis.stairs(rates, data.edges, baseline=lowest, fill=True, color=colour, alpha=0.25)
-        top = _draw_demand(axis, data.edges, part) if "attack_per_s" in part else rates.max() * 1.1
-        axis.set(ylim=(0, top + 1), ylabel="per second", title=_SERVED[kind] + whose)
+        top = rates.max()
+        axis.set_title(title := _SERVED[kind] + whose)
+        if "attack_per_s" in part:
+            top = _draw_demand(axis, data.edges, part)
+            legend_above(axis, title)
+        axis.set(ylim=(0, 1.1 * top + 1), ylabel="per second")
         axis.yaxis.set_major_formatter(thousands)
     means = f"; {data.step_s:,} s means, shaded down to the worst second"
     data.time_axis(axes[-1], means if data.step_s > 1 else "")
@@ -83,25 +90,23 @@ def throughput(data: RunData, ax: Axes | None = None) -> Figure | None:
 
 
 def _draw_demand(axis: Axes, edges: F64, rows: pl.DataFrame) -> float:
-    """Add what honest users offered and attackers got; return a top that leaves room for a key."""
+    """Add what honest users offered and attackers got, and return the highest rate."""
     lines = (("offered_per_s", "offered", INK, ":"), ("attack_per_s", "attackers", _ATTACK, "--"))
     for column, label, colour, dashes in lines:
         if rows[column].sum():
             rates = rows[column].to_numpy()
             axis.stairs(rates, edges, baseline=None, color=colour, lw=1, ls=dashes, label=label)
-    axis.legend(loc="upper right", ncols=3, fontsize=6, borderpad=0.1)
-    return 1.5 * float(rows.select("per_s", "offered_per_s", "attack_per_s").to_numpy().max())
+    return float(rows.select("per_s", "offered_per_s", "attack_per_s").to_numpy().max())
 
 
 @style()
 def consensus(data: RunData, ax: Axes | None = None) -> Figure | None:
-    """Plot each committed block's latency and the quorum over time."""
+    """Plot each committed block's latency, and the available voting weight against the quorum."""
     blocks = series.block_latencies(data)
     if blocks.is_empty():
         return None
     epochs = series.quorums(data)  # A run that was collected from real validators has none.
     figure, (latencies, *below) = figure_over_time(data, 1 if epochs.is_empty() else 2, ax)
-    and_quorum = " and quorum" if below else ""
     stages = (
         ("until_committed_s", "until committed by a quorum", KIND_COLOURS["block"]),
         ("until_certified_s", "until certified", COLOURS[6]),
@@ -115,31 +120,38 @@ def consensus(data: RunData, ax: Axes | None = None) -> Figure | None:
         else:
             latencies.plot(proposed, took, ".", markersize=3, color=colour, label=label)
     if blocks.height > _MOST_DOTS:
-        latencies.set(yscale="log", title=f"Block latency (median and maximum){and_quorum}")
+        latencies.set_yscale("log")
         low, high = latencies.get_ylim()
-        latencies.set_ylim(low / 2, max(10 * low, high * (high / low) ** 0.5))
-        latencies.yaxis.set_major_formatter(thousands)
+        latencies.set_ylim(low / 2, max(10 * low, high))
+        legend_above(latencies, "Block latency (median and maximum)")
     else:
-        latencies.set_title(f"Block latency{and_quorum}")
-        latencies.set_ylim(0, latencies.get_ylim()[1] * 1.5)
+        latencies.set_ylim(0, latencies.get_ylim()[1] * 1.05)
+        legend_above(latencies, "Block latency")
+    latencies.yaxis.set_major_formatter(thousands)
     latencies.set_ylabel("latency (ms)")
-    # Without a frame, the legend's dots look like two more blocks.
-    frame: dict[str, Any] = {"frameon": True, "facecolor": "none", "edgecolor": COLOURS[6]}
-    latencies.legend(loc="upper right", ncols=2, handletextpad=0.1, columnspacing=0.8, **frame)
-    if not below:
-        data.time_axis(latencies)
-        return figure
-    (quorums,) = below
-    starts, quorum = epochs.select("started_s", "quorum_percent").to_numpy().T
-    quorums.step([*starts, data.edges[-1]], [*quorum, quorum[-1]], where="post", color=INK, lw=1)
-    if few := len(starts) <= 100:
-        quorums.plot(starts, quorum, "|", color=INK, markersize=6)
-    levels = [share_ppm / 1e4 for share_ppm in data.scenario.quorum.levels_ppm]
-    ticks = levels if data.scenario.protocol.has_quorum_levels else [round(quorum[0], 1)]
-    limits = min(*ticks, *quorum) - 5, max(*ticks, *quorum) + 5
-    quorums.set(ylim=limits, yticks=ticks, ylabel="quorum (%)")
-    data.time_axis(quorums, ("; ticks mark epochs" if few else ""))
+    if below:
+        _draw_quorum(data, below[0], epochs)
+    data.time_axis(below[0] if below else latencies)
     return figure
+
+
+def _draw_quorum(data: RunData, axis: Axes, epochs: pl.DataFrame) -> None:
+    """Draw the weight that can vote together against the quorum, and shade where it falls short."""
+    standing = standing_over_run(data)
+    edges = np.append(standing.starts_ns / SECOND_NS, data.edges[-1])
+    available = 100 * standing.voting
+    look: dict[str, Any] = {"baseline": None, "color": COLOURS[0], "lw": 1.4}
+    axis.stairs(available, edges, label="available", **look)
+    starts, quorum = epochs.select("started_s", "quorum_percent").to_numpy().T
+    look |= {"color": INK, "lw": 1, "ls": "--"}
+    axis.stairs(quorum, [*starts, data.edges[-1]], label="quorum", **look)
+    # Three of four equal weights are exactly a quorum of 75 %, whatever the rounding of their sum.
+    if (is_short := standing.voting < standing.quorum - 1e-9).any():
+        top = np.where(is_short, 100 * standing.quorum, available)
+        look = {"baseline": available, "color": PALETTE["failure"], "alpha": 0.3, "lw": 0}
+        axis.stairs(top, edges, fill=True, label="no quorum", **look)
+    axis.set(ylim=(max(-2, min(*available, *quorum) - 8), 104), ylabel="share (%)")
+    legend_above(axis, "Voting weight")
 
 
 def _draw_spread(axis: Axes, edges: F64, x: F64, y: F64, colour: str, label: str) -> None:

@@ -53,6 +53,8 @@ FAINT = "#0a0b0c"
 """Stands for the colour of grids and frames; `svg` turns it into the page's."""
 _CAPTION_INCHES = 0.1
 """Room for the caption below the axes."""
+_LEGEND_POINTS = 14
+"""Room for one row of a legend below a title."""
 _DPI = 160
 _LABEL_CHARACTERS = 36
 """The length of a line in the label of a row or a curve."""
@@ -206,6 +208,14 @@ def legend_beside(axes: Axes, title: str | None = None) -> None:
     """Put the legend to the right of the axes, where it covers no data."""
     sizes: dict[str, Any] = {"fontsize": 6.5, "title_fontsize": 6.5, "borderaxespad": 0.3}
     axes.legend(loc="upper left", bbox_to_anchor=(1, 1), title=title and literal(title), **sizes)
+
+
+def legend_above(axes: Axes, title: str = "") -> None:
+    """Put the legend in one row between the title and the axes, where it covers no data."""
+    spacing: dict[str, Any] = {"borderpad": 0.1, "borderaxespad": 0.2, "columnspacing": 1.2}
+    columns = len(axes.get_legend_handles_labels()[0])
+    axes.legend(loc="lower left", bbox_to_anchor=(0, 1), ncols=columns, fontsize=6.5, **spacing)
+    axes.set_title(title, pad=_LEGEND_POINTS)
 
 
 def draw_curve(

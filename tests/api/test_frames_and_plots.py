@@ -225,3 +225,19 @@ def test_latencies_that_span_one_decade_have_plain_numbers_on_their_axis(tmp_pat
     labels = [label.get_text() for label in axis.get_xticklabels(which="both")]
     assert {"500", "1,000", "2,000"} <= set(labels)
     assert not any("10^" in label for label in labels)
+
+
+@pytest.mark.integration
+def test_the_consensus_plot_shows_the_available_weight_against_the_quorum(tmp_path: Path) -> None:
+    four = sim.load_scenario({"duration": "3 s", "validators": {"count": 4}})
+    down = four.with_fault("crash", nodes={"ids": [0, 1]}, at="1 s", until="2 s")
+    steps = sim.run(down, tmp_path).plot("consensus").axes[-1].patches
+    drawn = {each.get_label(): each.get_data() for each in steps if each.get_label()}
+
+    def at(label: str) -> list[float]:
+        values, edges, _ = drawn[label]
+        return list(values[edges.searchsorted([0.5, 1.5, 2.5]) - 1])
+
+    assert at("available") == pytest.approx([100, 50, 100])
+    assert at("quorum") == pytest.approx([67] * 3, abs=0.01)
+    assert at("no quorum") == pytest.approx([100, 67, 100], abs=0.01)

@@ -22,6 +22,7 @@ from sim.analysis.events import lanes, merge_spans
 from sim.analysis.formatting import in_words, join, plural, time_text
 from sim.analysis.replicate import RunData
 from sim.analysis.results import is_single, point_label, shown_replicate
+from sim.analysis.standing import STATES, Standing, standing_of
 from sim.analysis.story.incidents import narrate_incidents
 from sim.analysis.story.reservations import reservation
 from sim.analysis.story.troubles import troubles_of
@@ -29,7 +30,7 @@ from sim.export.pages import templates_of
 from sim.export.viewer import chain, load
 from sim.export.viewer.messages import messages_of
 from sim.export.viewer.source import ReplicateWindow, seconds
-from sim.export.viewer.standing import MOST_CELLS, STATES, Standing, standing_of
+from sim.export.viewer.steps import MOST_CELLS, step_starts
 from sim.extras import missing_library
 from sim.paths import path_in_pages
 from sim.record.folder.runs import Run, RunError, StoredResult
@@ -135,7 +136,7 @@ def content(source: ReplicateWindow, diagnosis: Diagnosis) -> dict[str, Any]:
         source.to_ns,
     ]
     kept = [*moments, *(time_ns for each in found for time_ns in (each.at_ns, each.to_ns))]
-    standing = standing_of(source, diagnosis.course, found, kept)
+    standing = standing_of(diagnosis.course, found, step_starts(source, diagnosis.course, kept))
     blocks = chain.blocks_of(source)
     has_stopped = diagnosis.stop is not None
     offenders = diagnosis.fork.offenders if diagnosis.fork else ()

@@ -102,9 +102,14 @@ def test_the_map_of_latencies_counts_the_messages_that_it_leaves_out(finished: R
 
 
 @pytest.mark.integration
-def test_no_legend_hides_light_text_on_white_paper(finished: Run) -> None:
-    legends = [axes.get_legend() for axes in consensus(RunData.of(finished)).axes]
-    assert [each.get_frame().get_facecolor()[3] for each in legends if each] == [0]
+def test_no_legend_covers_the_consensus_plot(finished: Run) -> None:
+    figure = consensus(RunData.of(finished))
+    figure.draw_without_rendering()
+    legends = [legend for axes in figure.axes if (legend := axes.get_legend())]
+    assert len(legends) == 2
+    for legend in legends:
+        assert not legend.get_frame_on(), "a frame would hide light text on white paper"
+        assert not any(legend.get_window_extent().overlaps(axes.bbox) for axes in figure.axes)
 
 
 @pytest.mark.integration

@@ -15,7 +15,7 @@ from typer.testing import CliRunner
 import sim
 from sim.analysis.message_trace import Stretch
 from sim.cli.main import app
-from sim.export.viewer import chain, messages, page, standing
+from sim.export.viewer import chain, messages, page, steps
 from sim.study.replay import replay
 from tests.shared_runs import shared_run
 from tests.support.paths import ROOT
@@ -271,7 +271,7 @@ def test_a_long_run_is_merged_and_loses_no_view(run_of, monkeypatch, tmp_path: P
     run = run_of("partition")
     whole = read(run.view())[1]
     limits = (chain, "MOST_VIEWS", 6), (chain, "MERGED", 4), (messages, "MOST_MESSAGES", 20)
-    for limit in (*limits, (standing, "MOST_STEPS", 2)):
+    for limit in (*limits, (steps, "MOST_STEPS", 2)):
         monkeypatch.setattr(*limit)
     text, data = read(run.view(tmp_path / "short.html"))
     assert "the others are merged" in text

@@ -8,13 +8,15 @@ from dataclasses import dataclass
 import numpy as np
 from numpy.typing import NDArray
 
-from sim.analysis.diagnosis import Incident
+from sim.analysis.diagnosis import Diagnosis, Incident
 from sim.analysis.diagnosis.course import ActivePeriod, Mask, RunCourse
+from sim.analysis.diagnosis.recorded import Recorded
 from sim.analysis.diagnosis.situation import strong_components
 from sim.analysis.message_trace import liars
+from sim.analysis.replicate import RunData
 from sim.analysis.stats.intervals import F64
-from sim.export.viewer.source import ReplicateWindow
 from sim.faults.effects import FaultEffect
+from sim.protocol.units import SECOND_NS
 
 STATES = (
     "up",
@@ -29,10 +31,8 @@ STATES = (
 )
 """A validator that is in several states is shown in the last of them."""
 UP, IMPAIRED, ATTACKING, CUT_OFF, UNSIGNED, STOPPED, FROZEN, DOWN, NO_WEIGHT = range(len(STATES))
-MOST_CELLS = 300_000
-"""The limit on validators times steps of time, which bounds the size of the page."""
-MOST_STEPS = 2_000
-_GOLDEN_RATIO = (1 + 5**0.5) / 2
+_FEW_CHANGES = 500
+"""A plot is about this many points wide, so it can show each of so many changes."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,13 +61,9 @@ class Standing:
 
 
 def standing_of(
-    source: ReplicateWindow,
-    course: RunCourse,
-    incidents: Sequence[Incident],
-    moments_ns: Sequence[int],
+    course: RunCourse, incidents: Sequence[Incident], starts: NDArray[np.int64]
 ) -> Standing:
-    """Return the validators' states. If steps must be left out, those at `moments_ns` stay."""
-    starts = _starts(source, course, moments_ns)
+    """Return the validators' states in the steps that begin at `starts`, in nanoseconds."""
     weights, quorum = course.weights(starts)
     states = np.zeros(weights.shape, np.int64)
     for period in sorted(course.periods, key=_validator_state_in):
@@ -103,8 +99,26 @@ def standing_of(
     )
 
 
+def standing_over_run(data: RunData) -> Standing:
+    """Return the states at each change, or at each step of a plot if they change more often."""
+    stored = data.run.stored_result(data.point, data.replicate)
+    if stored is None:
+        course, incidents = RunCourse(Recorded(data)), []
+    else:
+        diagnosis = Diagnosis(data.run, data.scenario, stored.result, test=False)
+        course, incidents = diagnosis.course, diagnosis.incidents
+    changes = [0, *course.changes_ns(), *course.recorded.epochs["started_ns"]]
+    changes += [at_ns for _, at_ns, _ in course.stops]
+    changes += [at_ns for each in incidents for at_ns in (each.from_ns, each.to_ns)]
+    starts = np.unique(np.array(changes, np.int64))
+    starts = starts[starts < data.scenario.duration_ns]
+    if len(starts) > max(_FEW_CHANGES, len(data.edges)):
+        starts = (data.edges[:-1] * SECOND_NS).astype(np.int64)
+    return standing_of(course, incidents, starts)
+
+
 def _validator_state_in(period: ActivePeriod) -> int:
-    """Return the viewer's state code for a validator during a fault or attack period."""
+    """Return the state of a validator during a fault or attack period."""
     if period.is_attack:
         return ATTACKING
     if FaultEffect.DOWN in period.effects:
@@ -129,31 +143,3 @@ def _sides(course: RunCourse, now_ns: int, honest: Mask, attacking: Mask) -> lis
         side[inside] = True
         found.append(side)
     return found
-
-
-def _starts(
-    source: ReplicateWindow, course: RunCourse, moments_ns: Sequence[int]
-) -> NDArray[np.int64]:
-    """Return the times at which a state or a weight changes, or a sample if there are too many."""
-
-    def inside(*times_ns: int) -> NDArray[np.int64]:
-        found = np.unique(np.array(times_ns, np.int64))
-        return found[(source.from_ns <= found) & (found < source.to_ns)]
-
-    def sample(times_ns: NDArray[np.int64], most: int) -> NDArray[np.int64]:
-        if len(times_ns) <= most:
-            return times_ns
-        # Even strides could miss a periodic fault, so the golden ratio spreads the sample.
-        places = (np.arange(most - 1) * _GOLDEN_RATIO % 1 * len(times_ns)).astype(np.int64)
-        return times_ns[[*places, -1]]
-
-    levels = source.table("levels").select("time_ns").collect()["time_ns"]
-    events = inside(*levels, *course.changes_ns(), *(at_ns for _, at_ns, _ in course.stops))
-    epochs = inside(*source.epochs["started_ns"])
-    most = max(20, min(MOST_STEPS, MOST_CELLS // course.size) // 2)
-    if max(len(events), len(epochs)) > most:
-        source.note(
-            "States and weights change too often to show in full, so they are sampled. "
-            "Narrow the window with --from and --to to see every change."
-        )
-    return inside(source.from_ns, *moments_ns, *sample(events, most), *sample(epochs, most))

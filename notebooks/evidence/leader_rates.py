@@ -134,7 +134,9 @@ def draw(runs: pl.DataFrame, file: Path) -> None:
             colour = DESIGN_COLOURS[design.lower()]
             curve = rates.filter(design=design, figure=name)
             percent = 100 * curve["stake"]
-            axes.plot(percent, factor * curve["mean"], marker=marker, ms=3, c=colour, label=design)
+            # A curve at zero would otherwise vanish under the axis.
+            look: dict[str, Any] = {"marker": marker, "ms": 3, "clip_on": False, "zorder": 3}
+            axes.plot(percent, factor * curve["mean"], c=colour, label=design, **look)
             axes.vlines(percent, factor * curve["least"], factor * curve["most"], colour, alpha=0.5)
         axes.set(xlabel="Attacker's stake (%)", title=title)
         axes.set_ylim(bottom=0)

@@ -6,6 +6,7 @@ are estimates from the scenario's load, since a run of seconds shows neither a b
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
@@ -41,10 +42,11 @@ class StandbyStream(NamedTuple):
 
 
 def standby_sites(scenario: Scenario) -> dict[str, str]:
-    """Return the site of each region that has a standby, or "" if the scenario names no sites."""
+    """Return the site of each region that has a standby: the named one, or else the likeliest."""
     if scenario.clouds is None or (recovery := scenario.clouds.recovery).standby == "none":
         return {}
-    return recovery.sites or dict.fromkeys(scenario.validators.regions(), "")
+    regions = tuple(dict.fromkeys(scenario.validators.regions()))
+    return recovery.sites or {region: _likely_site(scenario, region, regions) for region in regions}
 
 
 def standby_streams(scenario: Scenario) -> list[StandbyStream]:
@@ -68,10 +70,14 @@ def slow_streams(scenario: Scenario) -> list[StandbyStream]:
     return [stream for stream in standby_streams(scenario) if stream.used > 1]
 
 
-def _likely_sites(scenario: Scenario, region: str) -> list[str]:
-    """Return where an unnamed standby may be: in another region, of another provider if any."""
-    others = [each for each in dict.fromkeys(scenario.validators.regions()) if each != region]
-    return [each for each in others if provider_of(each) != provider_of(region)] or others
+def _likely_site(scenario: Scenario, region: str, regions: Sequence[str]) -> str:
+    """Return the nearest other region, of another provider if any, or "" if there is no other."""
+    others = [each for each in regions if each != region]
+    sites = [each for each in others if provider_of(each) != provider_of(region)] or others
+    if not sites:
+        return ""
+    delays_ns = network_tables(scenario.network, (region, *sites)).median_ns[0, 1:]
+    return sites[int(delays_ns.argmin())]
 
 
 def _limits(scenario: Scenario, region: str, site: str) -> list[tuple[int, str]]:
@@ -85,11 +91,9 @@ def _limits(scenario: Scenario, region: str, site: str) -> list[tuple[int, str]]
         (sender.bandwidth_bits_per_s * share_ppm // PPM, "the sender's uplink for consensus"),
         (network.flow_limit_bits_per_s, "`network.flow_limit`"),
     ]
-    sites = [site] if site else _likely_sites(scenario, region)
-    if sites and (tcp := network.connections) is not None:
-        tables = network_tables(network, (region, *sites))
-        nearest = max(tcp.bits_per_s(tables, 0, there + 1) for there in range(len(sites)))
-        limits.append((nearest, "`network.connections`"))
+    if site and (tcp := network.connections) is not None:
+        tables = network_tables(network, (region, site))
+        limits.append((tcp.bits_per_s(tables, 0, 1), "`network.connections`"))
     if site and scenario.clouds.tunnels and provider_of(region) != provider_of(site):
         limits.append((scenario.clouds.tunnels.bandwidth_bits_per_s, "`clouds.tunnels`"))
     return limits

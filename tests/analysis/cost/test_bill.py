@@ -426,7 +426,7 @@ def test_the_machines_of_a_region_are_listed_with_their_prices() -> None:
 @pytest.mark.parametrize(
     ("recovery", "item"),
     [
-        ({"standby": "warm"}, "egress between regions"),
+        ({"standby": "warm"}, "egress between clouds"),
         ({"standby": "backup", "sites": {GOV: AZURE, AZURE: GOV}}, "egress between clouds"),
     ],
 )

@@ -25,6 +25,8 @@ from sim.settings.quantities import AtLeast
 _IN_TIME = "transactions_served_in_time_ppm"
 _FEW_AGENTS = {"agents.count": 5_000}
 _OUTAGE = {"kind": "region_outage", "regions": ["aws:us-gov-east-1"], "at": "2 s"}
+_RESTARTS = {"kind": "crash", "nodes": {"ids": [0, 30, 60, 90, 120]}, "at": "1 s", "until": "9 s"}
+"""One validator in each region, which the exported disruption budget allows in an upgrade."""
 
 
 class Variation(NamedTuple):
@@ -48,6 +50,12 @@ VARIATIONS = {
         },
         "directory_latency_p99_ns",
         _FEW_AGENTS | {"duration": "5 s"},
+    ),
+    "restarts": Variation(
+        RECOMMENDED,
+        {"faults": [_RESTARTS]},
+        "directory_latency_p99_ns",
+        _FEW_AGENTS | {"duration": "10 s"},
     ),
     "detection": Variation(
         RECOMMENDED,

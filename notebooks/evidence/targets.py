@@ -125,18 +125,16 @@ def _other_seeds() -> pl.DataFrame:
 
 
 def _as_priced() -> pl.DataFrame:
-    """Check each design on just the instance types and tunnels that its stored bill buys."""
-    frames = []
-    for bill in _TARGETS.stored().filter("is_main", key="agents").to_dicts():
-        types = json.loads(bill["machines"])
-        by_provider = {name.partition(":")[0]: name for name in types}
-        if len(by_provider) < len(types):
-            raise SystemExit(f"{bill['design']} needs several types at one provider: {types}")
-        options = [f"--set=validators.machine={json.dumps(by_provider)}"]
-        if bits_per_s := bill["tunnel_bits_per_s"]:
-            options.append(f"--set=clouds.tunnels.bandwidth={bits_per_s} bit/s")
-        frames.append(_scorecard(bill["design"], bill["seed"], *options, *_WITHOUT_BENCHMARKS))
-    return pl.concat(frames, how="vertical_relaxed").filter("is_main")
+    """Check Phase 7, which names no machines, on the types and tunnels that its bill buys."""
+    (bill,) = _TARGETS.stored().filter("is_main", key="agents", design=DOCUMENTED).to_dicts()
+    types = json.loads(bill["machines"])
+    by_provider = {name.partition(":")[0]: name for name in types}
+    if len(by_provider) < len(types):
+        raise SystemExit(f"the bill buys several types from one provider: {types}")
+    options = [f"--set=validators.machine={json.dumps(by_provider)}"]
+    if bits_per_s := bill["tunnel_bits_per_s"]:
+        options.append(f"--set=clouds.tunnels.bandwidth={bits_per_s} bit/s")
+    return _scorecard(DOCUMENTED, bill["seed"], *options, *_WITHOUT_BENCHMARKS).filter("is_main")
 
 
 class Change(NamedTuple):
@@ -164,7 +162,36 @@ _LONG_PARTITION = {
     "duration": "3 min",
     "faults": [_OUTAGE | {"regions": ["az:usgovtexas"], "at": "1 s", "cut_off": True}],
 }
+_ROLLOUTS = [
+    {"kind": "rollout", "nodes": {"ids": [first, first + 1]}, "at": "2 s", "downtime": "8 s"}
+    | {"strategy": {"kind": "rolling", "wave": 1}}
+    for first in range(0, 150, 30)
+]
+"""One validator per region restarts at a time, as the exported disruption budget allows."""
+_HARSHER = {
+    **{key: value for key, value in _SIGNED.items() if key != "crypto.costs"},
+    "network.loss": "0.01 %",
+    "validators.fsync": "4 ms",
+    "validators.max_connections": 250_000,
+    "validators.disk.write_per_second": "125 MB",
+    "agents.placement": {
+        "az:usgovvirginia": "35 %",
+        "aws:us-gov-west-1": "25 %",
+        "aws:us-gov-east-1": "20 %",
+        "az:usgovtexas": "10 %",
+        "az:usgovarizona": "10 %",
+    },
+    "agents.execution.service": "200 us",
+    "agents.directory.lease": "24 h",
+    "clouds.tunnels.bandwidth": "1.25 Gbit/s",
+    "faults": [
+        {"kind": "clock_skew", "nodes": {"ids": [1, 2, 3, 4, 5]}, "at": "5 s", "ahead": "50 ms"}
+    ],
+}
 CHANGES = {
+    "slow execution": Change("agents", {"agents.execution.service": "500 us"}),
+    "harsher": Change("agents", _HARSHER),
+    "rolling upgrade": Change("agent_query", {"faults": _ROLLOUTS}),
     "lossy links": Change("agents", _LOSSY),
     "agents in one region": Change("agents", {"agents.placement": _GOVCLOUD[:1]}),
     "signed messages": Change("agents", _SIGNED),
@@ -246,5 +273,5 @@ _TARGETS = Measurement("targets", _first_seed, fingerprint, "about 7 CPU-minutes
 MEASUREMENTS = (
     _TARGETS,
     Measurement("target_seeds", _other_seeds, fingerprint, "about 8 CPU-minutes"),
-    Measurement("target_changes", _changes, fingerprint, "about 6 CPU-minutes"),
+    Measurement("target_changes", _changes, fingerprint, "about 9 CPU-minutes"),
 )

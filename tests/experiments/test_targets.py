@@ -69,6 +69,18 @@ def test_the_headline_names_the_targets_that_are_not_met_and_adds_nothing_up():
     )
 
 
+def test_the_headline_does_not_claim_targets_that_were_not_checked():
+    found = scorecard({"agent_query": 1}, {"agents": "off"})
+    assert found.headline == "The checked Phase 7 targets are met. Not checked: Agents served."
+
+
+@pytest.mark.parametrize(("served", "shown"), [(993_620, "fewer"), (900_000, "900,000")])
+def test_a_miss_is_not_shown_beside_a_count_that_would_pass(served, shown):
+    figure = Figure(key="agents", part="", value=served, agents=10**6, failure="overloaded")
+    (row,) = judge_all([figure], limits_of())
+    assert scorecard({}).cells(row)[3] == shown
+
+
 def test_each_target_has_one_row_that_fits_the_terminal(capsys):
     figures = [
         Figure(key=key, part="", value=each.limit * 37 // 31, headroom=4.2, is_of_this_machine=True)
@@ -89,7 +101,7 @@ def test_a_users_scenario_is_judged_by_their_limits(monkeypatch, capsys, tmp_pat
     own += " --limit fork_detection=1min"
     assert exit_code_of(f"mine.yaml {own}", monkeypatch) == 0
     said = capsys.readouterr().out
-    assert "All targets meet your limits. Not checked: Recovery" in said
+    assert "The checked targets meet your limits. Not checked: Recovery" in said
     rows = pl.read_parquet("results/targets/scorecard.parquet").filter("counts")
     assert rows["key"].to_list() == ["agents", "agent_query", "fork_detection"]
     page = (tmp_path / "results/targets/targets.html").read_text("utf-8")
@@ -215,7 +227,7 @@ def test_the_title_shows_that_settings_were_changed(monkeypatch, capsys):
     off = "--limit recovery_time=off --limit recovery_point=off"
     exit_code_of(f"mine.yaml --set validators.count=5 --skip-agents {off}", monkeypatch)
     said = capsys.readouterr().out
-    assert "Changed from: Ours" in said
+    assert "theirs</b> (modified)" in said
     assert "your limits" not in said
 
 

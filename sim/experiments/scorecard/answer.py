@@ -20,6 +20,7 @@ from sim.experiments.scorecard.verdicts import Basis, JudgedFigure, Verdict, che
 from sim.plots.style import can_draw
 from sim.plots.targets import MarginBar, margins
 from sim.protocol.units import PPM
+from sim.record.metrics.availability import LEFT_BEHIND
 from sim.scenario.model import Scenario
 
 _VERDICT_TEXTS: dict[Verdict, str] = {"met": "yes", "missed": "no", "open": "unclear"}
@@ -77,13 +78,15 @@ class Scorecard:
                 sentences.append(f"Missed {words}: {', '.join(titles)}.")
         if titles := [row.target.title for row in self.having("open")]:
             sentences.append(f"Unclear: {', '.join(titles)}.")
+        documented = (each for each in TARGETS.values() if each.is_documented)
+        unchecked = [each.title for each in documented if each.key not in self.limits.by_key]
         if met := self.having("met"):
-            which = "All" if len(met) == len(self.main) else "All other"
+            which = "The" if unchecked else "All"
+            which += " other" * (len(met) < len(self.main)) + " checked" * bool(unchecked)
             whose = "targets meet your limits" if self.limits.own else "Phase 7 targets are met"
             sentences.append(f"{which} {whose}.")
-        documented = (each for each in TARGETS.values() if each.is_documented)
-        if titles := [each.title for each in documented if each.key not in self.limits.by_key]:
-            sentences.append(f"Not checked: {', '.join(titles)}.")
+        if unchecked:
+            sentences.append(f"Not checked: {', '.join(unchecked)}.")
         return " ".join(sentences)
 
     @property
@@ -117,12 +120,11 @@ class Scorecard:
         """Return the cells of a row under the heads of the scorecard."""
         target = row.target
         found = target.text(row.figure.value)
-        if (
-            target.unit == "agents"
-            and row.verdict == "missed"
-            and row.figure.value == row.figure.agents
-        ):
-            found = "fewer"
+        figure = row.figure
+        if target.unit == "agents" and row.verdict == "missed":
+            # A short run can serve nearly everybody while its backlog grows.
+            looks_met = (figure.value or 0) >= (1 - LEFT_BEHIND) * (figure.agents or 0)
+            found = "fewer" if looks_met else found
         verdict = verdict_text(row.verdict, is_impossible=row.is_impossible)
         margin = margin_text(target, row.margin)
         return [target.title, verdict, target.text(row.limit), found, margin, row.figure.basis]

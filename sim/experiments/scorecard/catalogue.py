@@ -72,8 +72,9 @@ _TARGETS = (
         limit=10 * _MS_NS,
         unit="ns",
         reading="The p99 latency of agents' queries that reach the registry, measured at the "
-        "gateway. Lookups for message routing are reported separately. The agent's access link is "
-        "excluded because the design cannot influence it, so agents wait longer.",
+        "gateway. Unless the scenario has faults, this is the steady state: restarting replicas "
+        "can raise it to the DHT's timeout. Lookups for message routing are reported separately. "
+        "The agent's access link is excluded because the design cannot influence it.",
     ),
     DesignTarget(
         key="recovery_time",

@@ -121,7 +121,8 @@ def _load(name: str, overrides: list[str] | None, seed: int | None) -> Scenario:
     loaded = load(name, overrides, seed)
     if not overrides:
         return loaded
-    return replace(loaded, title=f"Changed from: {title_of(loaded)}"[:_LONGEST_TITLE])
+    suffix = " (modified)"
+    return replace(loaded, title=title_of(loaded)[: _LONGEST_TITLE - len(suffix)] + suffix)
 
 
 def _only_one(options: dict[str, object]) -> None:

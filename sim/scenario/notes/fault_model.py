@@ -79,8 +79,11 @@ def tolerance_text(scenario: Scenario) -> str:
     down, bad = fault_tolerance(scenario, scenario.validators.count)
     if down is None:
         return "the fault tolerance is unknown, because the protocol's code is not trusted"
-    safe = "can fork even if all are honest" if bad == -1 else f"safe with any {bad} Byzantine"
-    return f"the chain stays live with any {plural(down, 'validator')} down, and {safe}"
+    live = f"with any {plural(down, 'validator')} down" if down else "only if no validator is down"
+    safe = f"safe with any {bad} Byzantine" if bad else "safe only if all are honest"
+    if bad == -1:
+        safe = "can fork even if all are honest"
+    return f"the chain stays live {live}, and {safe}"
 
 
 def excesses(scenario: Scenario) -> list[UntoleratedFault]:

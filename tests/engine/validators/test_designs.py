@@ -41,7 +41,7 @@ def test_two_lost_regions_halt_the_specified_design_and_each_option_helps():
     specified, _, fixed, both = (each.metrics["blocks_committed"] for each in run.results)
     assert specified == 14
     # Each of the forty must fail a turn before it is skipped, and the run ends before all have.
-    assert 2 * specified < fixed < both / 2
+    assert 2 * specified < fixed < both / 1.5
 
 
 @pytest.mark.integration

@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Callable, Mapping
 from pathlib import Path
+
+import polars as pl
 
 from sim.api.results import Result, open_run
 from sim.api.running import ScenarioLike, run, run_study
@@ -41,6 +44,31 @@ def notebook_scenario(source: ScenarioLike | Run) -> Scenario:
     """
     found = _find_run_or_scenario(source)
     return open_run(found).scenario if isinstance(found, Run) else found
+
+
+def notebook_tables(
+    result: Result | Mapping[str, Result], *, point: int | None = 0
+) -> Callable[[str], pl.DataFrame]:
+    """Return a function that loads a table of the first replicate by name, as `frame` does.
+
+    Args:
+        result: A run or study. Given several by name, the function concatenates their tables and
+            puts each name in the column `design`.
+        point: The point of a sweep. With None, the tables keep every point and the `point` column.
+    """
+    constant = ["replicate"] if point is None else ["point", "replicate"]
+
+    def of_one(each: Result, name: str) -> pl.DataFrame:
+        return each.frame(name, point=point, replicate=0).drop(constant)
+
+    def table(name: str) -> pl.DataFrame:
+        if not isinstance(result, Mapping):
+            return of_one(result, name)
+        return pl.concat(
+            of_one(each, name).with_columns(design=pl.lit(label)) for label, each in result.items()
+        )
+
+    return table
 
 
 def _find_run_or_scenario(source: ScenarioLike | Run) -> Scenario | Run:

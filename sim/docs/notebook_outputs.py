@@ -9,8 +9,8 @@ from io import BytesIO
 from pathlib import Path
 from typing import Any
 
-_ANSWER_TAG = "answer"
-"""The picture of the cell with this tag is repeated in the opening cell, as `answer.png`."""
+from sim.docs.notebook_digests import ANSWER, METADATA_KEY, answer_picture, digests
+from sim.experiments.examples import DATA
 
 
 def execute(notebook: Path) -> str:
@@ -21,18 +21,14 @@ def execute(notebook: Path) -> str:
     with tempfile.TemporaryDirectory() as folder:
         nbclient.execute(book, folder, record_timing=False, coalesce_streams=True)
     _compact(book)
-    book.cells[0].attachments = {"answer.png": {"image/png": _answer_picture(book)}}
+    book.cells[0].attachments = {ANSWER: {"image/png": answer_picture(book)}}
+    book.metadata[METADATA_KEY] = digests(book, DATA)
     book.metadata.language_info = {"name": "python"}
     return f"{nbformat.writes(book)}\n"
 
 
 def _pictures(cell: Any) -> list[Any]:
     return [out.data for out in cell.outputs if "image/png" in out.get("data", ())]
-
-
-def _answer_picture(book: Any) -> str:
-    (tagged,) = [cell for cell in book.cells if _ANSWER_TAG in cell.metadata.get("tags", ())]
-    return str(_pictures(tagged)[0]["image/png"])
 
 
 def _compact(book: Any) -> None:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from sim.plots.attacks import attackers_weight, block_tree, owned_share
 from sim.plots.catalogue import RUN_PLOTS, plot_of
-from sim.plots.notebook import use_notebook_style
+from sim.plots.notebook import log_axis, shade, use_notebook_style
 from sim.plots.prices import attack_prices
 from sim.plots.protocol_slowdowns import slowdowns
 from sim.plots.study import draw_indices
@@ -30,9 +30,11 @@ __all__ = [
     "draw_indices",
     "events",
     "latency",
+    "log_axis",
     "owned_share",
     "region_medians",
     "region_tails",
+    "shade",
     "slowdowns",
     "stations",
     "throughput",

@@ -70,6 +70,7 @@ def test_each_operation_on_a_result_is_a_method_and_a_function() -> None:
         "targets",
         "notebook_result",
         "notebook_scenario",
+        "notebook_tables",
     }
     assert functions - makers == methods - others
     assert {"report", "cost", "compare", "timeline", "diagnosis", "view"} <= functions

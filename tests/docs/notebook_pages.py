@@ -43,7 +43,7 @@ def _cell_text(cell: dict[str, Any], page: Path) -> str:
         return "\n\n".join([f"```python\n{source}\n```", *outputs])
     for name, data in cell.get("attachments", {}).items():
         source = source.replace(f"attachment:{name}", _save_picture(data, page, name))
-    return source.replace(".ipynb)", ".md)")
+    return source.replace(".ipynb)", ".md)").replace("](../sim/docs/", "](../")
 
 
 def _output_text(output: dict[str, Any], page: Path, picture: str) -> str:

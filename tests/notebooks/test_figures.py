@@ -36,6 +36,14 @@ def test_no_series_has_the_colour_of_an_event() -> None:
     assert not {PALETTE[name] for name in ("fault", "attack", "stall", "failure")} & set(SERIES)
 
 
+def test_a_log_axis_has_plain_labels_and_periods_share_a_legend_entry() -> None:
+    axes = Figure().subplots()
+    sim.plots.shade(axes, [(1, 2), (3, 4)], "red", "stall")
+    sim.plots.log_axis(axes, "y", [0.1, 10_000])
+    assert (axes.get_yscale(), words(axes.get_yticklabels())) == ("log", ["0.1", "10,000"])
+    assert (len(axes.patches), axes.get_legend_handles_labels()[1]) == (2, ["stall"])
+
+
 def test_every_exported_name_resolves_and_completes() -> None:
     assert all(callable(getattr(experiments, name)) for name in experiments.__all__)
     assert dir(experiments) == sorted(experiments.__all__)

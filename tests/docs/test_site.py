@@ -75,7 +75,7 @@ def test_the_manual_stays_short() -> None:
     texts = {page.relative_to(MANUAL).as_posix(): page.read_text("utf-8") for page in PAGES}
     words = {name: len(WORD.findall(text)) for name, text in texts.items() if GENERATED not in text}
     assert len(words) <= 60
-    assert sum(words.values()) <= 64_000
+    assert sum(words.values()) < 55_000
     assert not [name for name in words if words[name] > 2_500 and "reference/" not in name]
 
 

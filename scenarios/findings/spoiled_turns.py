@@ -331,11 +331,11 @@ class SpoilTurns(ValidatorAttack):
         largest: list[int] = []
         smallest: list[int] = []
         weight = 0
-        while (weight + weights[left[0]]) * PPM <= UNINFORMED_PPM * epoch.weights.total:
+        while left and (weight + weights[left[0]]) * PPM <= UNINFORMED_PPM * epoch.weights.total:
             weight += weights[left[0]]
             largest.append(left.pop(0))
         weight += sum(weights[who] for who in self.coalition.members)
-        while (weight - epoch.quorum) * PPM < SPARE_PPM * epoch.weights.total:
+        while left and (weight - epoch.quorum) * PPM < SPARE_PPM * epoch.weights.total:
             weight += weights[left[-1]]
             smallest.append(left.pop())
         return largest, smallest

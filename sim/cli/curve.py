@@ -52,7 +52,7 @@ _Sizes = Annotated[
     _list_option(
         "--size",
         "COUNT",
-        "Network size to fit to, in validators. Default: the scenario's. May be repeated.",
+        "Network size to fit to, in validators. Default: the scenario's.",
     ),
 ]
 

@@ -123,3 +123,10 @@ def test_a_price_is_the_share_that_whole_units_of_stake_make(tmp_path: Path) -> 
     validators = {"file": str(tmp_path / "one.csv"), "unplaced": [WEST]}
     found = search(baseline("tendermint") | {"validators": validators}, tmp_path, "halt", seeds=1)
     assert found.stake == pytest.approx(0.4)
+
+
+@pytest.mark.slow
+def test_no_known_attack_raises_on_a_small_network_with_the_default_rules(tmp_path: Path) -> None:
+    consensus = {"timer_base": "100 ms", "min_block_interval": "20 ms", "epoch_blocks": 6}
+    small = {"validators": {"count": 7, "placement": [WEST]}, "consensus": consensus}
+    assert not sim.worst(small, quick=True, seeds=1, out=tmp_path, workers=0, progress=False).errors

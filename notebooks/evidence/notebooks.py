@@ -7,26 +7,20 @@ from collections.abc import Iterable
 import polars as pl
 
 import sim
-from notebooks.evidence import fingerprints
-from notebooks.evidence.fingerprints import Fingerprint, Metrics
+from notebooks.evidence import fingerprints, notebook_studies
+from notebooks.evidence.fingerprints import Fingerprint
 from notebooks.evidence.measurement import Measurement
+from notebooks.evidence.notebook_studies import small_runs
 from sim.docs import notebook_data
+from sim.docs.notebook_digests import stale_parts
 from sim.search.worst.slowdowns.protocols import SHIPPED
 from tests.notebooks.cells import FILES
 
-_SIMULATED_IN_CELLS = ("threats/fork_undone", "phase7", "baselines/three_continents")
+_SIMULATED_IN_CELLS = ("threats/fork_undone", "phase7", "findings/mute_then_silent_phase7")
 
 
 def _settings(names: Iterable[str]) -> list[str]:
     return [fingerprints.of_settings(sim.load_scenario(name)) for name in names]
-
-
-def _small_runs(protocols: Iterable[str]) -> dict[str, Metrics]:
-    small = sim.load_scenario("baselines/three_continents", {"validators.count": 6})
-    troubled = small.with_fault("crash", nodes={"ids": [1]}, at="500 ms").set(duration="3 s")
-    return {
-        kind: fingerprints.of_run(troubled.set({"protocol": {"kind": kind}})) for kind in protocols
-    }
 
 
 def _stored_runs() -> pl.DataFrame:
@@ -50,7 +44,7 @@ def _slowdowns() -> pl.DataFrame:
 
 
 def _slowdowns_fingerprint() -> Fingerprint:
-    return fingerprints.of(notebook_data.SLOWDOWN_SEARCH, runs=_small_runs(SHIPPED))
+    return fingerprints.of(notebook_data.SLOWDOWN_SEARCH, runs=small_runs(SHIPPED))
 
 
 def _outputs() -> pl.DataFrame:
@@ -59,15 +53,20 @@ def _outputs() -> pl.DataFrame:
 
 
 def _outputs_fingerprint() -> Fingerprint:
-    """`tests/notebooks` compares the outputs that come from stored data with that data."""
-    return fingerprints.of(
-        _settings(_SIMULATED_IN_CELLS),
-        runs=fingerprints.of_designs("phase7") | _small_runs(["hotstuff", "pbft", "tendermint"]),
-    )
+    return fingerprints.of(_settings(_SIMULATED_IN_CELLS), runs=fingerprints.of_designs("phase7"))
+
+
+class StoredOutputs(Measurement):
+    """The notebooks' outputs, which also go stale with their code and the data that they read."""
+
+    def changes(self) -> list[str]:
+        stale = [reason for file in FILES.values() for reason in stale_parts(file)]
+        return stale or super().changes()
 
 
 MEASUREMENTS = (
+    *notebook_studies.MEASUREMENTS,
     Measurement("notebook_runs", _stored_runs, _stored_runs_fingerprint, "about 5 CPU-minutes"),
     Measurement("slowdowns", _slowdowns, _slowdowns_fingerprint, "about 20 CPU-minutes"),
-    Measurement("notebooks", _outputs, _outputs_fingerprint, "about 3 minutes, after all others"),
+    StoredOutputs("notebooks", _outputs, _outputs_fingerprint, "about 3 minutes, after all others"),
 )

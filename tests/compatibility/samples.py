@@ -5,6 +5,7 @@
   `d34be446` also a run in the format `creto-sim/2`, one with a table of validators, and a study.
 - `notebooks.tar.xz`: the runs and searches that the first five releases shipped for their
   notebooks, and `notebook_data/` those of the sixth. Their runs hold only some of their tables.
+- `hidden_attackers/`: that scenario as release 0.7 shipped it, before TCP slow start was a default.
 - `searches_COMMIT.tar.xz`: the folder `results` after one small search or experiment of each kind.
   `answers.json` holds what they printed for `--json`, except for the cards. `small_quorum.py` is
   the protocol that `explore` searched. All pictures but one are left out.

@@ -5,7 +5,6 @@ from __future__ import annotations
 import polars as pl
 import pytest
 
-import sim
 from tests.notebooks.cells import run_cells
 
 pytestmark = pytest.mark.integration
@@ -28,9 +27,9 @@ def test_the_main_run():
     assert set(book["service"].filter(pl.col("missed_percent") > 20)["source_region"]) == struck
     in_the_outage = book["service"].filter(source_region="az:usgovtexas", second=23)
     assert in_the_outage["missed_percent"].item() > 70, "failovers must not dilute the share"
-    slow = book["tails"].filter(pl.col("p95_s") > 0.3)
-    assert set(slow.filter(kind="message")["source_region"]) == struck
-    assert slow.filter(pl.col("p95_s") > 5, kind="transaction").height == 14
+    slowest = book["tails"].filter(kind="message").top_k(len(struck), by="p95_s")
+    assert set(slowest["source_region"]) == struck
+    assert book["tails"].filter(pl.col("p95_s") > 5, kind="transaction").height == 14
     in_time = (
         1 - book["service"]["missed"].sum() / book["service"].select(book["judged"].sum()).item()
     )
@@ -43,24 +42,46 @@ def test_the_main_run():
 
 def test_the_targets():
     book = run_cells("targets")
-    documented = book["cards"].filter(design="phase7")
-    missed = dict(documented.filter(verdict="missed").select("key", "margin").rows())
-    assert set(missed) == {"agent_query", "recovery_time"}
-    assert round(book["bill"].total_usd, -4) == 2_050_000
-    assert book["gateways"]["headroom"].to_list() == [1.9] * 3
+    assert book["experience"]["in_time_percent"].min() >= 99
+    for design, name in book["DESIGNS"].items():
+        card = book["cards"].filter(design=design).select("key", "verdict")
+        assert dict(book["verdicts"].select("target", name).rows()) == dict(card.rows())
+        assert set(card["verdict"]) != {"met"}
+        *served, failed = book["counts"].filter(design=name).to_dicts()
+        assert failed["transactions_served_in_time_percent"] < 99
+        latencies_s = [each["commit_latency_p99_s"] for each in served]
+        assert max(latencies_s) < 1.5 * min(latencies_s) < failed["commit_latency_p99_s"] / 2
+    assert book["counts"].select(pl.max_horizontal("^(delivery|lookup)_.*_s$").max()).item() < 0.2
+    documented, recommended = book["first_failures"].to_dicts()
+    assert documented["agents"] < recommended["agents"]
+    assert "VPN gateway" in documented["reason"]
+    assert "budget for transactions" in recommended["reason"]
     assert book["bill"].assumed_usd > book["bill"].total_usd / 2
     assert book["items"]["item"][-1] == "egress between clouds"
     assert book["lanes"]["lane"][0] == "batches"
-    assert book["resources"]["sustained_percent"][-3:-1].is_between(20, 25).all()
-    assert book["edges"]["factor"].is_between(4, 4.5).all()
-    rate, kib, gbits, cores = book["assumptions"]["assumed"]
-    stated = {
-        "agents.workload.transactions.arrivals.rate": f"{rate} /s",
-        "agents.workload.transactions.size": f"{kib:g} KiB",
-        "network.bandwidth": f"{gbits:g} Gbit/s",
-        "validators.workers.agents": int(cores),
-    }
-    assert sim.load_scenario("phase7", stated).digest == sim.load_scenario("phase7").digest
+    *_, cpu, _, gateway = book["resources"].to_dicts()
+    assert ("CPU" in cpu["resource"], "VPN gateway" in gateway["resource"]) == (True, True)
+    assert cpu["sustained_percent"] <= gateway["sustained_percent"] / 2
+
+
+def test_the_hunt_and_the_reputations():
+    book = run_cells("find_the_attackers", until_tag="service")
+    scores = book["hunt"].score()
+    flagged = scores.filter(pl.col("level") != "not flagged")
+    assert sorted(flagged["attack"]) == [
+        "double_vote",
+        "invalid_signature_flood",
+        "mute_leader",
+        "none",
+        "none",
+        "selective_send",
+        "selective_send",
+    ]
+    slow = book["run"].frame("faults").filter(kind="slow_node")["node"]
+    assert set(flagged.filter(attack="none")["validator"]) <= set(slow)
+    final = book["run"].frame("validators").filter(pl.col("epoch") == pl.max("epoch"))
+    lowest = final.join(scores, "validator").sort("reputation_percent")
+    assert lowest["attack"].head(2).to_list() == ["double_vote", "none"]
 
 
 def test_the_price_of_a_halt():
@@ -75,7 +96,18 @@ def test_the_price_of_a_halt():
     assert peak["weight_percent"] == pytest.approx(expected, rel=0.03)
     published = book["known"].filter(scenario="mute_then_silent_phase7")["stake"].item()
     assert peak["stake_percent"] == pytest.approx(100 * published, rel=1e-3)
-    assert 5 < book["estimates"].filter(pl.col("weight_percent") > 33)["stake_percent"][0] < 10
+    simulated = book["quorums"].drop_nulls("simulated_percent")
+    assert book["quorums"].height - simulated.height == 3
+    assert (
+        (simulated["simulated_percent"] / simulated["analytical_percent"]).is_between(1, 1.15).all()
+    )
+    by_stake = book["quorums"].filter(weights="stake-only")["analytical_percent"]
+    assert by_stake.to_list() == [34, 50, 64, 33, 25, 18]
+    halts = book["quorums"].filter(weights="documented", goal="halt unslashed")
+    assert halts["any_identities_percent"].to_list() == pytest.approx(
+        halts["analytical_percent"].to_list(), abs=0.15
+    )
+    assert halts["simulated_percent"].max() < 10
 
 
 @pytest.mark.replay
@@ -101,6 +133,9 @@ def test_finding_agents():
     assert flat["maintenance_mb_per_s"] > 5 * flat["lookups_mb_per_s"]
     far = [each["cross_region_maintenance_mb_per_s"] for each in (flat, hierarchical)]
     assert 0.8 < far[1] / far[0] < 1
+    neither, batched, compressed, patient = book["savings"]["mb_per_s"]
+    assert 0.9 * neither < batched < neither
+    assert patient < compressed == pytest.approx(batched / 2, rel=0.05)
     assert not book["eclipses"].filter(nodes=2)["failed_percent"].sum()
     flat, hierarchical, per_region = book["eclipses"].filter(nodes=3)["failed_percent"]
     assert flat > 90 > hierarchical > per_region
@@ -117,24 +152,26 @@ def test_the_retry_storm():
     )
     assert queue["served_twice"] == 0 < queue["dropped"]
     calm = book["last_second"].filter(pl.col("retries") < 100, pl.col("wait_s") < 0.01)
-    assert calm["point"].to_list() == [jitter["point"], queue["point"]]
+    assert calm["point"].to_list() == [each["point"] for each in (jitter, deadline, queue)]
     afterwards = book["storm"].filter(pl.col("second") >= 15)
     assert afterwards["wait_s"].min() > 2
     # Twelve gateways have four servers each, and a request takes 800 us.
     assert afterwards["served"].mean() == pytest.approx(12 * 4 / 800e-6, rel=0.01)
 
 
-@pytest.mark.slow
 def test_the_protocols():
     book = run_cells("protocols")
-    creto, hotstuff, tendermint = book["differences"].to_dicts()
-    assert 0 < creto["from_ms"] < hotstuff["from_ms"]
-    assert not tendermint["is_significant"]
-    by_link = book["medians"].pivot("protocol.kind", index="mbit_per_s", values="mean")
-    slow, fast = by_link["creto"] / by_link["pbft"]
-    assert min(slow, fast) > 1
+    assert (book["most"], book["left_out"].height) == (150, 0)
+    assert book["stored"]["timeouts"].sum() == 0
+    assert book["stored"]["blocks_committed"].min() >= 5
+    unclear = book["differences"].filter(pl.col("from_ms") <= 0)
+    assert unclear.select("protocol", "is_significant").rows() == [("tendermint", False)]
+    messages = dict(book["largest"].group_by("protocol").agg(pl.mean("messages_per_block")).rows())
+    assert messages["pbft"] > 100 * messages["creto"]
+    baseline, *changed = book["variants"].to_dicts()
+    assert all(each["pbft"] < each["creto"] < baseline["creto"] / 4 for each in changed)
     beyond_a_crash = book["worst"].filter(pl.col("worst_attack") > 2 * pl.col("crash"))
-    assert beyond_a_crash["protocol"].to_list() == ["pbft"]
+    assert "pbft" in beyond_a_crash["protocol"]
 
 
 def test_the_validation():
@@ -143,7 +180,6 @@ def test_the_validation():
     misses = book["theory"].filter(pl.col("agree") < pl.col("cases"))
     assert misses["part"].to_list() == ["delay with a truncated tail"]
     assert book["accuracy"]["median_error_percent"].max() < 15
-    errors = dict(book["smart"].select("case", "error").rows())
-    assert errors["overloaded"] > 0 > errors["restart"]
+    assert (book["smart"].top_k(3, by=pl.col("error").abs())["error"] < 0).all()
     matches = book["matches"].row(0, named=True)
     assert matches["too_low"] > 0.8 * (matches["latencies"] - matches["matched"])

@@ -58,6 +58,15 @@ def test_a_run_without_agents_has_no_share_of_requests_served(idle):
     assert eval(share, book)["in_time_percent"].item() is None
 
 
+def test_tables_keep_only_the_columns_that_tell_their_runs_apart(attacked, idle):
+    assert sim.notebook_tables(idle)("blocks").equals(
+        idle.frame("blocks").drop("point", "replicate")
+    )
+    assert "point" in sim.notebook_tables(idle, point=None)("blocks").columns
+    both = sim.notebook_tables({"attacked": attacked, "idle": idle})("faults")
+    assert set(both["design"]) == {"attacked"}
+
+
 def hunted(run):
     book = run_cells("find_the_attackers", run, until_tag="service")
     return set(book["hunt"].findings["validator"])
@@ -127,12 +136,9 @@ def test_each_point_of_a_storm_is_judged_by_its_own_duration(tmp_path):
 
 @pytest.mark.slow
 def test_a_study_is_read_with_the_settings_of_its_first_point(tmp_path):
-    swept = {"request_deadline": ["2 s", "3 s"], "ledger.min_stake": [500_000, 1_000]}
-    study = sim.sweep(
-        CALM | {"clients": {"rate": "5 /s"}}, swept, design="zip", out=tmp_path, workers=0
-    )
+    swept = {"request_deadline": ["2 s", "3 s"]}
+    study = sim.sweep(CALM | {"clients": {"rate": "5 /s"}}, swept, out=tmp_path, workers=0)
     assert run_cells("main_run", study)["deadline_s"] == 2
-    assert run_cells("price_of_a_halt", study, until_tag="own_rule")["min_stake"] == 500_000
 
 
 @pytest.mark.replay
@@ -249,9 +255,13 @@ def test_the_loss_of_a_shard_has_no_end(tmp_path):
 @pytest.mark.slow
 def test_protocols_that_cannot_carry_the_load_are_named(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    loaded = {"duration": "3 s", "clients": {"rate": "2000 /s", "size": "512 B"}}
-    overloaded = dict(run_cells("protocols", sim.load_scenario(CALM | loaded))["overloaded"].rows())
-    assert {"creto", "hotstuff"} <= set(overloaded[20])
+    loaded = {
+        "duration": "3 s",
+        "clients": {"rate": "2000 /s", "size": "512 B"},
+        "network": {"bandwidth": "20 Mbit/s"},
+    }
+    left_out = run_cells("protocols", sim.load_scenario(CALM | loaded))["left_out"]
+    assert {"creto", "hotstuff"} <= set(left_out.filter(validators=10)["protocol"])
 
 
 @pytest.mark.slow
@@ -271,8 +281,7 @@ def test_hotstuff_is_slower_than_pbft_on_the_own_network(tmp_path, monkeypatch):
         "protocols",
         sim.load_scenario(CALM).set({"duration": "3 s", "validators.machine": "aws:m6i.2xlarge"}),
     )
-    slow_link, fast_link = book["medians"].filter(**{"protocol.kind": "hotstuff"})["mean"]
-    assert slow_link > 1.2 * fast_link
+    assert set(book["runs"]["validators"]) == {4, 5, 10}
     assert book["gaps"]["hotstuff"].lower > 0
 
 

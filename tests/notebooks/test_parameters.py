@@ -21,7 +21,7 @@ validators: {count: 4, placement: [aws:eu-west-1, aws:eu-north-1]}
 consensus: {min_block_interval: 100 ms}
 """
 AGENTS = "agents: {count: 20, workload: {messages: {arrivals: {kind: poisson, rate: 5 /s}}}}\n"
-READ_ONLY = {"load_scenario", "notebook_result", "notebook_scenario", "open_run", "regions"}
+READ_ONLY = {"load_scenario", "notebook_result", "notebook_scenario", "notebook_tables", "open_run"}
 
 
 def parameter(name: str) -> str:

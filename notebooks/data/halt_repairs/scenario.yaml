@@ -1,10 +1,10 @@
-schema: creto-sim/2
+schema: creto-sim/4
 name: halt_repairs
 title: Three mitigations for the cheapest known halt of Phase 7
 question: 'Sybil validators skip their turns as leader until the quorum rises to 82 %, and then stop voting.
   Which single mitigation defeats this attack? The `price_of_a_halt` notebook compares the runs. Expected:
-  safety holds, and the attacker loses no stake. If the quorum never reaches 82 %, the attackers keep
-  voting, so the verdict is "not tested".'
+  safety holds, and the attacker loses no stake. The first point halts, so its verdict is `missed`. If
+  the quorum never reaches 82 %, the attackers keep voting, so it is `not tested`.'
 seed: 2026
 replicates: 1
 until: null
@@ -21,8 +21,9 @@ network:
   flow_limit: 5 Gbit/s
   consensus_share: 60 %
   dissemination_share: 50 %
-  lanes: isolated
+  lanes: shared
   sending: null
+  between_clouds: limited
   loss: 10 ppm
   connections:
     retransmission:
@@ -32,13 +33,17 @@ network:
     reconnect:
       give_up_after: 30 s
       every: 1 s
-    slow_start: null
-    congestion_control: null
+    slow_start:
+      initial_window: 10
+      after_idle: true
+    congestion_control: cubic
+    streams: 1
   rules: []
   regions: {}
   delays:
     kind: regional
     edition: 2025
+partial_synchrony: null
 validators:
   file: null
   columns: null
@@ -50,6 +55,7 @@ validators:
   decimal: null
   encoding: null
   unplaced: null
+  keep_labels: null
   count: 150
   placement:
     - aws:us-gov-west-1
@@ -67,16 +73,14 @@ validators:
   workers:
     consensus: 8
     agents: 8
+  fsync: 1 ms
+  parallel_verification: false
   process: null
   candidates: null
   changes: null
   machine: null
   machine_types: null
-  disk:
-    size: null
-    retention: 1 d
-    payload: true
-    write_per_second: null
+  disk: null
   max_connections: null
   hardware_factors: null
 consensus:
@@ -100,6 +104,7 @@ consensus:
   max_block_attendance: 128
   mempool_refs: 100000
   mempool_operations: 1024
+  execution_lag: 12
   sync_blocks: 64
   store_blocks: 100000
   state_sync: null
@@ -151,7 +156,7 @@ ledger:
   block_time: null
   max_seats: null
   max_join: null
-  unbonding_epochs: 4
+  unbonding_epochs: 100000
   unbonding: null
   jail_epochs: 2
   slash:
@@ -213,7 +218,13 @@ clouds:
     delivery: {}
   backups:
     every: 1 h
-    keep: 1 d
+    keep: 35 d
+    per: region
+  history:
+    retention: 365 d
+    archive_nodes: 0
+    object_storage: 2
+    regions: []
   recovery:
     checks_every: 30 s
     checks_failed: 3
@@ -416,7 +427,20 @@ sweep:
       - 0 %
   names: null
 defaulted:
-  - network.delays.edition
-  - network.connections.retransmission
+  - network.bandwidth
+  - network.flow_limit
+  - network.between_clouds
+  - network.loss
+  - network.rules
+  - network.delays
+  - validators.fsync
+  - crypto.costs
+  - signatures
+  - network.connections
   - network.connections.reconnect
   - consensus.store_blocks
+  - consensus.leader
+  - consensus.execution_lag
+  - weights
+  - ledger.min_stake
+  - ledger.unbonding_epochs

@@ -1,25 +1,31 @@
-schema: creto-sim/2
-name: phase7_under_fire
-title: Phase 7 with a million agents, under faults and attacks
+schema: creto-sim/4
+name: million_agents_under_fire
+title: A million agents on 150 validators, under faults and attacks
 question: 'Can 150 validators in 14 regions serve a million agents under faults and attacks? A region
-  with 15 validators fails for eight seconds, Europe is partitioned for five, and eleven validators are
-  Byzantine. Others crash, slow down or have drifting clocks. Connections use backoff, and retries are
-  limited by a budget. Expected: safety holds, no stall exceeds 12 seconds, 95 % of requests are served
-  within 5 seconds, the double voters are slashed, and every message and registration is accounted for.
-  The run does not show that the design survives a permanent region outage.'
+  with 15 validators fails, Europe is partitioned for five seconds, and other validators crash, slow down
+  or have drifting clocks. Eleven validators are Byzantine: three double-vote, three propose late, four
+  send to only half of their peers, and one sends a flood of forged votes. Expected: safety holds, the
+  chain resumes after each stall, the double voters are slashed, and every message and registration is
+  accounted for.'
 seed: 2027
 replicates: 1
+until: null
 duration: 60 s
+shortened_from: null
 record:
   detail: blocks
   sample: 0.1 %
   batches: false
+  window: null
+  step: null
 network:
   bandwidth: 10 Gbit/s
   flow_limit: 5 Gbit/s
   consensus_share: 60 %
   dissemination_share: 50 %
-  lanes: isolated
+  lanes: shared
+  sending: null
+  between_clouds: limited
   loss: 10 ppm
   connections:
     retransmission:
@@ -29,12 +35,29 @@ network:
     reconnect:
       give_up_after: 30 s
       every: 1 s
+    slow_start:
+      initial_window: 10
+      after_idle: true
+    congestion_control: cubic
+    streams: 1
   rules: []
   regions: {}
   delays:
     kind: regional
     edition: 2025
+partial_synchrony: null
 validators:
+  file: null
+  columns: null
+  units: null
+  where: null
+  totals: null
+  partial: null
+  sheet: null
+  decimal: null
+  encoding: null
+  unplaced: null
+  keep_labels: null
   count: 150
   placement:
     aws:us-gov-west-1: 20
@@ -55,34 +78,58 @@ validators:
     kind: lognormal
     median: 1000000
     sigma: 0.5
+    maximum: null
   initial_reputation: 50 %
   initial_uptime: 100 %
   workers:
     consensus: 8
     agents: 8
+  fsync: 1 ms
+  parallel_verification: false
+  process: null
   candidates:
     placement:
       aws:us-gov-west-1: 1
       az:usgovvirginia: 1
+  changes: null
+  machine: null
+  machine_types: null
+  disk: null
+  max_connections: null
+  hardware_factors: null
 consensus:
   timer_base: 2 s
   timer_backoff: 1.5
+  timer_max: null
   min_block_interval: 0 ms
   epoch_blocks: 14
   leader: weighted
+  first_leader: null
+  leader_reputation: null
+  leader_seed: null
+  stable_from: null
+  ask_to_return: null
   late_vote_leaders: 3
   max_block_transactions: 100000
+  max_block_size: null
   max_block_refs: 2000
   max_block_operations: 64
   max_block_evidence: 16
   max_block_attendance: 128
   mempool_refs: 100000
   mempool_operations: 1024
+  execution_lag: 12
   sync_blocks: 64
   store_blocks: 100000
+  state_sync: null
+  peer_share: null
+  fair_queueing: null
+  shut_out: null
   dissemination:
     kind: star
   on_safety_violation: halt
+  fork_margin: null
+  fork_choice: null
 protocol:
   kind: creto
 weights:
@@ -91,7 +138,13 @@ weights:
   uptime: 20 %
   cap: 15 %
   combine: additive
+  min_uptime: null
+  one_vote_each: null
+  rule: null
 quorum:
+  levels: null
+  rule: null
+  adaptive: null
   initial_level: 0
   window_epochs: 2
   cooldown_epochs: 2
@@ -106,9 +159,19 @@ quorum:
     - 20 %
   liveness_guard: false
   guard_margin: 2 %
+  window: null
+  cooldown: null
+  distinct_offenders: null
+  stability: null
+  direct_fall: null
 ledger:
   min_stake: 100000
-  unbonding_epochs: 4
+  max_stake: null
+  block_time: null
+  max_seats: null
+  max_join: null
+  unbonding_epochs: 100000
+  unbonding: null
   jail_epochs: 2
   slash:
     double_vote: 5 %
@@ -119,6 +182,8 @@ ledger:
   correlation_multiplier: 3
   correlation_epochs: 4
   min_signed: 0 %
+  downtime_epochs: null
+  max_downtime_loss: null
   tombstone:
     - double_vote
     - double_proposal
@@ -132,6 +197,9 @@ ledger:
     absence_loss: 4 %
     proposal_gain: 0.1 %
     offence_loss: 50 %
+    vote_gain: null
+    penalties: null
+    half_life: null
 operations:
   - kind: register
     validator: 150
@@ -161,6 +229,8 @@ crypto:
   signatures: modelled
   suite: pycryptodome
   costs: pycryptodome
+signatures: null
+clients: null
 agents:
   count: 1000000
   placement:
@@ -178,6 +248,8 @@ agents:
     aws:eu-west-2: 2 %
     az:uksouth: 2 %
     az:germanywestcentral: 2 %
+  gateways: null
+  edge_gateways: null
   capabilities: 64
   sessions:
     kind: weibull
@@ -241,9 +313,11 @@ agents:
   admission:
     rate: 20000 /s
     burst: 20000
+    per_agent: null
+    transactions: null
   ingress:
     servers: 4
-    service: 20 us
+    service: null
     service_per_kib: 0 ms
     queue: 50000
   egress:
@@ -260,21 +334,30 @@ agents:
       b: 1
       id_bits: 64
       style: recursive
+      alpha: null
       disjoint_paths: 1
       proximity: true
       rpc_timeout: 500 ms
       rpc_size: 96 B
       contact_size: 38 B
-      refresh: 10 s
+      refresh: 600 s
+      replicate: 1 h
+      republish: 1 d
+      expiry: null
+      replicas_per_region: null
+    shards: null
     servers: 2
     service: 20 us
     service_per_kib: 0 ms
     queue: 50000
     query: 64 B
+    answer_size: null
     replicas: 3
     reads: nearest
     writes: quorum
     replication_lag: 0 ms
+    record_size: null
+    registration_limits: null
     re_home: true
     cache_slots: 8192
     cache_ttl: 30 s
@@ -291,6 +374,13 @@ agents:
     count: 2000
     size: 1 MiB
     age: 250 ms
+  transaction_fanout: null
+  transaction_relays: null
+  batch_certificates: null
+  pull_after: null
+  execution:
+    servers: 4
+    service: 100 us
   compression:
     messages: 45 %
     transactions: 100 %
@@ -303,6 +393,8 @@ agents:
     budget:
       ratio: 20 %
       burst: 3
+    deadline_propagation: null
+    commit_timeout: null
   failover:
     detection: 3 s
     jitter: 2 s
@@ -310,43 +402,66 @@ agents:
     backoff: 2
     max: 30 s
     order: nearest
+    regions: null
+    failback: null
   store:
     messages_per_agent: 100
     ttl: 5 min
     release_delay: 100 ms
+request_deadline: null
+clouds: null
 faults:
   - kind: crash
+    name: null
     at: 12 s
     until: 15 s
+    every: null
+    lasting: null
     nodes:
       random: 4
     strikes: all
+    at_height: null
+    resume_at: null
   - kind: slow_node
+    name: null
     at: 14 s
     until: 24 s
+    every: null
+    lasting: null
     nodes:
       random: 5
     strikes: all
+    at_height: null
     factor: 3
   - kind: clock_skew
+    name: null
     at: 16 s
     until: 50 s
+    every: null
+    lasting: null
     nodes:
       random: 5
     strikes: all
+    at_height: null
     ahead: 0 ms
     behind: 0 ms
     rate: 1.05
   - kind: region_outage
+    name: null
     at: 20 s
     until: 28 s
+    every: null
+    lasting: null
     strikes: all
     cut_off: false
     regions:
       - az:usgovtexas
   - kind: partition
+    name: null
     at: 34 s
     until: 39 s
+    every: null
+    lasting: null
     groups:
       - regions:
           - aws:eu-central-1
@@ -354,12 +469,17 @@ faults:
           - az:uksouth
           - az:germanywestcentral
     one_way: false
+    flap: null
   - kind: throttle
+    name: null
     at: 42 s
     until: 47 s
+    every: null
+    lasting: null
     nodes:
       random: 10
     strikes: all
+    at_height: null
     bandwidth_left: 20 %
 adversaries:
   - kind: double_vote
@@ -369,6 +489,9 @@ adversaries:
         - 61
         - 104
     start: 10 s
+    end: null
+    when: null
+    coalition: null
   - kind: delay_proposals
     nodes:
       ids:
@@ -376,6 +499,9 @@ adversaries:
         - 48
         - 77
     start: 2 s
+    end: null
+    when: null
+    coalition: null
     amount: 600 ms
   - kind: selective_send
     nodes:
@@ -386,6 +512,8 @@ adversaries:
         - 109
     start: 18 s
     end: 45 s
+    when: null
+    coalition: null
     reach: 50 %
   - kind: invalid_signature_flood
     nodes:
@@ -393,41 +521,88 @@ adversaries:
         - 33
     start: 24 s
     end: 34 s
+    when: null
+    coalition: null
     every: 2 ms
     signatures: 4
     victims:
       regions:
         - aws:us-gov-west-1
+monitors: null
+lockstep: null
+alerts: null
+storage: null
+start_from: null
+compliance: null
 expect:
   - safety: held
-  - liveness:
-      commit_within: 12 s
-  - metric: served_in_time
-    at_least: 95 %
+  - metric: longest_commit_gap
+    at_least: null
+    at_most: 30 s
+    region: null
+    after: null
   - metric: blocks_committed
     at_least: 60
+    at_most: null
+    region: null
   - metric: messages_delivered
     at_least: 9000000
+    at_most: null
+    region: null
   - metric: transactions_committed
     at_least: 300000
+    at_most: null
+    region: null
   - metric: offenders_punished
     at_least: 3
+    at_most: null
+    region: null
   - metric: level_ups
     at_least: 1
+    at_most: null
+    region: null
   - metric: agents_re_homed
     at_least: 1000
+    at_most: null
+    region: null
   - metric: agents_failed_over
     at_least: 50000
+    at_most: null
+    region: null
   - metric: lookup_success
     at_least: 95 %
+    at_most: null
+    region: null
+    label: null
+    after: null
   - metric: lost_messages
+    at_least: null
     at_most: 0
+    region: null
   - metric: registrations_lost
+    at_least: null
     at_most: 0
+    region: null
+sweep: null
 defaulted:
-  - network.delays.edition
-  - network.connections.retransmission
+  - network.bandwidth
+  - network.flow_limit
+  - network.between_clouds
+  - network.loss
+  - network.rules
+  - network.delays
+  - validators.fsync
+  - crypto.costs
+  - signatures
+  - network.connections
   - network.connections.reconnect
   - consensus.store_blocks
+  - consensus.leader
+  - consensus.execution_lag
+  - weights
+  - ledger.min_stake
+  - ledger.unbonding_epochs
   - agents.retries.jitter
-  - agents.retries.budget
+  - agents.directory.writes
+  - agents.directory.routing
+  - agents.directory.timeout

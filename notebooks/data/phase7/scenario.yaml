@@ -1,4 +1,4 @@
-schema: creto-sim/2
+schema: creto-sim/4
 name: phase7
 title: Phase 7 as documented
 question: 'Can 150 validators in AWS GovCloud and Azure Government serve a million agents with every component
@@ -6,17 +6,23 @@ question: 'Can 150 validators in AWS GovCloud and Azure Government serve a milli
   within 5 seconds, and nothing is lost. `creto-sim targets` checks the design against all of its targets.'
 seed: 2026
 replicates: 1
+until: null
 duration: 60 s
+shortened_from: null
 record:
   detail: blocks
   sample: 0.1 %
   batches: false
+  window: null
+  step: null
 network:
   bandwidth: 10 Gbit/s
   flow_limit: 5 Gbit/s
   consensus_share: 60 %
   dissemination_share: 50 %
-  lanes: isolated
+  lanes: shared
+  sending: null
+  between_clouds: limited
   loss: 10 ppm
   connections:
     retransmission:
@@ -26,12 +32,29 @@ network:
     reconnect:
       give_up_after: 30 s
       every: 1 s
+    slow_start:
+      initial_window: 10
+      after_idle: true
+    congestion_control: cubic
+    streams: 1
   rules: []
   regions: {}
   delays:
     kind: regional
     edition: 2025
+partial_synchrony: null
 validators:
+  file: null
+  columns: null
+  units: null
+  where: null
+  totals: null
+  partial: null
+  sheet: null
+  decimal: null
+  encoding: null
+  unplaced: null
+  keep_labels: null
   count: 150
   placement:
     - aws:us-gov-west-1
@@ -43,33 +66,55 @@ validators:
     kind: lognormal
     median: 1000000
     sigma: 0.5
+    maximum: null
   initial_reputation: 50 %
   initial_uptime: 100 %
   workers:
     consensus: 8
     agents: 8
-  disk:
-    retention: 1 d
-    payload: true
+  fsync: 1 ms
+  parallel_verification: false
+  process: null
+  candidates: null
+  changes: null
+  machine: null
+  machine_types: null
+  disk: null
+  max_connections: null
+  hardware_factors: null
 consensus:
   timer_base: 2 s
   timer_backoff: 1.5
+  timer_max: null
   min_block_interval: 0 ms
   epoch_blocks: 14
   leader: weighted
+  first_leader: null
+  leader_reputation: null
+  leader_seed: null
+  stable_from: null
+  ask_to_return: null
   late_vote_leaders: 3
   max_block_transactions: 100000
+  max_block_size: null
   max_block_refs: 2000
   max_block_operations: 64
   max_block_evidence: 16
   max_block_attendance: 128
   mempool_refs: 100000
   mempool_operations: 1024
+  execution_lag: 12
   sync_blocks: 64
   store_blocks: 100000
+  state_sync: null
+  peer_share: null
+  fair_queueing: null
+  shut_out: null
   dissemination:
     kind: star
   on_safety_violation: halt
+  fork_margin: null
+  fork_choice: null
 protocol:
   kind: creto
 weights:
@@ -78,7 +123,13 @@ weights:
   uptime: 20 %
   cap: 15 %
   combine: additive
+  min_uptime: null
+  one_vote_each: null
+  rule: null
 quorum:
+  levels: null
+  rule: null
+  adaptive: null
   initial_level: 0
   window_epochs: 2
   cooldown_epochs: 2
@@ -93,9 +144,19 @@ quorum:
     - 20 %
   liveness_guard: false
   guard_margin: 2 %
+  window: null
+  cooldown: null
+  distinct_offenders: null
+  stability: null
+  direct_fall: null
 ledger:
   min_stake: 100000
-  unbonding_epochs: 4
+  max_stake: null
+  block_time: null
+  max_seats: null
+  max_join: null
+  unbonding_epochs: 100000
+  unbonding: null
   jail_epochs: 2
   slash:
     double_vote: 5 %
@@ -106,6 +167,8 @@ ledger:
   correlation_multiplier: 3
   correlation_epochs: 4
   min_signed: 0 %
+  downtime_epochs: null
+  max_downtime_loss: null
   tombstone:
     - double_vote
     - double_proposal
@@ -119,11 +182,16 @@ ledger:
     absence_loss: 4 %
     proposal_gain: 0.1 %
     offence_loss: 50 %
+    vote_gain: null
+    penalties: null
+    half_life: null
 operations: []
 crypto:
   signatures: modelled
   suite: pycryptodome
   costs: pycryptodome
+signatures: null
+clients: null
 agents:
   count: 1000000
   placement:
@@ -132,6 +200,8 @@ agents:
     - az:usgovarizona
     - az:usgovtexas
     - az:usgovvirginia
+  gateways: null
+  edge_gateways: null
   capabilities: 64
   sessions:
     kind: weibull
@@ -195,9 +265,11 @@ agents:
   admission:
     rate: 20000 /s
     burst: 20000
+    per_agent: null
+    transactions: null
   ingress:
     servers: 4
-    service: 20 us
+    service: null
     service_per_kib: 0 ms
     queue: 50000
   egress:
@@ -214,24 +286,35 @@ agents:
       b: 1
       id_bits: 64
       style: recursive
+      alpha: null
       disjoint_paths: 1
       proximity: true
       rpc_timeout: 500 ms
       rpc_size: 96 B
       contact_size: 38 B
-      refresh: 10 s
+      refresh: 600 s
+      replicate: 1 h
+      republish: 1 d
+      expiry: null
+      replicas_per_region: null
+    shards: null
     servers: 2
     service: 20 us
     service_per_kib: 0 ms
     queue: 50000
     query: 64 B
+    answer_size: null
     replicas: 3
     reads: nearest
     writes: quorum
     replication_lag: 0 ms
+    record_size: null
     registration_limits:
+      gateway_rate: null
+      gateway_burst: null
       rate: 10000 /s
       burst: 250000
+      reserve: null
     re_home: true
     cache_slots: 8192
     cache_ttl: 30 s
@@ -248,6 +331,13 @@ agents:
     count: 2000
     size: 1 MiB
     age: 250 ms
+  transaction_fanout: null
+  transaction_relays: null
+  batch_certificates: null
+  pull_after: null
+  execution:
+    servers: 4
+    service: 100 us
   compression:
     messages: 45 %
     transactions: 100 %
@@ -260,6 +350,8 @@ agents:
     budget:
       ratio: 20 %
       burst: 3
+    deadline_propagation: null
+    commit_timeout: null
   failover:
     detection: 3 s
     jitter: 2 s
@@ -267,10 +359,13 @@ agents:
     backoff: 2
     max: 30 s
     order: nearest
+    regions: null
+    failback: null
   store:
     messages_per_agent: 100
     ttl: 5 min
     release_delay: 100 ms
+request_deadline: null
 clouds:
   networks: {}
   allow:
@@ -285,6 +380,7 @@ clouds:
     agents: 443
     metrics: 9464
     administration: 22
+  tunnels: null
   keys:
     rotation: 365 d
   custody: {}
@@ -293,7 +389,13 @@ clouds:
     delivery: {}
   backups:
     every: 1 h
-    keep: 1 d
+    keep: 35 d
+    per: region
+  history:
+    retention: 365 d
+    archive_nodes: 0
+    object_storage: 2
+    regions: []
   recovery:
     checks_every: 30 s
     checks_failed: 3
@@ -317,9 +419,15 @@ clouds:
     survives: region
     stream: 1250 Mbit/s
     records: []
+    fail_back: null
   replicas: {}
 faults: []
 adversaries: []
+monitors: null
+lockstep: null
+alerts: null
+storage: null
+start_from: null
 compliance:
   audit:
     keeper: 0
@@ -327,8 +435,13 @@ compliance:
       random: 3
     gossip: true
     inspect_every: 10 s
+    capacity: null
     on_failure: stop
+    rotate_at: null
+    retention: null
   access:
+    policies: null
+    schema_file: null
     cache: 2 s
     session: 8 h
     idle: 900 s
@@ -339,42 +452,49 @@ compliance:
     - name: operator
       roles:
         - operator
+      region: null
       clearance: 2
       rate: 0 /s
       mistakes: 0 %
     - name: auditor
       roles:
         - auditor
+      region: null
       clearance: 2
       rate: 0 /s
       mistakes: 0 %
     - name: deployer
       roles:
         - deployer
+      region: null
       clearance: 2
       rate: 0 /s
       mistakes: 0 %
     - name: security-officer
       roles:
         - security_officer
+      region: null
       clearance: 2
       rate: 0 /s
       mistakes: 0 %
     - name: records-officer
       roles:
         - records_officer
+      region: null
       clearance: 2
       rate: 0 /s
       mistakes: 0 %
     - name: data-officer
       roles:
         - data_officer
+      region: null
       clearance: 2
       rate: 0 /s
       mistakes: 0 %
     - name: legal
       roles:
         - legal
+      region: null
       clearance: 2
       rate: 0 /s
       mistakes: 0 %
@@ -407,32 +527,59 @@ compliance:
     propagation: 2 s
     retry: 500 ms
     inspect_every: 5 s
+    backups: null
+    retention: null
   transit:
     handshake: 1 ms
     per_kib: 500 ns
+  response: null
   events: []
   insiders: []
 expect:
   - safety: held
   - liveness:
       commit_within: 10 s
+      after: null
   - metric: agent_availability
     at_least: 99 %
+    at_most: null
+    region: null
+    label: null
+    after: null
   - metric: transactions_served_in_time
     at_least: 99 %
+    at_most: null
+    region: null
+    label: null
+    after: null
   - metric: lost_messages
+    at_least: null
     at_most: 0
+    region: null
   - metric: registrations_lost
+    at_least: null
     at_most: 0
+    region: null
+sweep: null
 defaulted:
-  - network.delays.edition
-  - network.connections.retransmission
+  - network.bandwidth
+  - network.flow_limit
+  - network.between_clouds
+  - network.loss
+  - network.rules
+  - network.delays
+  - validators.fsync
+  - crypto.costs
+  - signatures
+  - network.connections
   - network.connections.reconnect
   - consensus.store_blocks
+  - consensus.leader
+  - consensus.execution_lag
+  - weights
+  - ledger.min_stake
+  - ledger.unbonding_epochs
   - agents.retries.jitter
-  - agents.retries.budget
-  - agents.failover
-  - agents.directory.re_home
   - agents.directory.writes
-  - agents.directory.routing.refresh
+  - agents.directory.routing
   - agents.directory.timeout

@@ -6,6 +6,7 @@ import polars as pl
 import pytest
 
 import sim
+from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.integration
 
@@ -42,8 +43,8 @@ def flagged(findings, **conditions):
     return set((findings.filter(**conditions) if conditions else findings)["validator"])
 
 
-def test_the_example_is_solved():
-    run = sim.open_run(sim.experiments.example("hidden_attackers"))
+def test_five_attacks_among_150_validators_are_found_without_slow_start():
+    run = sim.open_run(ROOT / "tests/compatibility/hidden_attackers")
     hunt = run.hunt()
     logs = hunt.logs
     found = hunt.score().filter(pl.col("level") != "not flagged")

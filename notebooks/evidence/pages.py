@@ -7,6 +7,7 @@ its data frame. In the README and in `limits.md`, the text between `<!-- measure
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Mapping
 from pathlib import Path
@@ -27,12 +28,15 @@ from notebooks.evidence import (
 )
 from notebooks.evidence.catalogue import MEASUREMENTS
 from notebooks.evidence.measurement import COMMAND, ROOT, outdated_names
+from sim import load_scenario
 from sim.analysis.cost.bill import cost_range, rounded_dollars
 from sim.analysis.formatting import capitalise, time_text
+from sim.analysis.story.requests import share_text
 from sim.docs.entries import code
 from sim.docs.pages import MEASURED
-from sim.experiments.scorecard.answer import verdict_text
 from sim.experiments.scorecard.catalogue import TARGETS
+from sim.protocol.units import SECOND_NS
+from sim.scenario.sizing import RETENTION_S
 from sim.search.worst.halting import HALTING_TIMERS, HALTING_VIEWS
 
 README = ROOT / "README.md"
@@ -117,11 +121,17 @@ def _environment() -> Environment:
         "ablation_cells": ablation.cells,
         "service_table": service_attacks.table,
         "outside_the_outage": hour.outside_the_outage,
+        "other_verdicts": targets.other_verdicts,
+        "from_json": json.loads,
+        "first_lower": lambda text: text[0].lower() + text[1:],
+        "share": share_text,
     }
     templates.globals |= {"halting_timers": HALTING_TIMERS, "halting_views": HALTING_VIEWS}
     templates.globals |= {
         "target": TARGETS.__getitem__,
-        "verdict_text": verdict_text,
+        "scenario": load_scenario,
+        "default_retention_ns": RETENTION_S * SECOND_NS,
+        "standby_stream": targets.standby_stream,
         "standby_headroom": targets.standby_headroom,
         "own_rate": target_edges.OWN_RATE,
         "planted_bugs": pl.read_csv(bug_searches.BLIND_SCORES),

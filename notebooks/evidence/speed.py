@@ -131,7 +131,7 @@ def _main_job_rows() -> pl.DataFrame:
         run = sim.open_run(sim.run(MAIN_JOB, out, progress=False).path)
         (IMAGES / "main-run.png").write_bytes(with_few_colours(_opening_chart(run)))
         shown = run.frame().select("verdict", "blocks_committed", "longest_commit_gap_s")
-    shown = shown.with_columns(**experience_of([run])._asdict())
+        shown = shown.with_columns(**experience_of([run])._asdict())
     return shown.with_columns(run_digest=pl.lit(run.digest[:16]))
 
 

@@ -29,7 +29,7 @@ from sim.experiments.scorecard.experience import AgentExperience
 from sim.experiments.scorecard.of_losses import LOSSES
 from sim.experiments.scorecard.timed import TIMINGS
 from sim.scenario import sizing
-from sim.scenario.standby import standby_streams
+from sim.scenario.standby import StandbyStream, standby_streams
 from sim.search.capacity.recovery import Disturbance, recovery_trial
 from sim.world.cloud.limits import tunnel_counts
 from sim.world.cloud.settings import TUNNEL_BITS_PER_S
@@ -67,9 +67,21 @@ def fingerprint(*, shows_cost: bool = True) -> Fingerprint:
     return fingerprints.of(settings, runs=fingerprints.of_designs(*DESIGNS))
 
 
+def other_verdicts(others: pl.DataFrame, first: pl.DataFrame) -> list[dict[str, Any]]:
+    """Return each verdict on a documented target in `others` that `first` does not have."""
+    columns = ["key", "verdict"]
+    judged = others.filter(pl.col("key").is_in(IN_THE_DOCUMENT)).select(columns)
+    return judged.join(first, columns, "anti").unique().sort(columns).to_dicts()
+
+
+def standby_stream(design: str) -> StandbyStream:
+    """Return a design's fullest stream to a standby."""
+    return standby_streams(sim.load_scenario(design))[0]
+
+
 def standby_headroom() -> float:
     """Return the load, rounded down to a tenth, that fills the slowest stream to a standby."""
-    return floor(10 / standby_streams(sim.load_scenario(RECOMMENDED))[0].used) / 10
+    return floor(10 / standby_stream(RECOMMENDED).used) / 10
 
 
 def _priced_tunnels(bill: MonthlyCosts) -> int | None:
@@ -125,8 +137,12 @@ def _other_seeds() -> pl.DataFrame:
 
 
 def _as_priced() -> pl.DataFrame:
-    """Check Phase 7, which names no machines, on the types and tunnels that its bill buys."""
-    (bill,) = _TARGETS.stored().filter("is_main", key="agents", design=DOCUMENTED).to_dicts()
+    """Check Phase 7, which names no machines, on the types and tunnels that its bill buys.
+
+    The outage trials are left out. They take most of the time, and no machine restores a quorum.
+    """
+    with tempfile.TemporaryDirectory() as out:
+        bill = _bill_columns(sim.cost(sim.run(DOCUMENTED, out, progress=False).path))
     types = json.loads(bill["machines"])
     by_provider = {name.partition(":")[0]: name for name in types}
     if len(by_provider) < len(types):
@@ -134,7 +150,8 @@ def _as_priced() -> pl.DataFrame:
     options = [f"--set=validators.machine={json.dumps(by_provider)}"]
     if bits_per_s := bill["tunnel_bits_per_s"]:
         options.append(f"--set=clouds.tunnels.bandwidth={bits_per_s} bit/s")
-    return _scorecard(DOCUMENTED, bill["seed"], *options, *_WITHOUT_BENCHMARKS).filter("is_main")
+    options += [f"--limit={key}={OFF}" for key in ("recovery_time", "recovery_point")]
+    return _scorecard(DOCUMENTED, SEEDS[0], *options, *_WITHOUT_BENCHMARKS).filter("is_main")
 
 
 class Change(NamedTuple):
@@ -269,9 +286,9 @@ def _changes() -> pl.DataFrame:
     return pl.DataFrame(rows, infer_schema_length=None)
 
 
-_TARGETS = Measurement("targets", _first_seed, fingerprint, "about 7 CPU-minutes; a quiet machine")
 MEASUREMENTS = (
-    _TARGETS,
+    Measurement("targets", _first_seed, fingerprint, "over 20 CPU-minutes, on a quiet machine"),
+    Measurement("targets_as_priced", _as_priced, fingerprint, "about 2 CPU-minutes"),
     Measurement("target_seeds", _other_seeds, fingerprint, "about 8 CPU-minutes"),
     Measurement("target_changes", _changes, fingerprint, "about 9 CPU-minutes"),
 )

@@ -111,7 +111,7 @@ def test_a_dag_is_drawn_as_two_validators_held_it_when_they_decided():
 def test_the_effort_has_the_time_of_shortening_and_names_no_network_twice(monkeypatch):
     small = network(f"{WIDE}:TwoWitnesses", 7)
     schedule, _ = false_witnesses(small, 2)
-    finding = FoundViolation("conflict", schedule, "timed", 7, 3, first_network="7 validators")
+    finding = FoundViolation("conflict", schedule, "timed", 7, first_network="7 validators")
     monkeypatch.setattr(Worker, "sample", lambda own, *_: setattr(own.covered, "finding", finding))
     monkeypatch.setattr("time.process_time", count(step=0.01).__next__)
     found = explore(

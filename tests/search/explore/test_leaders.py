@@ -14,7 +14,7 @@ from sim.search.explore.rounds.network import SmallNetwork
 from sim.search.explore.rounds.schedule import BYZANTINE, ONGOING, STABLE, Step
 from sim.search.explore.rounds.watched import LIVELOCK
 from sim.search.explore.tactics.ongoing_attack import Behaviour
-from sim.search.explore.workers import STRATEGIES, ExploreRequest, Worker
+from sim.search.explore.workers import ExploreRequest, Worker
 from sim.search.probe import probe
 from sim.search.protocols import parts_of
 from sim.settings.fields import to_plain
@@ -92,7 +92,7 @@ def test_a_livelock_that_needs_no_rotation_counts_in_a_pipelined_protocol():
 
 @pytest.mark.integration
 def test_the_verdict_warns_of_a_livelock_that_needs_rotation(monkeypatch):
-    request = ExploreRequest({"kind": "hotstuff"}, (4,), 1, False, STRATEGIES[1:2])
+    request = ExploreRequest({"kind": "hotstuff"}, (4,), 1, False, ("random",))
     monkeypatch.setattr("sim.search.explore.workers.random_schedule", lambda *_: ONGOING_BY_1)
     worker = Worker(request, 0)
     worker.sample(lambda: bool(worker.covered.schedules))

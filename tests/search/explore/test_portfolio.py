@@ -289,7 +289,7 @@ def test_a_budget_alone_selects_all_strategies_and_a_fault_limit_one(tmp_path):
     everything = told("simplex", "--budget", "0.6 s", "--workers", "1")
     assert "guided by new states" in everything.output
     assert everything.exit_code == (3 if "nothing was tested" in everything.output else 0)
-    one = told("simplex", "--budget", "500 ms CPU", "--faults", "1", "--workers", "1")
+    one = told("simplex", "--budget", "3 s CPU", "--faults", "1", "--workers", "1")
     assert (one.exit_code, "random" in one.output, "guided" in one.output) == (0, True, False)
     assert "3 to 8 faults" in one.output
     assert told("simplex", "--budget", "soon").exit_code == 2

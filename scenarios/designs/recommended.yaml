@@ -38,9 +38,15 @@ consensus:
   ask_to_return: true
 network:
   sending: by_stake
-  # Use BBR, and keep connections open. With Linux's defaults, a leader's proposal takes five extra
-  # round trips in slow start, and CUBIC gives a standby a third of the bandwidth that it needs.
-  connections: {congestion_control: bbr, slow_start: null}
+  connections:
+    # Use BBR, and keep connections open. With Linux's defaults, a leader's proposal takes five
+    # extra round trips in slow start, and CUBIC gives a standby a third of the bandwidth it needs.
+    congestion_control: bbr
+    slow_start: null
+    # A single connection to a standby falls behind at a daily peak of 1.5 times the mean load.
+    streams: 2
+    # Replace stalled connections, since TCP's backoff would hide the end of a partition.
+    reconnect: {give_up_after: 5 s}
 
 agents:
   # 7. Limit spam, per agent and per gateway.
@@ -62,6 +68,8 @@ agents:
     registration_limits: {reserve: 90 %}
   # Agents return to their own region once it has recovered.
   failover: {failback: 1 min}
+  # Four cores fall behind if a transaction takes 500 us to execute, instead of the assumed 100.
+  execution: {servers: 8}
 
 validators:
   machine: {aws: aws:m6i.8xlarge, az: az:Standard_D32s_v5}

@@ -43,6 +43,7 @@ def test_explore_counts_all_workers_of_this_call_and_not_the_wall_clock(monkeypa
     monkeypatch.setattr(portfolio.time, "monotonic", count(step=1_000).__next__)
     work = Work(0, False, "10 s CPU", counts_cpu=True)
     search = portfolio._PortfolioSearch(request, work, ProgressFile(None), lambda: False)
+    search._worker.drawn = 1
     search._covered += [WorkerCoverage(cpu_s=4), WorkerCoverage(cpu_s=4)]
     assert (search._is_over(), work.is_late) == (False, False)
     search._covered.append(WorkerCoverage(cpu_s=4))

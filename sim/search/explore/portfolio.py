@@ -312,7 +312,9 @@ class _PortfolioSearch:
                 self._keep_busy(slot)
         if time.monotonic() > self._report_s:
             self._report()
-        is_late = self._spent_s() > self._work.budget_s
+        # Instrumenting the protocol can use up a small budget, which still buys one schedule.
+        has_played = self._worker.drawn > 0 or not self._work.budget_s
+        is_late = self._spent_s() > self._work.budget_s and has_played
         return self._finder() is not None or is_late or self._is_stopped()
 
     def _keep_busy(self, slot: WorkerSlot) -> None:

@@ -282,7 +282,7 @@ class Worker:
         self.covered = WorkerCoverage()
         self.note_coverage()
         self._shares = _shares_of(request, smallest)
-        self._drawn = 0
+        self.drawn = 0
         self._work = dict.fromkeys(self._shares, 0.0)
 
     def sample(self, stop: Callable[[], bool], most: float = inf) -> None:
@@ -297,8 +297,8 @@ class Worker:
                 else:
                     work = self._steer(*turn) if strategy in _STEERED else self._play(*turn).work
                 self._work[turn] += (1 + work) * shape.size / self._shares[turn]
-                self._drawn += 1
-                if self._drawn in _RECOMPILE_AFTER:
+                self.drawn += 1
+                if self.drawn in _RECOMPILE_AFTER:
                     self.branches.drop_reached_probes()
         self.note_coverage()
         self.covered.states = sum(search.states for search in self._searches.values())

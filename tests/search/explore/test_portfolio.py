@@ -250,6 +250,12 @@ def test_nothing_found_says_what_was_covered_and_which_rules_never_fired(monkeyp
 
 
 @pytest.mark.integration
+def test_a_budget_that_the_setup_uses_up_still_buys_a_schedule():
+    found = explore("pbft", budget="1 ms CPU", workers=0, progress=False)
+    assert (found.schedules > 0, found.exit_code) == (True, 0)
+
+
+@pytest.mark.integration
 def test_a_search_without_a_schedule_is_inconclusive(monkeypatch, tmp_path):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("sim.search.explore.portfolio._PortfolioSearch._is_over", lambda *_: True)
@@ -288,7 +294,7 @@ def test_a_budget_alone_selects_all_strategies_and_a_fault_limit_one(tmp_path):
 
     everything = told("simplex", "--budget", "0.6 s", "--workers", "1")
     assert "guided by new states" in everything.output
-    assert everything.exit_code == (3 if "nothing was tested" in everything.output else 0)
+    assert everything.exit_code == 0
     one = told("simplex", "--budget", "3 s CPU", "--faults", "1", "--workers", "1")
     assert (one.exit_code, "random" in one.output, "guided" in one.output) == (0, True, False)
     assert "3 to 8 faults" in one.output

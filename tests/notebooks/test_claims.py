@@ -97,16 +97,13 @@ def test_the_price_of_a_halt():
     published = book["known"].filter(scenario="mute_then_silent_phase7")["stake"].item()
     assert peak["stake_percent"] == pytest.approx(100 * published, rel=1e-3)
     simulated = book["quorums"].drop_nulls("simulated_percent")
-    assert book["quorums"].height - simulated.height == 3
+    assert book["quorums"].height - simulated.height == 2
     assert (
         (simulated["simulated_percent"] / simulated["analytical_percent"]).is_between(1, 1.15).all()
     )
     by_stake = book["quorums"].filter(weights="stake-only")["analytical_percent"]
     assert by_stake.to_list() == [34, 50, 64, 33, 25, 18]
     halts = book["quorums"].filter(weights="documented", goal="halt unslashed")
-    assert halts["any_identities_percent"].to_list() == pytest.approx(
-        halts["analytical_percent"].to_list(), abs=0.15
-    )
     assert halts["simulated_percent"].max() < 10
 
 

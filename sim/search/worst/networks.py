@@ -32,7 +32,7 @@ from sim.world.chance import Chance
 EPOCH_BLOCKS = 14
 """The longest epoch of the small network, and what counts as an epoch in protocols without any."""
 IDENTITIES_PER_VALIDATOR = 2
-"""The attacker registers at most this many identities for each validator, which bounds the cost."""
+"""A plan registers at most this many identities for each validator, which bounds its cost."""
 _KEPT = ("name", "network", "validators", "consensus", "protocol", "weights", "quorum", "ledger")
 _LEFT_OUT = ("agents", "clients", "faults", "operations", "clouds", "compliance", "start_from")
 _OF_ANY_NUMBER = (

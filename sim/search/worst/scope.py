@@ -206,7 +206,7 @@ def _plan_lines(steps: SearchSteps) -> Lines:
         f"{', '.join(strategy.space.not_tried())}; {on_agents}; attacks on a validator that is "
         f"catching up by state sync; other floods against several validators; "
         f"combinations of more than two attack types; more than {IDENTITIES_PER_VALIDATOR} "
-        "identities per validator."
+        "identities per validator, unless a known attack needs them."
     )
     lines = [("tried", tried), *_trials_lines(steps), ("not tried", untried)]
     if parts := ", ".join(omitted_parts(steps.scenario)):

@@ -45,6 +45,20 @@ def test_the_arithmetic_of_a_third(changes: dict[str, Any], is_open: bool, stake
     assert Market(equal(100, changes), is_open).price(0.336) == pytest.approx(stake, rel=2e-3)
 
 
+def test_a_price_allows_as_many_identities_as_it_needs() -> None:
+    # 251 identities hold 251 / 1,251 of the stake, and 0.4 x 0.2006 + 0.6 x 251 / 351 = 50.9 %.
+    market = Market(equal(100, {}))
+    assert market.price(0.509) == pytest.approx(251 / 1251, rel=2e-3)
+    assert (market.per_member_needed(0.509), market.per_member_needed(0.336)) == (3, 2)
+
+
+def test_a_fork_at_a_high_quorum_is_found_near_its_price(tmp_path: Path) -> None:
+    design = equal(6, {"quorum.adaptive": False, "quorum.initial_level": 2})
+    row = sim.price_attacks(design, "fork", seeds=1, out=tmp_path).row(0, named=True)
+    assert row["identities"] > 2 * 6
+    assert row["arithmetic"] <= row["stake"] < 1.25 * row["arithmetic"]
+
+
 def test_a_stake_is_split_only_where_that_pays() -> None:
     assert Market(equal(100, {})).identities(0.05) == 52
     assert Market(equal(100, BY_STAKE)).identities(0.05) == 4

@@ -12,7 +12,7 @@ In the other protocols, weight equals stake, and an attacker's identities replac
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cache, cached_property
 from itertools import accumulate
 
@@ -26,8 +26,11 @@ from sim.scenario.notes.exposure import formula_of
 from sim.scenario.notes.stake_notes import voting_weights
 from sim.scenario.sybils import honest_stake, seats_taken
 from sim.search.worst.networks import IDENTITIES_PER_VALIDATOR
+from sim.settings.selection import MAX_VALIDATORS
 from sim.world.chance import Chance
 
+_MOST_PER_MEMBER = 10
+"""Prices allow this many identities for each member, which is 91 % of the seats."""
 _PLAIN_SPLIT = 4
 """Where splitting gains nothing, the attacker takes this many identities to divide its roles."""
 _HALVINGS = 24
@@ -44,6 +47,8 @@ class Market:
     scenario: Scenario
     is_open: bool = True
     """Whether the attacker brings its own identities. Otherwise it buys the smallest validators."""
+    per_member: int = IDENTITIES_PER_VALIDATOR
+    """The most identities that the attacker registers for each honest member."""
 
     @cached_property
     def _stakes(self) -> list[int]:
@@ -86,7 +91,7 @@ class Market:
         members = self._members
         ledger = self.scenario.ledger
         found = []
-        for count in range(1, IDENTITIES_PER_VALIDATOR * len(members) + 1):
+        for count in range(1, self.per_member * len(members) + 1):
             ousted = max(0, len(members) + count - (ledger.max_seats or 10**9))
             if ousted < len(members):
                 each = members[ousted - 1] + 1 if ousted else ledger.min_stake
@@ -226,6 +231,22 @@ class Market:
 
     def price(self, weight: float) -> float:
         """Return the least share of all stake that gets a share of the weight."""
+        return self._widest._price(weight)
+
+    def per_member_needed(self, weight: float) -> int:
+        """Return the `per_member` that lets a simulated attacker get a weight at its price."""
+        price = self.price(weight)
+        if not (self.is_open and self.scenario.protocol.has_registration) or price >= 1:
+            return self.per_member
+        members = len(self._members)
+        needed = -(-self._widest.identities(price) // members)
+        return max(self.per_member, min(needed, MAX_VALIDATORS // len(self._stakes) - 1))
+
+    @cached_property
+    def _widest(self) -> Market:
+        return replace(self, per_member=_MOST_PER_MEMBER)
+
+    def _price(self, weight: float) -> float:
         if self.is_open and not self.scenario.protocol.has_registration:
             return weight
         if self.scenario.weights.rule is not None:

@@ -5,9 +5,11 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Callable
 from dataclasses import dataclass, replace
+from functools import cached_property
 from typing import Any
 
 from sim.protocol.units import PPM
+from sim.scenario.model import Scenario
 from sim.search.worst.ladder import STAKES_PPM, lowest_success
 from sim.search.worst.networks import AttackedNetwork, BaselineNetwork
 from sim.search.worst.plans import VICTIM
@@ -91,7 +93,7 @@ def _later(attack: dict[str, Any], epochs: int) -> dict[str, Any]:
     return attack if "level" in when else {**attack, "when": {"epochs": {"from": first}}}
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Bisection:
     """Prices one goal on one network. An attack counts only if it succeeds under every seed."""
 
@@ -104,9 +106,26 @@ class Bisection:
     tried: Callable[[KnownTrial], None] = lambda _: None
     """Is told of each trial, so that a search keeps it if the time runs out."""
 
+    @cached_property
+    def _weight(self) -> float:
+        """The share of the weight that the goal needs, or a guess at it."""
+        baseline = self.network.baseline
+        weight = self.goal.weight(baseline, is_open=self.is_open)
+        weight = _GUESSED_WEIGHT[self.goal.judged_as] if weight is None else weight
+        if baseline.quorum_adapts and baseline.quorum.stability is None:
+            weight *= _RAISING.get(self.goal.judged_as, 1)
+        return weight
+
+    @cached_property
+    def _per_member(self) -> int:
+        return Market(self.network.baseline, self.is_open).per_member_needed(self._weight)
+
+    def _market(self, scenario: Scenario) -> Market:
+        return Market(scenario, per_member=self._per_member)
+
     def offers(self) -> list[StakeOffer]:
         """Return the stakes that are tried, in ascending order."""
-        market = Market(self.network.baseline)
+        market = self._market(self.network.baseline)
         own_ppm = (*_LOW_STAKES_PPM, *STAKES_PPM[::-_PRECISION][::-1])
         offers = (
             self._offer(market, ppm / PPM) for ppm in (own_ppm if self.is_open else STAKES_PPM)
@@ -115,7 +134,7 @@ class Bisection:
 
     def offer(self, stake: float) -> StakeOffer:
         """Return the identities that a stake share pays for, which are none if it is too small."""
-        return self._offer(Market(self.network.baseline), stake)
+        return self._offer(self._market(self.network.baseline), stake)
 
     def _offer(self, market: Market, stake: float) -> StakeOffer:
         """Return how the attacker deploys a stake share: as bought members or as new identities."""
@@ -175,10 +194,10 @@ class Bisection:
         if attack.offends_once and not offer.ids:
             ledger = baseline.ledger
             least = -(-ledger.min_stake * PPM // (PPM - ledger.slash.double_vote_ppm))
-            market = Market(replace(baseline, ledger=replace(ledger, min_stake=least)))
+            market = self._market(replace(baseline, ledger=replace(ledger, min_stake=least)))
             offer = replace(offer, identities=market.identities(offer.stake))
         if attack.splits_fully and not offer.ids:
-            offer = replace(offer, identities=Market(baseline).most_identities(offer.stake))
+            offer = replace(offer, identities=self._market(baseline).most_identities(offer.stake))
         if not offer.identities:
             return None
         networks = []
@@ -202,11 +221,7 @@ class Bisection:
         baseline = self.network.baseline
         offers = self.offers()
         best = None
-        weight = self.goal.weight(baseline, is_open=self.is_open)
-        weight = _GUESSED_WEIGHT[self.goal.judged_as] if weight is None else weight
-        if baseline.quorum_adapts and baseline.quorum.stability is None:
-            weight *= _RAISING.get(self.goal.judged_as, 1)
-        guess = Market(baseline, self.is_open).price(weight)
+        guess = Market(baseline, self.is_open).price(self._weight)
         start = bisect_left([each.stake for each in offers], guess)
         if self.goal.judged_as == "fork" and not (baseline.weights.rule or baseline.quorum.rule):
             # Two quorums cannot overlap in less weight, and runs that fail to fork are the longest.

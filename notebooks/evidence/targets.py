@@ -216,7 +216,7 @@ CHANGES = {
     "lying hosts": Change("agents", {"adversaries": [LYING_HOSTS]}),
     "query without a region": Change("agent_query", {"faults": [_OUTAGE]}),
     "quorum reads": Change("agent_query", {"agents.directory.reads": "quorum"}),
-    "quick reconnect": Change("fork_detection", {_GIVE_UP_AFTER: "5 s"}),
+    "slow reconnect": Change("fork_detection", {_GIVE_UP_AFTER: "30 s"}),
     "backups": Change("recovery_point", {"clouds.recovery.standby": "backup"}),
 }
 SPIKE_FACTOR = 10

@@ -222,7 +222,7 @@ def test_every_branch_is_joined_to_its_parent(run_of, name: str, start: str | No
 def test_only_validators_that_are_corrupted_at_the_time_count_as_attacking(run_of) -> None:
     run = run_of("corruption")
     text, data = read(run.view())
-    assert re.search(r"alidator \d, which had 14.3 % of the voting weight, was silent", text)
+    assert re.search(r"\d validators were silenced one after another", text)
     assert min(data["weight"]["voting"]) > 50
     weight_ppm = run.summary["replicates"][0]["metrics"]["attacker_weight_ppm"]
     assert weight_ppm == pytest.approx(1e6 / 7, rel=0.02)

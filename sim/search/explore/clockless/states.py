@@ -116,11 +116,17 @@ class Transitions:
         hosts = zip(_hosts(old), _hosts(new), strict=True)
         copies = {id(original): copy for original, copy in hosts}
         fresh = vars(new.rules)
+        held = {}
         for name, value in vars(old.rules).items():
             if type(value) in _IMMUTABLE:
                 fresh[name] = value
-            elif not callable(fresh.get(name)):
-                fresh[name] = _copied(value, copies)
+            elif callable(fresh.get(name)):
+                # The rules may have stored this action, and `deepcopy` rebinds no compiled method.
+                copies[id(value)] = fresh[name]
+            else:
+                held[name] = value
+        for name, value in held.items():
+            fresh[name] = _copied(value, copies)
         self._coverage.watch([new])
         twin = node.copy(new)
         twin.bundles = node.bundles

@@ -9,7 +9,7 @@ import sim
 WARM = "clouds/dr_two_regions_warm"
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_budget_claims_nothing_and_a_repetition_continues(tmp_path: Path) -> None:
     cut = sim.phase(4, runs=1, out=tmp_path, workers=0, progress=False, budget="0 s")
     assert cut.exit_code == 3

@@ -58,7 +58,7 @@ FIRES = {
 
 
 @pytest.mark.integration
-@pytest.mark.parametrize("name", FIRES)
+@pytest.mark.parametrize("name", slow_after(5, FIRES))
 def test_a_threat_fires_its_alerts(name: str) -> None:
     rows = open_run(shared_run(THREATS / f"{name}.yaml").path).table("alerts").collect()
     assert set(FIRES[name]) <= set(rows["rule"]), rows["rule"].unique().to_list()

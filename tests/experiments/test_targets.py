@@ -115,7 +115,7 @@ def test_a_users_scenario_is_judged_by_their_limits(monkeypatch, capsys, tmp_pat
     assert len(list(tmp_path.glob("results/mine/2*"))) == 1
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_the_regions_that_are_lost_are_the_scenarios_own():
     found = sim.targets("mine.yaml", workers=0, progress=False)
     recovery = found.frame().filter(target="multi-region recovery")

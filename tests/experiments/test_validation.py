@@ -80,7 +80,7 @@ def test_a_block_takes_the_papers_delays_and_messages() -> None:
     assert plots.draw_steps(found, systems.clique((4, 7))).axes
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_columns_and_one_process_a_message_give_the_same_rows() -> None:
     """The gateways are at 90 % utilisation, the highest that the suite compares with theory."""
     ingress = Ingress(servers=1, service_ns=systems.INGRESS_NS)

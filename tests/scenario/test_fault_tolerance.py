@@ -117,7 +117,7 @@ def test_fuzz_expects_no_safety_beyond_the_tolerance() -> None:
     assert found.over
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_check_and_plan_print_the_same_tolerance(tmp_path: Path) -> None:
     file = tmp_path / "net.yaml"
     place = {"placement": ["aws:us-east-1"]}

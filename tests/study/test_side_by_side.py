@@ -58,7 +58,7 @@ def test_guesses_are_read_only_if_cores_would_be_idle(cores, cores_per_run, is_r
     assert (next(guesses, None) is None) == is_read
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_guess_is_taken_or_dropped(tmp_path):
     second = replace(SMALL, seed=2, replicates=2)
     with Work(2, False) as work:
@@ -85,7 +85,7 @@ def test_a_guess_is_taken_or_dropped(tmp_path):
         assert run.digest == sim.run(scenario, tmp_path / "alone", progress=False).digest
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 @pytest.mark.parametrize("ending", [OutOfTime, SearchInterrupted])
 def test_a_search_that_is_stopped_continues_without_workers(ending, tmp_path):
     (file := tmp_path / "waiting.py").write_text(WAITING.format(search=str(tmp_path)), "utf-8")

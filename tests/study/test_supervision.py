@@ -102,7 +102,7 @@ def test_a_hung_task_ends_at_its_limit_and_its_worker_with_it(slots: list[Proces
     assert not any(alive(pid) for pid in set(before) - set(after))
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_starting_a_worker_is_not_charged_to_its_first_task() -> None:
     slot = ProcessSlot(slow_start)
     try:

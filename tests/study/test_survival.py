@@ -104,7 +104,7 @@ def test_the_backlog_is_followed(rate, load):
     assert (found.chain, found.load) == ("goes on", load)
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_the_clients_of_a_lost_validator_are_a_load_that_is_not_carried():
     """They do not fail over, so a sixth of the transactions waits for good."""
     consensus = {"timer_base": "500 ms", "min_block_interval": "250 ms", "leader_reputation": {}}
@@ -147,7 +147,7 @@ def test_agents_that_keep_trying_a_lost_gateway_first_have_not_recovered(moves):
     assert ("keep missing `request_deadline`" in notes) == (not moves)
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_what_the_agents_of_a_place_that_is_cut_off_do_comes_from_a_run():
     scenario = four_regions()
     place = next(each for each in places(scenario) if each.scope == "region")
@@ -230,7 +230,7 @@ def test_without_a_standby_no_loss_leaves_a_copy(tmp_path):
     assert set(drawn["records_lost_ns"]) == {-1}
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_recovery_says_whose_load_it_has_not_tested_and_that_clients_wait(tmp_path, monkeypatch):
     monkeypatch.setattr(budget, "_SPARE", 0)
     scenario = network(4, 4, quorum={"adaptive": False}, clients={"rate": "10 /s"})

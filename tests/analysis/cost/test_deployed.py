@@ -178,7 +178,7 @@ def test_the_shipped_network_keeps_to_the_limits_of_gateways_and_load_balancers(
     assert attributes == [{"Key": "preserve_client_ip.enabled", "Value": "true"}]
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_more_tunnels_than_the_quota_of_a_region_are_named(tmp_path: Path) -> None:
     scenario = network([OHIO, "aws:us-gov-west-1"])
     bill = bill_of(scenario, {("batches", OHIO, "aws:us-gov-west-1"): 51e9 / 8})
@@ -255,7 +255,7 @@ def test_each_region_has_the_tunnels_balancer_and_machines_of_its_bill(deployed)
         assert types | {each["vmSize"] for each in pools} == {n.split(":")[1] for n in billed}
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_several_tunnels_to_a_region_are_exported_and_billed_with_a_transit_gateway(tmp_path):
     """3 Gbit/s and a quarter more take three tunnels, and a gateway of 5 Gbit/s on Azure."""
     scenario = network([OHIO, EAST, TEXAS])
@@ -315,7 +315,7 @@ def test_a_load_balancer_is_billed_for_both_directions_or_for_its_connections() 
     assert bill_of(idle).by_item()["load balancers"] == pytest.approx(730 * (0.0225 + 10 * 0.006))
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_with_a_relay_per_zone_each_batch_is_billed_once_for_each_further_zone(tmp_path) -> None:
     """Ohio has three zones. Of 11 copies of a batch, 8 leave their zone, or else 2."""
     usd = {}
@@ -330,7 +330,7 @@ def test_with_a_relay_per_zone_each_batch_is_billed_once_for_each_further_zone(t
     assert usd["region"] == pytest.approx(4 * usd["zone"], rel=0.02)
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_edge_gateways_take_over_the_connections_and_the_servers_for_agents(tmp_path) -> None:
     scenario = network([EAST], "0.1 /s").set({"agents.count": 300, "duration": "2 s"})
     edged = scenario.set({"agents.edge_gateways": {EAST: 4}})

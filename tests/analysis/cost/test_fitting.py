@@ -54,7 +54,7 @@ def test_each_need_can_decide_the_type(changes: Any, used: Any, types: list[str]
     assert [group.machine and group.machine.type for group in groups] == types
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_the_billed_machines_are_exported_and_sustain_the_run(tmp_path: Path) -> None:
     run = sim.run(NETWORK, tmp_path, progress=False)
     bill = sim.cost(run.path)

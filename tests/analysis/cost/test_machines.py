@@ -53,7 +53,7 @@ def test_the_key_is_stored_as_it_was_written(machine: Any, tmp_path: Path) -> No
     assert load_scenario(file) == asked
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_machine_gives_the_run_of_its_bandwidth_and_cores(tmp_path: Path) -> None:
     work = {"transactions": {"arrivals": {"kind": "poisson", "rate": "2 /s"}}}
     agents = {"agents": {"count": 40, "workload": work}}
@@ -158,7 +158,7 @@ def test_a_local_disk_takes_the_place_of_the_volume() -> None:
     assert sizing.disk_bytes(asked, sizing.fleet(asked)) == 3_750 * 10**9
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_plans_have_the_machine_and_a_volume_for_the_retention(tmp_path: Path) -> None:
     paced = LOAD | {"consensus": {"timer_base": "2 s", "min_block_interval": "1 s"}}
     asked = scenario(paced, machine="aws:c6in.4xlarge", disk={"retention": "7 d"})

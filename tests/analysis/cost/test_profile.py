@@ -100,7 +100,7 @@ def test_a_short_run_overloads_a_disk_that_is_a_tenth_too_slow(tmp_path: Path) -
     assert [each.station for each in account.overloads] == ["disk"]
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_export_measures_the_machines_at_the_peak(tmp_path: Path) -> None:
     scenario = network(table(tmp_path), agents=100).set(duration="2 s")
     offered = pilot_limits(scenario).account.tables("traffic").collect()
@@ -165,7 +165,7 @@ def test_moving_the_peak_changes_no_bill(clock: Any, tmp_path: Path) -> None:
     assert bills[0].total_usd == pytest.approx(bills[1].total_usd, rel=0.02)
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 @pytest.mark.parametrize("batches", [{}, {"batches": {"size": "100 kB"}}])
 def test_clients_of_a_table_are_billed_at_its_mean(batches: Any, tmp_path: Path) -> None:
     loads = ({"arrivals": table(tmp_path)}, {"rate": "400 /s"})
@@ -194,7 +194,7 @@ def test_a_bill_from_few_requests_warns_of_chance(tmp_path: Path) -> None:
     assert f"error of about {200 / math.sqrt(count):.0f} %" in warning
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_run_says_which_share_of_the_peak_it_reached(tmp_path: Path) -> None:
     def said(arrivals):
         return sim.run(network(arrivals, agents=100), tmp_path).card().answer

@@ -82,7 +82,7 @@ def test_a_spike_fills_only_as_much_of_a_disk_as_it_lasts() -> None:
     assert sizing.write_bytes_per_s(once) == pytest.approx(5 * sizing.write_bytes_per_s(calm), 0.03)
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("scenario", "mean", "words"),
     [

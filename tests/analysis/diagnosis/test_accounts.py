@@ -114,12 +114,14 @@ def split_by_twins(folder: Path, twins: list[int], *sides: list[int]) -> sim.Res
     return sim.run(settings, folder)
 
 
+@pytest.mark.slow
 def test_the_leaders_on_the_other_side_of_a_fork_are_not_late(tmp_path: Path) -> None:
     found = all_failures(split_by_twins(tmp_path, [0, 1, 2], [3, 4], [5, 6]))
     of_honest = {failure for failure, who in found if who in (3, 4, 5, 6)}
     assert of_honest == {FailureKind.OTHER_BRANCH}
 
 
+@pytest.mark.slow
 def test_only_the_side_without_a_quorum_is_cut_off(tmp_path: Path) -> None:
     found = all_failures(split_by_twins(tmp_path, [0, 1], [3, 4, 5], [2, 6]))
     assert found == {(FailureKind.CUT_OFF, 2), (FailureKind.CUT_OFF, 6)}
@@ -148,6 +150,7 @@ def test_twins_do_not_join_two_sides_without_a_quorum(
     assert "No side of the partition had a quorum" in run.card().answer
 
 
+@pytest.mark.slow
 def test_the_text_and_the_viewer_give_each_view_its_own_reason(tmp_path: Path) -> None:
     late = attack("delay_proposals", nodes={"ids": [5]}, amount="1 s")
     run = run_of(tmp_path, faults=[fault("crash", nodes={"ids": [4]})], adversaries=[late])

@@ -33,7 +33,7 @@ def second_worst(folder, **sections):
 
 
 @pytest.mark.replay
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_harmless_fault_is_no_tested_cause_of_an_aftermath(tmp_path):
     harmless = {"kind": "slow_disk", "nodes": {"ids": [2]}, "write": "5 ms", "at": "2 s"}
     cut = {"kind": "provider_outage", "providers": ["az"], "cut_off": True}
@@ -62,7 +62,7 @@ def test_censors_that_refuse_to_vote_are_named_together(tmp_path):
     assert pause.reason.startswith("4 validators with 38 % of the voting weight")
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_fork_of_which_one_side_goes_on_has_not_stopped_all_validators(tmp_path):
     """The branch that is counted has most validators, but only the other has a quorum."""
     sides = [{"ids": [2, 4, 5]}, {"ids": [3, 6, 7, 8, 9]}]

@@ -80,7 +80,7 @@ def test_a_cause_that_begins_after_the_last_commit_says_so_and_names_what_came_b
     assert "Every validator sent" not in " ".join(stop.sentences)
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_crash_that_prevents_an_expected_punishment_is_the_cause() -> None:
     sections = {
         "adversaries": [on("double_vote", 0, start="1 s")],
@@ -93,7 +93,7 @@ def test_a_crash_that_prevents_an_expected_punishment_is_the_cause() -> None:
 
 
 @pytest.mark.fixed_leaders
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_halt_after_a_fork_names_the_crash_that_it_took_as_well() -> None:
     # Validator 3 loses its side when the second copies end, learns of the other branch, and stops.
     sides = [{"ids": [2]}, {"ids": [3]}]
@@ -129,7 +129,7 @@ def test_what_follows_a_fault_is_not_dated_to_the_fault() -> None:
     assert {"was down" in each for each in dated} == {True}
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_long_pause_by_failed_leaders_does_not_pass_for_a_halt() -> None:
     """The outage alone leaves a quorum, but under this seed pauses the chain for over 40 timers."""
     placement = {"aws:us-east-1": 3, "aws:us-west-2": 2, "aws:eu-central-1": 2}

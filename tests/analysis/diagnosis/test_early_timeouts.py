@@ -35,7 +35,7 @@ def suspects_and_clauses(folder, *attacks):
     return {each.index for each in worst.suspects}, list(map(evidence.clause, causes))
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 @pytest.mark.parametrize("ids", [[8, 9], [2, 3]], ids=["other validators", "the same validators"])
 def test_an_attack_beside_the_early_timeouts_is_not_accused_of_them(ids, tmp_path):
     harmless = attack("lazy_vote", ids, amount="1 ms")

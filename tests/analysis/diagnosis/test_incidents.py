@@ -102,6 +102,7 @@ def test_an_attack_is_blamed_and_not_the_fault_beside_it(name: str, tmp_path: Pa
     assert words in found.incidents[0].summary
 
 
+@pytest.mark.slow
 @pytest.mark.fixed_leaders
 def test_a_flood_is_blamed_for_the_queues_of_its_victims(tmp_path: Path) -> None:
     """Two attackers send twice as much as the downlink of their victim can take."""
@@ -204,6 +205,7 @@ def test_a_raised_quorum_is_named_with_the_attack_that_raised_it(tmp_path: Path)
     )
 
 
+@pytest.mark.slow
 def test_a_fork_is_put_down_to_those_who_counted_on_both_sides(tmp_path: Path) -> None:
     twins = attack("twins", nodes={"ids": [0, 1, 2, 3, 4]})
     decoy = {"kind": "double_vote", "nodes": {"ids": [7]}}
@@ -241,6 +243,7 @@ def test_a_crash_within_a_stall_that_happens_anyway_is_no_cause(tmp_path: Path) 
     assert stop.unexplained_ns == ((stop.from_ns, 5 * 10**9),)
 
 
+@pytest.mark.slow
 @pytest.mark.replay
 @pytest.mark.parametrize(
     ("number", "kinds"),

@@ -37,6 +37,7 @@ def pauses_of(folder: Path, **sections: Any) -> tuple[sim.Result, list[Incident]
     return run, pauses
 
 
+@pytest.mark.slow
 def test_a_block_that_begins_a_pause_is_known_to_have_reached_too_few(tmp_path: Path) -> None:
     run, pauses = pauses_of(tmp_path, adversaries=[SELECTIVE])
     lost = run.table("blocks").filter(pl.col("certified_ns") < 0).collect()
@@ -48,6 +49,7 @@ def test_a_block_that_begins_a_pause_is_known_to_have_reached_too_few(tmp_path: 
         assert "reached too few peers in the attack" in pause.reason
 
 
+@pytest.mark.slow
 def test_without_a_known_mechanism_no_missing_votes_are_cited(tmp_path: Path) -> None:
     pauses_of(tmp_path, adversaries=[SELECTIVE], protocol={"kind": "hotstuff"}, quorum={})
 

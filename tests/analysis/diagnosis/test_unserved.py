@@ -20,6 +20,7 @@ CRASH = {"kind": "crash", "nodes": {"ids": [3]}, "at": "0 s"}
 DECOY = {"kind": "slow_node", "nodes": {"ids": [1]}, "factor": 1.5, "at": "0 s"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fault", "deadline", "cause"),
     [(CUT, "5 s", "cut off"), (CRASH, "1 s", "down")],

@@ -117,7 +117,7 @@ def test_a_reserve_lets_agents_fail_over_during_a_flood(tmp_path: Path) -> None:
     assert moves(flooded) == moves(outage("quiet", False, reserve="90 %"))
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_limit_on_registrations_stretches_the_storm(tmp_path: Path) -> None:
     directory = {"registration_limits": {"rate": "10 /s", "burst": 5}, "timeout": "200 ms"}
     rules = QUICK | {"jitter": "200 ms", "backoff": 1}

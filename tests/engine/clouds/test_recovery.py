@@ -166,7 +166,7 @@ def test_the_bounds_of_a_proportion_leave_two_and_a_half_per_cent_in_each_tail()
         assert 1 - at_most(successes - 1, lower) <= tail < 1 - at_most(successes - 1, lower + 1)
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_three_topologies_differ_as_their_quorums_do() -> None:
     found = {}
     for name in ("two_regions_backup", "two_regions_warm", "five_regions_warm"):

@@ -263,7 +263,7 @@ def test_a_cut_stream_waits_and_then_catches_up(tmp_path: Path) -> None:
     assert age[24] <= 1.1 * S
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_backups_are_as_old_as_the_last_one(tmp_path: Path) -> None:
     """An hour between two: what is lost half an hour after the last is half an hour old."""
     asked = sections(standby="backup", state="1 MB", restore="8 Mbit/s")

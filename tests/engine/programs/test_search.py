@@ -30,6 +30,7 @@ pytestmark = pytest.mark.integration
 QUIETLY = {"budget": "60 min", "workers": 0, "progress": False}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("flaw", "runs"),
     [
@@ -180,6 +181,7 @@ def test_ordered_links_are_delayed_but_never_reordered_or_duplicated(tmp_path) -
     assert kinds == {"link_delay"}
 
 
+@pytest.mark.slow
 def test_under_synchrony_messages_are_late_only_within_the_bound(tmp_path) -> None:
     tested = under_test(small_raft(tmp_path, None, synchrony="100 ms", byzantine=False), 3)
     kinds = set()

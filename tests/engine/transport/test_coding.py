@@ -199,7 +199,7 @@ def test_alpenglow_signs_each_slice_unless_told_otherwise(tmp_path: Path) -> Non
     assert chunk_bytes({"signed": "block"}) < 5 * 8 * SIGNATURE_BYTES
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_blocks_fail_as_often_as_too_many_relays_withhold(tmp_path: Path) -> None:
     world = coded(
         10,

@@ -178,7 +178,7 @@ def test_the_cut_of_a_large_graph_is_found_but_not_proven() -> None:
     assert smallest_cut(nx.path_graph(3), [1, 1, 9], 8, of_nodes=False) is None
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_resilience_confirms_the_cuts_by_runs(tmp_path: Path) -> None:
     how = {"kind": "mesh", "graph": nx.barbell_graph(4, 0)}
     below = nx.Graph([("a", "hub"), ("b", "hub"), ("c", "hub"), ("d", "hub")])

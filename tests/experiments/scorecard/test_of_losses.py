@@ -155,7 +155,7 @@ def test_a_standby_behind_a_slow_link_misses_the_rpo(changes, limit):
     assert (rpo_ns(recoveries(scenario, 20, survivals)) is None) == bool(limit)
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 @pytest.mark.parametrize("scope", SCOPES)
 def test_the_slowest_of_a_machine_a_zone_and_a_region_decides_the_rto(scope):
     scenario = four_regions()

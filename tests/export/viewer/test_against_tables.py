@@ -101,6 +101,7 @@ def drawn(tab: Tab, chart: str, name: str) -> list[float]:
     return [time for time in times if time is not None]
 
 
+@pytest.mark.slow
 def test_a_stall(tab, pages_of) -> None:
     pages = pages_of("many")
     from_ns, to_ns = pages.gaps()[0]
@@ -161,6 +162,7 @@ def test_one_of_many_validators_is_followed_through_a_stall(tab, pages_of) -> No
     assert sum(tab.evaluate("shown.range")) / 2 == pytest.approx(pinned_ns / 1e9)
 
 
+@pytest.mark.slow
 def test_a_fork(tab, pages_of) -> None:
     pages = pages_of("amnesia")
     offenders = pages.table("evidence")["offender"].unique().sort().to_list()

@@ -237,6 +237,7 @@ def test_views_without_a_proposal_name_their_scheduled_leader(run_of, name: str)
     assert set(timed_out.filter(pl.col("blocks").is_null())["leader"]) == {2}
 
 
+@pytest.mark.slow
 def test_a_failed_view_names_the_leader_that_reputation_chose(run_of) -> None:
     run = run_of("reputation")
     views = pl.DataFrame(read(run.view())[1]["views"])
@@ -329,6 +330,7 @@ def test_each_branch_has_its_own_views(run_of) -> None:
     assert early["outcome"].to_list() == [chain.OUTCOMES.index("timed out")] * (first - 1)
 
 
+@pytest.mark.slow
 def test_a_run_is_repeated_only_after_saying_so_and_unless_that_was_declined(
     tmp_path, monkeypatch
 ) -> None:

@@ -58,7 +58,7 @@ def test_a_closed_loop_is_judged_after_it_has_settled(tmp_path: Path) -> None:
     assert trial.runs[0].simulated_ns > 10**10
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_open_messages_beside_a_closed_loop_still_pile_up(tmp_path: Path) -> None:
     messages = {"arrivals": {"kind": "poisson", "rate": "0.5 /s"}}
     changes = {"agents.count": 100, "agents.workload.messages": messages}

@@ -85,7 +85,7 @@ def test_the_search_goes_down_from_the_capacity(limit: int, held: int | None) ->
     assert find_recovery(Bracket(1_000, 1_100), attempt, 100_000).bracket.held == held
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_capacity_gives_both_loads(tmp_path: Path) -> None:
     found = sim.capacity(gateways_at_70_percent(), recover_from=SPIKE, out=tmp_path, **QUIET)
     values = found.values()

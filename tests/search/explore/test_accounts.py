@@ -59,7 +59,7 @@ def test_a_violation_is_found_again_among_fewer_validators():
     assert request.network(4).play(found.schedule)[0] == "conflict"
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_two_false_witnesses_are_shown_among_seven_validators():
     """Two liars need 3 * 2 + 1 validators."""
     protocol, played = parts_of(f"{WIDE}:TwoWitnesses")["protocol"], count()

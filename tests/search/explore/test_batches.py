@@ -25,7 +25,7 @@ def test_a_run_without_faults_orders_every_batch(kind):
     assert max(len(node.ordered) for node in execution.nodes.values()) == 4 * 5
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_the_first_schedule_shows_a_protocol_that_orders_no_transaction(tmp_path):
     request, covered = searched(f"{WRONG}:IncludesNothing", LOADED, 1)
     assert (covered.finding.broke, covered.finding.schedule) == ("starvation", ())
@@ -34,7 +34,7 @@ def test_the_first_schedule_shows_a_protocol_that_orders_no_transaction(tmp_path
     assert told.store(tmp_path).outcome == "missed"
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_final_block_with_a_withheld_batch_is_a_violation(tmp_path):
     small = network(f"{WRONG}:CommitsUnseen", has_batches=True)
     told = Counterexample(small, withholding(small))

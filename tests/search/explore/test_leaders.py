@@ -71,7 +71,7 @@ def test_the_engine_shows_that_livelock_and_a_reign_of_four_views_ends_it():
 
 
 @pytest.mark.replay
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_saved_livelock_is_violated_although_one_block_becomes_final(tmp_path):
     behaviours = (SPOILS_TWO_VIEWS[0], Behaviour("Vote", "silent", 0, 1), SPOILS_TWO_VIEWS[2])
     schedule = (Step(1, BYZANTINE, (2,)), Step(2, STABLE), Step(2, ONGOING, (2,), behaviours))

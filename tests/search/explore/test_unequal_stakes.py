@@ -90,7 +90,7 @@ def test_the_stakes_of_a_small_scenario_are_tried(amounts, tried, unused):
     assert ("were ignored: validators." in str(found)) == bool(unused)
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_heavy_validator_is_byzantine_too(tmp_path):
     """33 + 33 and 33 + 26 + 4 + 4 both make 66 of 100, and the first 33 are within f."""
     amounts = [each * 10**6 for each in (33, 33, 26, 4, 4)]

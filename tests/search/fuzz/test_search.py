@@ -44,7 +44,7 @@ def test_a_scenario_is_a_function_of_seed_and_number() -> None:
     assert len(texts) == 40
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_draws_are_valid_heal_in_time_and_switch_every_feature_on_and_off() -> None:
     drawn = [draw(3, k) for k in range(300)]
     assert all(validate(each)[0] is not None for each in drawn)

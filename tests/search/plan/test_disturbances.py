@@ -42,7 +42,7 @@ def test_one_unlucky_pause_after_a_loss_rejects_no_machine(tmp_path):
     assert "transiently misses an expectation (" in " ".join(plan.answer())
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_bound_that_no_machine_keeps_is_named_with_the_nearest_deployment(tmp_path):
     """Messages between regions take longer than a millisecond."""
     expect = [{"safety": "held"}, {"metric": "delivery_latency_p99", "at_most": "1 ms"}]

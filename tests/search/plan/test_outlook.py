@@ -50,6 +50,7 @@ def test_history_goes_where_it_is_cheapest():
     assert with_storage(stated, "object_storage") is stated
 
 
+@pytest.mark.slow
 def test_a_budget_follows_the_demand_and_the_history(tmp_path):
     lines = []
     plan = sim.plan(
@@ -84,6 +85,7 @@ def test_a_budget_that_ends_early_leaves_a_priced_deployment(tmp_path, monkeypat
     assert sim.load_scenario(answer.path / "provisional.yaml").validators.machine
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("bound", "remedy"), [("700 ms", "`consensus.min_block_interval: 0 s`."), ("1 ms", "also fail")]
 )
@@ -125,6 +127,7 @@ def test_slow_start_is_turned_off_only_where_it_delays_proposals():
     assert large.network.connections.slow_start is None
 
 
+@pytest.mark.slow
 def test_suspended_leaders_fail_no_view_and_others_as_long_as_calculated(monkeypatch):
     consensus = {"min_block_interval": "200 ms", "timer_base": "300 ms", "leader_reputation": {}}
     whole = network(20, regions=US, consensus=consensus)

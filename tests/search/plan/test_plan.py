@@ -270,7 +270,7 @@ def test_a_loss_keeps_the_service_levels_and_drops_the_story():
     assert not {"level_downs", "messages_delivered"} & kept
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_plan_that_the_adaptive_quorum_rules_out_says_so_and_names_the_nearest(
     tmp_path, monkeypatch, capsys
 ):
@@ -457,7 +457,7 @@ def test_a_plan_on_a_cluster_has_the_answer_of_one_process(tmp_path):
     assert there.frame().equals(here.frame())
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_untested_deployments_store_the_same_transactions_as_the_best(tmp_path):
     changed = {
         "validators.disk.retention": "30 d",

@@ -112,6 +112,7 @@ def test_a_price_below_a_thousandth_is_found(tmp_path: Path) -> None:
     assert 2 / 4_002 <= prices["stake"].item() < 1.04 * 2 / 4_002
 
 
+@pytest.mark.slow
 def test_answers_say_that_the_small_network_lacks_the_graph_of_peers(tmp_path: Path) -> None:
     mesh = {"kind": "mesh", "graph": {"generator": "regular", "degree": 4}}
     design = equal(6, {"consensus.dissemination": mesh})

@@ -79,7 +79,7 @@ def test_the_answer_is_printed_stored_and_drawn(slow_primary: sim.Worst) -> None
     assert repr(by_rules(PBFT, out, rules=20, budget="0 s")) == repr(slow_primary)
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_nothing_found_states_the_budget(tmp_path: Path) -> None:
     scenario = {**PBFT, "protocol": {"kind": "tendermint"}}
     found = by_rules(scenario, tmp_path, stake="0.01 %", rules=4)
@@ -98,7 +98,7 @@ BATCHED = {
 }
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_rules_deny_the_service_of_clients(tmp_path: Path) -> None:
     found = by_rules(BATCHED, tmp_path, "deny", rules=4)
     assert found.stake == 0.25
@@ -244,7 +244,7 @@ def test_the_answer_is_no_worse_than_a_patient_attack_of_the_scenario(tmp_path: 
     assert shows("halt", found.scenario_file)
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_an_attack_gets_no_credit_for_what_the_faults_of_its_scenario_do(tmp_path: Path) -> None:
     crash = {"kind": "crash", "nodes": {"ids": [1, 2, 3]}, "at": "200 ms"}
     idle = {"kind": "lazy_vote", "nodes": {"ids": [0]}, "amount": "1 ms"}
@@ -253,7 +253,7 @@ def test_an_attack_gets_no_credit_for_what_the_faults_of_its_scenario_do(tmp_pat
     assert (found.stake, found.errors) == (None, ())
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_the_graph_of_peers_is_cut_if_seats_are_granted(tmp_path: Path) -> None:
     found = by_rules(hub(tmp_path), tmp_path, "halt", rules=1, grant="seats")
     assert found.best.adversaries == [{"kind": "silent", "nodes": {"ids": [0]}}]

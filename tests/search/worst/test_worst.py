@@ -162,7 +162,7 @@ def test_every_kind_of_attack_by_validators_is_searched_or_built_from_others() -
             assert network.under_attack(space, plan, 100_000, 1) is not None, plan
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 @pytest.mark.usefixtures("without_known_attacks", "without_floods")
 def test_every_kind_is_tried_alone_before_any_is_tried_twice(tmp_path: Path) -> None:
     kinds = list(space_for(full_network(sim.load_scenario(TEXTBOOK)), "halt").moves)
@@ -375,7 +375,7 @@ def test_a_flood_halts_the_specified_design_with_three_identities(
     assert (found.stake, found.best.identities, found.is_complete) == (0.00177, 3, True)
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 @pytest.mark.usefixtures("without_known_attacks")
 def test_a_flood_is_found_unless_peers_are_served_by_stake(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -410,7 +410,7 @@ def test_a_flood_is_found_unless_peers_are_served_by_stake(
     ).reached
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 @pytest.mark.usefixtures("without_halts")
 def test_spam_denies_service_without_stake_unless_agents_have_quotas(tmp_path: Path) -> None:
     load = {"transactions": {"arrivals": {"kind": "poisson", "rate": "0.3 /s"}}}

@@ -247,7 +247,7 @@ def test_blocks_that_nothing_commits_are_explained(caplog):
     assert "by weight 2" in caplog.text
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "monitor"),
     [

@@ -179,12 +179,16 @@ _LONG_PARTITION = {
     "duration": "3 min",
     "faults": [_OUTAGE | {"regions": ["az:usgovtexas"], "at": "1 s", "cut_off": True}],
 }
-_ROLLOUTS = [
+_ROLLOUTS: list[dict[str, Any]] = [
     {"kind": "rollout", "nodes": {"ids": [first, first + 1]}, "at": "2 s", "downtime": "8 s"}
     | {"strategy": {"kind": "rolling", "wave": 1}}
     for first in range(0, 150, 30)
 ]
 """One validator per region restarts at a time, as the exported disruption budget allows."""
+_PACED_ROLLOUTS = {
+    "duration": "60 s",
+    "faults": [each | {"nodes": {"ids": each["nodes"]["ids"][:1]}} for each in _ROLLOUTS],
+}
 _HARSHER = {
     **{key: value for key, value in _SIGNED.items() if key != "crypto.costs"},
     "network.loss": "0.01 %",
@@ -209,6 +213,7 @@ CHANGES = {
     "slow execution": Change("agents", {"agents.execution.service": "500 us"}),
     "harsher": Change("agents", _HARSHER),
     "rolling upgrade": Change("agent_query", {"faults": _ROLLOUTS}),
+    "paced upgrade": Change("agent_query", _PACED_ROLLOUTS),
     "lossy links": Change("agents", _LOSSY),
     "agents in one region": Change("agents", {"agents.placement": _GOVCLOUD[:1]}),
     "signed messages": Change("agents", _SIGNED),

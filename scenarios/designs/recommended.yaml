@@ -62,7 +62,7 @@ agents:
     #     any given region, and their agents could not fail over while it is partitioned.
     writes: one
     # 12. Compare the answers of two replicas, so that one host can neither deny nor roll back a
-    #     record.
+    #     record. Reads time out on a restarting host, so upgrade one per region and minute.
     reads: best_of_two
     # 13. Keep most registrations for known agents, so that a flood cannot block their failover.
     registration_limits: {reserve: 90 %}

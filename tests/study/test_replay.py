@@ -10,6 +10,7 @@ import polars as pl
 import pytest
 from typer.testing import CliRunner
 
+import sim
 from sim.analysis.formatting import amount
 from sim.analysis.message_trace import (
     ClusterView,
@@ -27,6 +28,7 @@ from sim.study.replay import compare_replay, first_violation, replay
 from tests.engine.worlds import BUSY, MS, SECOND, Ran, crash, on_disk
 
 BLOCKS: dict[str, Any] = {**BUSY, "record": {"detail": "blocks"}}
+SMALL_DESIGN = {"validators.count": 10, "agents.count": 3_000, "duration": "6 s"}
 
 
 @pytest.fixture(scope="module")
@@ -57,6 +59,16 @@ def test_tables_that_both_keep_have_equal_rows_in_the_stretch(
     assert same.rows > 0 or begin == end
     assert set(again.tables()) - set(busy.run.tables()) == {"messages", "samples"}
     assert again.state == "complete"
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize(
+    ("name", "changes", "end"),
+    [("smoke", {}, "2 s"), ("designs/recommended", SMALL_DESIGN, "4 s")],
+)
+def test_rows_of_the_final_instant_are_no_difference(name, changes, end, tmp_path: Path) -> None:
+    path = sim.run(sim.load_scenario(name, changes), tmp_path, progress=False).path
+    assert sim.replay(path, "0 s", end, detail="blocks").exit_code == 0
 
 
 @pytest.mark.integration

@@ -26,6 +26,7 @@ from sim.plots.style import save_figure
 from sim.record.folder.runs import Run, RunError, open_run
 from sim.study.replay import compare_replay, first_violation, replay
 from tests.engine.worlds import BUSY, MS, SECOND, Ran, crash, on_disk
+from tests.tiers import slow_after
 
 BLOCKS: dict[str, Any] = {**BUSY, "record": {"detail": "blocks"}}
 SMALL_DESIGN = {"validators.count": 10, "agents.count": 3_000, "duration": "6 s"}
@@ -64,9 +65,17 @@ def test_tables_that_both_keep_have_equal_rows_in_the_stretch(
 @pytest.mark.integration
 @pytest.mark.parametrize(
     ("name", "changes", "end"),
-    [("smoke", {}, "2 s"), ("designs/recommended", SMALL_DESIGN, "4 s")],
+    slow_after(
+        1,
+        [
+            ("smoke", {}, "2 s"),
+            ("designs/recommended", SMALL_DESIGN, "4 s"),
+            ("compliance/insider_tampers_the_log", {}, "11 s"),
+            ("clouds/trail_behind_a_lost_region", {}, "1501 s"),
+        ],
+    ),
 )
-def test_rows_of_the_final_instant_are_no_difference(name, changes, end, tmp_path: Path) -> None:
+def test_rows_that_the_end_cuts_off_are_no_difference(name, changes, end, tmp_path: Path) -> None:
     path = sim.run(sim.load_scenario(name, changes), tmp_path, progress=False).path
     assert sim.replay(path, "0 s", end, detail="blocks").exit_code == 0
 

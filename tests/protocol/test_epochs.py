@@ -268,6 +268,22 @@ def test_a_proof_of_an_earlier_block_of_a_closed_epoch_is_no_conflict() -> None:
     assert not core.chain.halted
 
 
+def test_a_rival_proof_that_is_too_old_to_check_is_answered_with_ours() -> None:
+    """Its sender has stalled at the start of the next epoch, and has no other way to see a fork."""
+    ahead, behind = (Network(4, ledger=rules(epoch_blocks=4)).start() for _ in range(2))
+    behind.push(0, OperationSubmitted(Operation("unbond", 0, 1, 0)), 0)
+    ahead.run(60_000 * MS, stop=lambda: ahead.validators[0].epoch > 6)
+    behind.run(60_000 * MS, stop=lambda: behind.validators[1].epoch > 2)
+    first, last = ahead.validators[0], behind.validators[1]
+    ours, rival = (EpochProofMessage(each.chain.proofs[2]) for each in (first, last))
+    assert ours.proof.root.id != rival.proof.root.id
+    assert first.handle(MessageReceived(2, ours), ahead.now_ns) == []
+    assert first.handle(MessageReceived(1, rival), ahead.now_ns) == [Send(1, ours)]
+    assert first.handle(MessageReceived(1, rival), ahead.now_ns) == []
+    last.handle(MessageReceived(0, ours), behind.now_ns)
+    assert last.chain.halted
+
+
 def test_a_message_of_the_next_epoch_waits_for_the_proof() -> None:
     network, proof = closing_proof()
     fresh = Network(4, ledger=rules(epoch_blocks=6)).validators[2]

@@ -152,8 +152,14 @@ class Epochs:
         old = chain.epoch
         is_current = closed == validator.epoch
         verdict = chain.gate.proof(proof) if is_current else chain.verify_conflict(proof)
-        # A past epoch's proof needs no action if it agrees with ours or is too old to check.
         if verdict is None:
+            # The proof agrees with ours, or is too old to check. In that case its sender, who is
+            # behind, can still check ours.
+            ours = chain.proofs.get(closed)
+            if ours is None or ours.root.id == proof.root.id:
+                return
+            if self._may_reply(validator, sender, closed):
+                out.append(Send(sender, EpochProofMessage(ours)))
             return
         if isinstance(verdict, Refused):
             validator.refuse(sender, verdict, out)

@@ -16,6 +16,7 @@ from sim.attacks.twins import Twins
 from sim.engine.attacks.twins_sides import split_by_weight
 from sim.engine.build import Replicate
 from sim.engine.probe import Probe
+from sim.engine.transport.node import state_machine_of
 from sim.experiments.scorecard.verdicts import Figure
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.tables.recorder import NullRecorder
@@ -29,10 +30,11 @@ from sim.study.survival.trials import Trials
 from sim.world.network.links import FOREVER_NS
 
 KEY = "fork_detection"
-PARTITIONS_S = (15, 20, 25)
+PARTITIONS_NS = (15_100_000_000, 20_400_000_000, 24_700_000_000)
 """The slowest detection after these partitions counts. It depends on when TCP retransmits next. By
-default, a connection backs off for 30 s before it is replaced, so longer ones heal sooner."""
-_LONG_PARTITION_S = 80
+default, a connection backs off for 30 s before it is replaced, so longer ones heal sooner. No round
+interval divides these lengths, or a timer would fire just as the partition ends."""
+_LONG_PARTITION_NS = 80 * SECOND_NS
 """For a chain that does not fork sooner."""
 _SPARE_WEIGHT_PPM = 50_000
 """Each side exceeds the quorum by this much, so that a shift of the weights does not stop it."""
@@ -91,20 +93,22 @@ def detect_fork(scenario: Scenario) -> dict[str, Any]:
         return {"doubt": "the quorum is too high for a fork between two honest validators"}
     quiet = without_load(without_events(scenario))
     runs: list[dict[str, Any]] = []
-    for seconds in (*PARTITIONS_S, _LONG_PARTITION_S):
-        if runs and seconds == _LONG_PARTITION_S:
+    for healed_ns in (*PARTITIONS_NS, _LONG_PARTITION_NS):
+        if runs and healed_ns == _LONG_PARTITION_NS:
             break
         budget = Budget()
         budget.add_reserve()
         if not budget.affords(quiet, _AFTERMATH_TIMERS):
             return {"doubt": _TOO_LARGE}
-        probe = attack.probe(quiet, seconds * SECOND_NS)
-        probe.run(budget.is_spent_by, to_ns=seconds * SECOND_NS, every_ns=_STEP_NS)
+        probe = attack.probe(quiet, healed_ns)
+        probe.run(budget.is_spent_by, to_ns=healed_ns, every_ns=_STEP_NS)
         if budget.is_spent_by(probe.world):
             return {"doubt": _TOO_LARGE}
         if probe.world.monitors.context.conflict_ns is not None:
             runs.append(_follow(probe, attack))
-    no_fork = {"doubt": f"the simulated attack caused no fork within {_LONG_PARTITION_S} s"}
+    no_fork = {
+        "doubt": f"the simulated attack caused no fork within {time_text(_LONG_PARTITION_NS)}"
+    }
     return max(runs, key=lambda run: _most_of_a_side_ns(run["seen_ns"]), default=no_fork)
 
 
@@ -131,13 +135,14 @@ def _follow(probe: Probe, attack: ForkAttack) -> dict[str, Any]:
     heights = list(world.chain_rows.heights)
     probe.run(to_ns=world.now_ns + (_AFTERMATH_TIMERS - 1) * timer_ns)
     honest = [each for side in attack.sides for each in side]
+    machines = (state_machine_of(world.nodes[each]) for each in honest)
     unaware = [each for each in honest if each not in seen_ns]
     return {
         "attackers": len(attack.attackers),
         "partition_ns": healed_ns,
         "watched_ns": world.now_ns - healed_ns,
         "seen_ns": times_ns(),
-        "halted": sum(getattr(world.nodes[each].validator, "halted", False) for each in honest),
+        "halted": sum(getattr(each, "halted", False) for each in machines),
         "others_commit": any(world.chain_rows.heights[each] > heights[each] for each in unaware),
     }
 

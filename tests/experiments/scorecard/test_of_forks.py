@@ -10,6 +10,7 @@ from sim.experiments.scorecard.verdicts import judge_all
 SECOND = 10**9
 SMALL = {"validators": {"count": 7}, "consensus": {"min_block_interval": "500 ms"}}
 NO_BACKOFF = {"network.connections": None}
+KEY_SERVICE = {"clouds.custody": {"aws": {"kind": "service"}, "az": {"kind": "service"}}}
 
 
 def readings(changes, scenario=SMALL):
@@ -49,6 +50,10 @@ def test_detection_takes_a_message_across_the_network():
 def test_the_reason_says_what_validators_do_next(rule, words):
     rules = {"consensus.on_safety_violation": rule, "consensus.epoch_blocks": 1000}
     assert words in main(NO_BACKOFF | rules).reason
+
+
+def test_validators_behind_a_key_service_are_seen_to_halt():
+    assert "halt permanently" in main(NO_BACKOFF | KEY_SERVICE).reason
 
 
 def test_a_protocol_that_cannot_detect_a_fork_misses_the_target():

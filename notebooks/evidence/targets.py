@@ -209,7 +209,22 @@ _HARSHER = {
         {"kind": "clock_skew", "nodes": {"ids": [1, 2, 3, 4, 5]}, "at": "5 s", "ahead": "50 ms"}
     ],
 }
+_PEAK = {
+    "agents.placement": {
+        "az:usgovvirginia": "40 %",
+        "aws:us-gov-east-1": "25 %",
+        "aws:us-gov-west-1": "15 %",
+        "az:usgovtexas": "10 %",
+        "az:usgovarizona": "10 %",
+    },
+    "agents.workload.messages.arrivals.rate": "0.33 /s",
+    RATE: "0.0165 /s",
+    "agents.workload.transactions.size": "10 KiB",
+}
+_BBR = {"network.connections.congestion_control": "bbr"}
+_AUTOMATIC = _BBR | {"clouds.recovery.decision": {"kind": "fixed", "value": "30 s"}}
 CHANGES = {
+    "heavy peak": Change("agents", _PEAK),
     "slow execution": Change("agents", {"agents.execution.service": "500 us"}),
     "harsher": Change("agents", _HARSHER),
     "rolling upgrade": Change("agent_query", {"faults": _ROLLOUTS}),
@@ -275,6 +290,21 @@ def _longest_lag() -> dict[str, Any]:
     return named | {"verdict": "met", "value": lag_s * 10**9}
 
 
+def _documented_with(change: str, settings: Mapping[str, Any]) -> list[dict[str, Any]]:
+    """Calculate the RTO and RPO of Phase 7 after a region outage, under other assumptions."""
+    design = sim.load_scenario(DOCUMENTED, settings)
+    drawn = recovery.recoveries(design, LOSSES, recovery.survivals_of(design, {"region": None}))
+    found = {
+        "recovery_time": (recovery.summary(drawn).rto_p95_ns, recovery.RTO_NS),
+        "recovery_point": (recovery.rpo_ns(drawn), recovery.RPO_NS),
+    }
+    return [
+        {"change": change, "key": key, "verdict": "met" if value <= limit else "missed"}
+        | {"value": value}
+        for key, (value, limit) in found.items()
+    ]
+
+
 def _long_partition() -> dict[str, Any]:
     """Return for how long a region's partition disturbs the service, and whether it then holds."""
     scenario = sim.load_scenario(RECOMMENDED, {"seed": SEEDS[1], **_LONG_PARTITION})
@@ -287,6 +317,7 @@ def _long_partition() -> dict[str, Any]:
 
 def _changes() -> pl.DataFrame:
     rows = [_longest_lag(), _lost_provider(), _long_partition(), _judge_spike(SPIKE_FACTOR)]
+    rows += _documented_with("bbr", _BBR) + _documented_with("automatic failover", _AUTOMATIC)
     rows += side_by_side(_judge_change, CHANGES)
     return pl.DataFrame(rows, infer_schema_length=None)
 

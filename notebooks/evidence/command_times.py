@@ -31,7 +31,7 @@ COMMANDS = {
     **{name: f"{name} {_RUN}" for name in ("metrics", "evidence", "verify")},
     "compare": f"compare {_RUN} {_RUN}",
     "export": f"export timed.yaml --run {_RUN} --out plans",
-    "replay --to '2 s'": f"replay {_RUN} --to '2 s' --out replays",
+    "replay": f"replay {_RUN} --from '1 s' --to '2 s' --out replays",
     **{
         name: f"{name} {_SEARCH}"
         for name in ("capacity", "plan", "resilience", "recovery", "targets", "worst --quick")

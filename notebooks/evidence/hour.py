@@ -111,4 +111,4 @@ def _fingerprint() -> Fingerprint:
     return fingerprints.of(settings, runs=fingerprints.of_designs(RECOMMENDED))
 
 
-MEASUREMENTS = (Measurement("hour", _rows, _fingerprint, "about 40 CPU-minutes"),)
+MEASUREMENTS = (Measurement("hour", _rows, _fingerprint, "about an hour"),)

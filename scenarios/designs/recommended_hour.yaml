@@ -17,7 +17,6 @@ agents:
 faults:
   - {kind: region_outage, regions: [aws:us-gov-east-1], at: 20 min, until: 30 min}
 
-# Outdated: the whole run has not been repeated with the current defaults, and may miss these.
 expect:
   - safety: held
   - liveness: {commit_within: 10 s}

@@ -164,7 +164,7 @@ def _measurement(name: str, cost: str, *, is_recommended: bool) -> Measurement:
 
 
 MEASUREMENTS = (
-    _measurement("findings", "about 5 CPU-minutes", is_recommended=False),
+    _measurement("findings", "about 15 CPU-minutes", is_recommended=False),
     _measurement("findings_recommended", "about 10 CPU-minutes", is_recommended=True),
 )
 

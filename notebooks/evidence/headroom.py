@@ -100,4 +100,4 @@ def _fingerprint() -> Fingerprint:
     return fingerprints.of(design, runs=fingerprints.of_designs(RECOMMENDED))
 
 
-MEASUREMENTS = (Measurement("headroom", _rows, _fingerprint, "about 10 CPU-minutes"),)
+MEASUREMENTS = (Measurement("headroom", _rows, _fingerprint, "about 35 CPU-minutes"),)

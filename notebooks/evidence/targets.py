@@ -326,5 +326,5 @@ MEASUREMENTS = (
     Measurement("targets", _first_seed, fingerprint, "over 20 CPU-minutes, on a quiet machine"),
     Measurement("targets_as_priced", _as_priced, fingerprint, "about 2 CPU-minutes"),
     Measurement("target_seeds", _other_seeds, fingerprint, "about 8 CPU-minutes"),
-    Measurement("target_changes", _changes, fingerprint, "about 9 CPU-minutes"),
+    Measurement("target_changes", _changes, fingerprint, "about 20 CPU-minutes"),
 )

@@ -3,7 +3,8 @@ extends: recommended.yaml
 title: One hour of the recommended design, with a region outage
 question: >-
   Do the results of short runs hold over an hour with churn, lease renewals and a ten-minute region
-  outage? Expected: the SLO is met except during the outage, and the failed validators catch up.
+  outage? Expected: the SLO is met except when the region fails and when it returns, and the failed
+  validators catch up.
 duration: 1 h
 record: {detail: rounds, step: 10 s}
 

@@ -81,7 +81,7 @@ OUR_FLAWS: dict[str, Row] = {
         FindingsCell("pauses_recommended", "failure"),
     ),
     "Halve the block rate": (*_FLOODS, FindingsCell("spoiled_turns_recommended", "failure")),
-    "Make half of the transactions late": (*_FLOODS, FindingsCell("denial_recommended")),
+    "Make half of the transactions late": (*_FLOODS, FindingsCell("squeeze_recommended")),
     "Get an honest validator slashed": (
         *_cells("framing_phase7", "framing_phase7_coded"),
         FindingsCell("framing_recommended", "failure"),

@@ -72,7 +72,13 @@ WALKS = (
 
 
 def _trial(walk: Walk, text: str, seed: int) -> dict[str, Any]:
-    settings = {**SHORT, **_PRIVATE_LINK, **walk.settings, walk.key: text}
+    """Judge a value in a short run or, if that is unclear, in one of the design's own length."""
+    found = _judged(walk, text, seed, SHORT)
+    return _judged(walk, text, seed, {}) if found["verdict"] == "open" else found
+
+
+def _judged(walk: Walk, text: str, seed: int, length: Mapping[str, str]) -> dict[str, Any]:
+    settings = {**length, **_PRIVATE_LINK, **walk.settings, walk.key: text}
     changes = [f"{key}={value}" for key, value in settings.items()]
     with tempfile.TemporaryDirectory() as out:
         result = sim.run(
@@ -149,4 +155,4 @@ def _rows() -> pl.DataFrame:
 
 
 _FINGERPRINT = partial(fingerprint, shows_cost=False)
-MEASUREMENTS = (Measurement("target_edges", _rows, _FINGERPRINT, "about 7 CPU-minutes"),)
+MEASUREMENTS = (Measurement("target_edges", _rows, _FINGERPRINT, "about 25 CPU-minutes"),)

@@ -28,9 +28,12 @@ _PRIVATE_LINK = {"clouds.tunnels.bandwidth": "1000 Gbit/s"}
 """Without it, every walk would end at Azure's VPN gateways instead of the machines."""
 _STEP = 1.1
 _MOST_STEPS = 12
-_LINK_BOUND_KIB_PER_S = 0.27
-"""What an agent may send, if its gateway has 6,000 and makes 149 copies over 2 Gbit/s."""
+_LINK_BOUND_KIB_PER_S = 1.0
+"""What an agent may send, if its gateway has 6,000 and makes 149 copies over 7.5 Gbit/s."""
+_EXECUTION_BOUND_PER_S = 0.044
+"""The rate at which 900,000 online agents fill four cores, at 100 us per transaction."""
 _MAP_KIB = (10, 20, 50)
+_TICKS_KIB = (OWN_KIB, *_MAP_KIB, 100)
 _HOUR_S = 3_600
 _COLOUR = DESIGN_COLOURS["as documented"]
 
@@ -50,7 +53,7 @@ class Walk(NamedTuple):
 
 
 WALKS = (
-    Walk("rate", RATE, "{:.4f} /s", _LINK_BOUND_KIB_PER_S / OWN_KIB, _STEP),
+    Walk("rate", RATE, "{:.4f} /s", _EXECUTION_BOUND_PER_S, _STEP),
     Walk("size", SIZE, "{:.0f} KiB", _LINK_BOUND_KIB_PER_S / OWN_RATE, _STEP),
     Walk("bandwidth", "network.bandwidth", "{:.1f} Gbit/s", 2.2, 1 / _STEP),
     Walk("workers", "validators.workers.agents", "{:.0f}", 2, 1 / 2),
@@ -60,7 +63,7 @@ WALKS = (
             "map",
             RATE,
             "{:.4f} /s",
-            _LINK_BOUND_KIB_PER_S / kib,
+            min(_LINK_BOUND_KIB_PER_S / kib, _EXECUTION_BOUND_PER_S),
             _STEP,
             SEEDS[:1],
             {SIZE: f"{kib} KiB"},
@@ -141,7 +144,7 @@ def draw_map(trials: pl.DataFrame) -> None:
     )
     axes.set(xlabel="transactions per online agent per hour", ylabel="transaction size (KiB)")
     axes.set_xticks([10, 20, 50, 100, 200], ["10", "20", "50", "100", "200"])
-    axes.set_yticks([OWN_KIB, *_MAP_KIB], [str(each) for each in (OWN_KIB, *_MAP_KIB)])
+    axes.set_yticks(_TICKS_KIB, [str(each) for each in _TICKS_KIB])
     axes.minorticks_off()
     axes.legend(loc="upper right", frameon=True, framealpha=1)
     save_picture(figure, IMAGES / "million-agents-map.png", dpi=130)

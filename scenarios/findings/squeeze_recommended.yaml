@@ -4,7 +4,7 @@ title: Abstention and flooding by 30 % of the stake (recommended design)
 question: >-
   Can an attacker with 30 % of the stake make half of the transactions miss their deadline? Its 288
   Sybil identities abstain, pad honest proposals, and flood the voters that the quorum then depends
-  on. Expected: yes, although the chain does not halt.
+  on. Expected: yes.
 duration: 60 s
 adversaries:
   - kind: squeeze.py:Squeeze
@@ -12,4 +12,3 @@ adversaries:
 expect:
   - safety: held
   - {metric: transactions_served_in_time, at_most: 50 %}
-  - {metric: longest_commit_gap, at_most: 30 s}

@@ -46,7 +46,7 @@ def test_the_targets():
     for design, name in book["DESIGNS"].items():
         card = book["cards"].filter(design=design).select("key", "verdict")
         assert dict(book["verdicts"].select("target", name).rows()) == dict(card.rows())
-        assert set(card["verdict"]) != {"met"}
+        assert (set(card["verdict"]) == {"met"}) == (name == "recommended")
         *served, failed = book["counts"].filter(design=name).to_dicts()
         assert failed["transactions_served_in_time_percent"] < 99
         latencies_s = [each["commit_latency_p99_s"] for each in served]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import polars as pl
 import pytest
 
+from sim.experiments.scorecard.catalogue import TARGETS
 from tests.notebooks.cells import run_cells
 
 pytestmark = pytest.mark.integration
@@ -46,7 +47,8 @@ def test_the_targets():
     for design, name in book["DESIGNS"].items():
         card = book["cards"].filter(design=design).select("key", "verdict")
         assert dict(book["verdicts"].select("target", name).rows()) == dict(card.rows())
-        assert (set(card["verdict"]) == {"met"}) == (name == "recommended")
+        missed = {key for key, verdict in card.rows() if verdict != "met"}
+        assert any(TARGETS[key].is_documented for key in missed) == (name != "recommended")
         *served, failed = book["counts"].filter(design=name).to_dicts()
         assert failed["transactions_served_in_time_percent"] < 99
         latencies_s = [each["commit_latency_p99_s"] for each in served]

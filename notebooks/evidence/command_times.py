@@ -21,7 +21,7 @@ from notebooks.evidence.measurement import Measurement
 from notebooks.evidence.targets import RECOMMENDED, SHORT
 
 SIZES = {"small": SHORT | {"validators.count": 10, "agents.count": 1_000}, "large": SHORT}
-BUDGET_S = 240
+BUDGET_S = 180
 _RUN = "results/timed/latest"
 _SEARCH = f"timed.yaml --workers 0 --budget '{BUDGET_S} s'"
 COMMANDS = {

@@ -29,7 +29,9 @@ MAIN_JOB = "phase7_under_fire"
 _PROTOCOLS = [kind for kind in kinds_of(Protocol) if not is_own(kind) and kind != "program"]
 _LAUNCHER = """
 import resource, subprocess, sys
-subprocess.run(sys.argv[1:], stdout=subprocess.DEVNULL, check=True)
+code = subprocess.run(sys.argv[1:], stdout=subprocess.DEVNULL).returncode
+if code not in (0, 1, 3):  # These are verdicts, which do not matter for the time.
+    sys.exit(code)
 used = resource.getrusage(resource.RUSAGE_CHILDREN)
 print(used.ru_utime + used.ru_stime, used.ru_maxrss)
 """

@@ -23,6 +23,7 @@ from notebooks.evidence import (
     hour,
     leader_rates,
     service_attacks,
+    speed,
     target_edges,
     targets,
 )
@@ -136,6 +137,7 @@ def _environment() -> Environment:
         "own_rate": target_edges.OWN_RATE,
         "planted_bugs": pl.read_csv(bug_searches.BLIND_SCORES),
         "left_out": pl.read_csv(bug_searches.LEFT_OUT),
+        "jabs": pl.read_csv(speed.BESIDE_JABS),
     }
     templates.tests["outdated"] = _is_outdated
     return templates

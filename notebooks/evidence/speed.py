@@ -26,6 +26,8 @@ from sim.settings.user_code.own import is_own
 from tests.support.browsers import QUIET
 
 MAIN_JOB = "phase7_under_fire"
+BESIDE_JABS = Path(__file__).with_name("measured") / "jabs.csv"
+"""Pairs of runs, measured by the method on the speed page."""
 _PROTOCOLS = [kind for kind in kinds_of(Protocol) if not is_own(kind) and kind != "program"]
 _LAUNCHER = """
 import resource, subprocess, sys

@@ -400,6 +400,7 @@ def stored_in_dhts() -> list[Case]:
         (p.DHT_AGENTS, {"kind": KADEMLIA, "style": ITERATIVE}, {"replicas": 2}),
         (p.DHT_AGENTS, {"republish_ns": 9 * SECOND, "replicate_ns": SECOND}, {"replicas": 1}),
         (p.DHT_ROUTERS, {"expiry_ns": SECOND}, {"service_ns": 2 * MS, "servers": 1}),
+        (p.DHT_GATEWAYS, {}, {"service_ns": 20 * MS, "servers": 1}),
     ):
         parameters = basic(
             traffic=basic().traffic[1:5],

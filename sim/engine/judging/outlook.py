@@ -167,7 +167,7 @@ def _counts(finding: LoadFinding, load: LoadJudgement, account: MachineAccount) 
 def _is_alarming(doubt: LoadFinding, load: LoadJudgement) -> bool:
     """Return whether a doubt is a sign of overload. That a run is short is none by itself."""
     if doubt.reason == "short":
-        return load.resource is not None and load.resource.follows_load
+        return doubt.is_steep or (load.resource is not None and load.resource.follows_load)
     return doubt.reason in ("backlog", "queue", "full")
 
 

@@ -62,6 +62,34 @@ def test_an_overload_that_a_run_is_too_short_to_show_is_not_met():
     assert "a run of 75 s" in run.verdict.evidence[0]
 
 
+def test_an_overload_is_not_met_because_its_resource_was_idle_at_first():
+    """Execution is asked for three times its capacity, but only once blocks have committed."""
+    regions = ["aws:us-east-1", "aws:eu-north-1", "aws:ap-southeast-2", "aws:us-west-1"]
+    changes = {
+        "duration": "3 s",
+        "validators.placement": regions,
+        "consensus": {},
+        "clients": {"rate": "600 /s", "costs": {"execute": "5 ms"}},
+    }
+    assert SUSTAINED in unmet(probe(changes))
+
+
+@pytest.mark.integration
+@pytest.mark.replay
+def test_a_backlog_that_swings_for_three_seconds_is_no_overload():
+    """Autobahn keeps a slow verifier over 90 % busy, and still carries its load."""
+    changes = {
+        "seed": 2,
+        "protocol": {"kind": "autobahn"},
+        "validators": {"count": 7, "placement": ["aws:us-east-1", "aws:us-west-1"]},
+        "signatures": {"kind": "custom", "size": "64 B", "sign": "50 us", "verify": "12 ms"},
+        "consensus": {"timer_base": "5 s"},
+        "clients": {"rate": "200 /s", "costs": None},
+    }
+    assert unmet(probe(changes | {"duration": "3 s"})) == {SUSTAINED: "not tested"}
+    assert not unmet(probe(changes | {"duration": "12 s"}))
+
+
 @pytest.mark.parametrize(
     "harm",
     [

@@ -179,7 +179,7 @@ class _LoadJudge:
         busiest = max((each.sustained_ppm for each in loads), default=0) / PPM
         from_ns = self._first * SECOND_NS
         found = LoadFinding("backlog", group, from_ns=from_ns, to_ns=self._account.ended_ns)
-        short = replace(found, reason="short")
+        short = replace(found, reason="short", is_steep=requests.behind_since_ns is not None)
         share = self._growth(group, requests, busiest)
         since_ns = self._steep_since_ns(requests, limits)
         is_stuck = group == "transactions" and self._keep_getting_stuck(requests)
@@ -260,15 +260,13 @@ class _LoadJudge:
 
         This needs no trend, so it also finds an overload that begins late, or in a short run.
         """
-        half = self._seconds // 2
-        if self._first > half or requests.behind_since_ns is None:
+        if self._first > self._seconds // 2 or requests.behind_since_ns is None:
             return None
         if requests.overloaded_since_ns is not None:
             return requests.overloaded_since_ns
-        # In a short run, a backlog also grows until the first requests have been served.
+        # For a few seconds, a backlog also grows at the start of a run, or by chance.
         limit = limits.limit
-        has_served = requests.entered["served"][:half].any()
-        is_real = limit is not None and (has_served or limit.sustained_ppm >= NEVER_IDLE_PPM)
+        is_real = limit is not None and limit.sustained_ppm >= NEVER_IDLE_PPM
         return requests.behind_since_ns if is_real else None
 
     def _late_growth(self, requests: RequestCounts) -> float:

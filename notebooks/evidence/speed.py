@@ -90,6 +90,7 @@ def _timed_run(
     assert (run.manifest["platform"]["core"] != "interpreted") == compiled
     blocks = run.frame()["blocks_committed"].item()
     assert blocks > 0
+    assert run.verdict != "violated"  # Such a run ends early.
     return {
         "work": work,
         "simulated_s": scenario.duration_ns // SECOND_NS,

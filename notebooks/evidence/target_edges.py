@@ -94,7 +94,7 @@ def _judged(walk: Walk, text: str, seed: int, length: Mapping[str, str]) -> dict
 
 
 def _run_walk(walk: Walk) -> list[dict[str, Any]]:
-    """Return all trials of a walk. `edge` marks any last value that holds, and the next one."""
+    """Return all trials of a walk. `edge` marks the last value that holds, and the next one."""
     trials: dict[int, list[dict[str, Any]]] = {}
 
     def holds(step: int, seeds: tuple[int, ...]) -> bool:
@@ -108,7 +108,9 @@ def _run_walk(walk: Walk) -> list[dict[str, Any]]:
     harder = (step for step in range(_MOST_STEPS) if not holds(step, walk.seeds[:1]))
     easier = range(next(harder, -_MOST_STEPS) - 1, -_MOST_STEPS, -1)
     held = next((step for step in easier if holds(step, walk.seeds)), None)
-    marks = {} if held is None else {held: "holds", held + 1: "beyond"}
+    if held is None:
+        raise SystemExit(f"The walk {walk.name} finds no edge within {_MOST_STEPS} steps.")
+    marks = {held: "holds", held + 1: "beyond"}
     return [row | {"edge": marks.get(step)} for step, rows in trials.items() for row in rows]
 
 

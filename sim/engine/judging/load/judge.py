@@ -179,7 +179,7 @@ class _LoadJudge:
         busiest = max((each.sustained_ppm for each in loads), default=0) / PPM
         from_ns = self._first * SECOND_NS
         found = LoadFinding("backlog", group, from_ns=from_ns, to_ns=self._account.ended_ns)
-        short = replace(found, reason="short", is_steep=requests.behind_since_ns is not None)
+        short = replace(found, reason="short")
         share = self._growth(group, requests, busiest)
         since_ns = self._steep_since_ns(requests, limits)
         is_stuck = group == "transactions" and self._keep_getting_stuck(requests)
@@ -195,7 +195,8 @@ class _LoadJudge:
         elif is_stuck and not share and (not self._is_long or self._are_left_behind(requests)):
             share = requests.stuck.total() / requests.count("offered")
         elif not share:
-            self._doubts += [short] if share is None else []
+            is_steep = requests.behind_since_ns is not None
+            self._doubts += [replace(short, is_steep=is_steep)] if share is None else []
             return
         found = replace(found, share=share)
         is_free = limits.limit is None

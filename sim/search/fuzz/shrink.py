@@ -202,12 +202,17 @@ def shrink(
 def failure_of(scenario: Scenario, monitor: str | None = None) -> Failure:
     """Run a scenario and return the failure of `monitor`, or of the first monitor that fails.
 
-    Raises Unworkable if there is no such failure.
+    Of a sweep, the first point that fails is taken. Raises Unworkable if there is no such failure.
     """
-    plain: dict[str, Any] = to_plain(scenario)
-    found = probe(plain)
+    for point in scenario.points():
+        plain: dict[str, Any] = to_plain(point.scenario)
+        found = probe(plain)
+        if found.breaches:
+            break
     if not found.breaches:
-        raise Unworkable(f"{scenario.name}: nothing to shrink, since no invariant is violated")
+        excused = "its fork is expected, or needs more faults than the protocol tolerates"
+        reason = excused if found.conflicts else "no invariant is violated within the fault model"
+        raise Unworkable(f"{scenario.name}: nothing to shrink, since {reason}")
     if monitor is not None and monitor not in found.monitors:
         raise Unworkable(f"{monitor} holds; the failing monitors are {', '.join(found.monitors)}")
     return Failure(0, monitor or found.monitors[0], found.breaches, without_defaults(plain))

@@ -291,6 +291,22 @@ def test_the_command_prints_a_scenario_and_the_bound(tmp_path: Path) -> None:
     assert runner.invoke(app, ["shrink", str(held)]).exit_code == 2
 
 
+def test_the_failing_point_of_a_sweep_is_shrunk() -> None:
+    silent = {"kind": "silent", "nodes": {"ids": [0]}}
+    swept = {**SMALL, "duration": "4 s", "adversaries": [silent]}
+    swept["expect"] = [{"liveness": {"commit_within": "2 s"}}]
+    swept["sweep"] = {"grid": {"adversaries.0.nodes": [{"ids": [0]}, {"ids": [0, 1]}]}}
+    swept["consensus"] = {**SMALL["consensus"], "timer_base": "200 ms", "timer_max": "200 ms"}
+    failure = failure_of(validate(swept)[0])
+    assert "sweep" not in failure.plain
+    assert failure.plain["adversaries"][0]["nodes"] == {"ids": [0, 1]}
+
+
+def test_an_expected_fork_is_named_as_the_reason_not_to_shrink() -> None:
+    with pytest.raises(ValueError, match="its fork is expected"):
+        failure_of(load_scenario("threats/amnesia"))
+
+
 @pytest.mark.integration
 def test_the_command_shrinks_a_file(tmp_path: Path) -> None:
     silent = {"kind": "silent", "nodes": {"ids": [0, 1]}, "end": "1 s"}

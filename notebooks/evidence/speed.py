@@ -61,15 +61,15 @@ def _timed_scenarios() -> dict[str, sim.Scenario]:
     }
 
 
-def _time_command(folder: Path, *arguments: str, compiled: bool) -> dict[str, Any]:
-    """Run `creto-sim` as a user would, with a cache of machine code in `folder`."""
+def time_command(folder: Path, cache: Path, *arguments: str, compiled: bool) -> dict[str, Any]:
+    """Run `creto-sim` in `folder` as a user would, with its machine code in `cache`."""
     settings = {name: text for name, text in os.environ.items() if name != "CRETO_SIM_COMPILED"}
-    settings["NUMBA_CACHE_DIR"] = str(folder / "cache")
+    settings["NUMBA_CACHE_DIR"] = str(cache)
     if not compiled:
         settings["CRETO_SIM_COMPILED"] = "0"
     began_s = time.monotonic()
     command = [sys.executable, "-c", _LAUNCHER, sys.executable, "-m", "sim", *arguments]
-    cpu_s, peak_kib = subprocess.check_output(command, env=settings).split()
+    cpu_s, peak_kib = subprocess.check_output(command, cwd=folder, env=settings).split()
     return {
         "compiled": compiled,
         "wall_s": round(time.monotonic() - began_s, 1),
@@ -83,10 +83,8 @@ def _timed_run(
 ) -> dict[str, Any]:
     print(f"{work}, {'compiled' if compiled else 'interpreted'}", flush=True)
     file = scenario.set(name="timed").save(folder / "timed.yaml")
-    times = _time_command(
-        folder, "run", str(file), "--quiet", "--out", str(folder), compiled=compiled
-    )
-    run = sim.open_run(folder / "timed/latest")
+    times = time_command(folder, folder / "cache", "run", str(file), "--quiet", compiled=compiled)
+    run = sim.open_run(folder / "results/timed/latest")
     assert (run.manifest["platform"]["core"] != "interpreted") == compiled
     blocks = run.frame()["blocks_committed"].item()
     assert blocks > 0
@@ -102,7 +100,8 @@ def _speed_rows() -> pl.DataFrame:
     scenarios = _timed_scenarios()
     with TemporaryDirectory() as name:
         folder = Path(name)
-        rows = [{"work": "compile"} | _time_command(folder, "compile", compiled=True)]
+        compiling = time_command(folder, folder / "cache", "compile", compiled=True)
+        rows = [{"work": "compile"} | compiling]
         rows.append(_timed_run(folder, "first run", scenarios[MAIN_JOB], compiled=True))
         # The main job leaves some of this scenario's kernels uncompiled.
         _timed_run(folder, "warm-up", scenarios["million_agents_dht"], compiled=True)

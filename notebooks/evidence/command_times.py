@@ -86,4 +86,4 @@ def _fingerprint() -> Fingerprint:
     return fingerprints.of(design, SIZES, ON_THE_DESIGN, ON_OTHER_INPUTS, runs=runs)
 
 
-MEASUREMENTS = (Measurement("command_times", _rows, _fingerprint, "about 90 CPU-minutes"),)
+MEASUREMENTS = (Measurement("command_times", _rows, _fingerprint, "about 75 CPU-minutes"),)

@@ -15,6 +15,7 @@ import sys
 import tempfile
 from pathlib import Path
 
+from sim.compiled.finder import core
 from tests.release.facts import STORED, facts_of, write
 from tests.release.interface import INTERFACE, STORED_INTERFACE
 from tests.release.worlds import WORLDS
@@ -24,6 +25,8 @@ def renew(names: list[str]) -> None:
     """Run worlds, look at interfaces, and store their facts."""
     for name in names or [name for name in WORLDS if not (STORED / f"{name}.json").exists()]:
         if name in INTERFACE:
+            if core().startswith("compiled"):
+                raise SystemExit("Compiled classes list more members. Set CRETO_SIM_COMPILED=0.")
             write(STORED_INTERFACE / f"{name}.json", INTERFACE[name](()))
             continue
         with tempfile.TemporaryDirectory() as out:

@@ -112,7 +112,7 @@ def _of_load(
     else:
         load = LoadJudgement(tuple(overloaded_machines(limits)))
     findings = [each for each in load.findings if _counts(each, load, account)]
-    doubts = [e for e in load.doubts if _is_alarming(e, load) and _counts(e, load, account)]
+    doubts = [e for e in load.doubts if _is_alarming(e) and _counts(e, load, account)]
     if metrics["halted_since_ns"] is not None:
         # The halt has its own line, and is why transactions wait.
         findings = [each for each in findings if each.spares_chain]
@@ -164,10 +164,10 @@ def _counts(finding: LoadFinding, load: LoadJudgement, account: MachineAccount) 
     return True
 
 
-def _is_alarming(doubt: LoadFinding, load: LoadJudgement) -> bool:
+def _is_alarming(doubt: LoadFinding) -> bool:
     """Return whether a doubt is a sign of overload. That a run is short is none by itself."""
     if doubt.reason == "short":
-        return doubt.is_steep or (load.resource is not None and load.resource.follows_load)
+        return doubt.is_steep or doubt.is_at_limit
     return doubt.reason in ("backlog", "queue", "full")
 
 

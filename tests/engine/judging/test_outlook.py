@@ -6,6 +6,7 @@ import pytest
 
 import sim
 from sim.engine.judging.limits import ResourceLimits
+from sim.engine.judging.load.judge import judge_load
 from sim.engine.judging.machine_use import MachineAccount
 from sim.engine.probe import Probe
 from sim.monitor.verdict import KEEPS_QUORUM, SUSTAINED, WITHIN_LIMITS
@@ -71,12 +72,19 @@ def test_an_overload_is_not_met_because_its_resource_was_idle_at_first():
         "consensus": {},
         "clients": {"rate": "600 /s", "costs": {"execute": "5 ms"}},
     }
-    assert SUSTAINED in unmet(probe(changes))
+    run = probe(changes)
+    assert SUSTAINED in unmet(run)
+    load = judge_load(ResourceLimits(MachineAccount(run.world.scenario, run.tables)))
+    assert load.findings or load.is_suspect, "`plan` would pass it"
 
 
 @pytest.mark.integration
 @pytest.mark.replay
-def test_a_backlog_that_swings_for_three_seconds_is_no_overload():
+@pytest.mark.parametrize(
+    ("seconds", "lines"),
+    [(3, {SUSTAINED: "not tested"}), pytest.param(75, {}, marks=pytest.mark.slow)],
+)
+def test_a_backlog_that_swings_for_some_seconds_is_no_overload(seconds, lines):
     """Autobahn keeps a slow verifier over 90 % busy, and still carries its load."""
     changes = {
         "seed": 2,
@@ -86,8 +94,22 @@ def test_a_backlog_that_swings_for_three_seconds_is_no_overload():
         "consensus": {"timer_base": "5 s"},
         "clients": {"rate": "200 /s", "costs": None},
     }
-    assert unmet(probe(changes | {"duration": "3 s"})) == {SUSTAINED: "not tested"}
-    assert not unmet(probe(changes | {"duration": "12 s"}))
+    assert unmet(probe(changes | {"duration": f"{seconds} s"})) == lines
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("seconds", [3, 8])
+def test_a_backlog_behind_a_saturated_consensus_cpu_is_not_met(seconds):
+    """Within one region, Autobahn's votes leave too little CPU for its lanes."""
+    changes = {
+        "duration": f"{seconds} s",
+        "protocol": {"kind": "autobahn"},
+        "validators.count": 7,
+        "signatures": {"kind": "custom", "size": "64 B", "sign": "50 us", "verify": "12 ms"},
+        "consensus": {"timer_base": "5 s"},
+        "clients": {"rate": "200 /s", "costs": None},
+    }
+    assert SUSTAINED in unmet(probe(changes))
 
 
 @pytest.mark.parametrize(

@@ -179,7 +179,8 @@ class _LoadJudge:
         busiest = max((each.sustained_ppm for each in loads), default=0) / PPM
         from_ns = self._first * SECOND_NS
         found = LoadFinding("backlog", group, from_ns=from_ns, to_ns=self._account.ended_ns)
-        short = replace(found, reason="short")
+        is_free = limits.limit is None
+        short = replace(found, reason="short", is_at_limit=not is_free)
         share = self._growth(group, requests, busiest)
         since_ns = self._steep_since_ns(requests, limits)
         is_stuck = group == "transactions" and self._keep_getting_stuck(requests)
@@ -199,7 +200,6 @@ class _LoadJudge:
             self._doubts += [replace(short, is_steep=is_steep)] if share is None else []
             return
         found = replace(found, share=share)
-        is_free = limits.limit is None
         if (is_free or self._is_disturbed) and course.is_within_a_pause and not is_stuck:
             left = replace(found, detail="a pause left a backlog that is not yet seen to drain")
             self._doubts.append(short if is_free and course.was_cleared else left)

@@ -55,6 +55,8 @@ class LoadFinding:
     to_ns: int = 0
     is_steep: bool = False
     """Whether a backlog grows as fast as the metric `overloaded_since` requires."""
+    is_at_limit: bool = False
+    """Whether the requests of a backlog pass a saturated resource, that of consensus included."""
     is_too_good: bool = False
     """Whether the run did not slow down for an overloaded machine."""
 
@@ -123,8 +125,8 @@ class LoadJudgement:
 
     @property
     def is_suspect(self) -> bool:
-        """Whether the state is unclear for any reason other than a run that is too short."""
-        return self.state == "unclear" and self.reason != "short"
+        """Whether the state is unclear for more than a short run, as with a steep backlog."""
+        return not self.findings and any(e.reason != "short" or e.is_steep for e in self.doubts)
 
     def __str__(self) -> str:
         if self.findings:

@@ -202,20 +202,25 @@ def shrink(
 def failure_of(scenario: Scenario, monitor: str | None = None) -> Failure:
     """Run a scenario and return the failure of `monitor`, or of the first monitor that fails.
 
-    Of a sweep, the first point that fails is taken. Raises Unworkable if there is no such failure.
+    Of a sweep, the first point with such a failure is taken. Raises Unworkable if there is none.
     """
+    others: list[str] = []
+    has_fork = False
     for point in scenario.points():
         plain: dict[str, Any] = to_plain(point.scenario)
         found = probe(plain)
-        if found.breaches:
-            break
-    if not found.breaches:
-        excused = "its fork is expected, or needs more faults than the protocol tolerates"
-        reason = excused if found.conflicts else "no invariant is violated within the fault model"
-        raise Unworkable(f"{scenario.name}: nothing to shrink, since {reason}")
-    if monitor is not None and monitor not in found.monitors:
-        raise Unworkable(f"{monitor} holds; the failing monitors are {', '.join(found.monitors)}")
-    return Failure(0, monitor or found.monitors[0], found.breaches, without_defaults(plain))
+        if found.breaches and monitor in (None, *found.monitors):
+            return Failure(0, monitor or found.monitors[0], found.breaches, without_defaults(plain))
+        others += found.monitors
+        has_fork |= found.conflicts
+    if others:
+        failing = ", ".join(dict.fromkeys(others))
+        raise Unworkable(f"{monitor} holds; the failing monitors are {failing}")
+    excused = "its fork is expected, or needs more faults than the protocol tolerates"
+    reason = excused if has_fork else "no invariant is violated within the fault model"
+    if scenario.replicates > 1:
+        reason += "; only replicate 0 is run, so try other values of `seed`"
+    raise Unworkable(f"{scenario.name}: nothing to shrink, since {reason}")
 
 
 def shrink_failure(failure: Failure, stop: Callable[[int], bool] = lambda runs: False) -> Failure:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import sys
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
@@ -18,7 +19,7 @@ from sim.search.fuzz.around import draw_around
 from sim.search.fuzz.campaign import fuzz
 from sim.search.fuzz.generate import FEATURES, draw, heals_in_time
 from sim.search.fuzz.shrink import candidates, failure_of, minimise, without_defaults
-from sim.search.probe import ALL_REJOIN, INTERNAL_ERROR, probe
+from sim.search.probe import ALL_REJOIN, INTERNAL_ERROR, BrokenInvariant, ProbeResult, probe
 from sim.search.text import scenario_text
 from sim.settings.fields import to_plain
 
@@ -302,9 +303,33 @@ def test_the_failing_point_of_a_sweep_is_shrunk() -> None:
     assert failure.plain["adversaries"][0]["nodes"] == {"ids": [0, 1]}
 
 
+@pytest.mark.parametrize(
+    ("monitors", "count"), [([("liveness",), ("agreement",)], 5), ([("agreement",), ()], 4)]
+)
+def test_a_sweep_is_searched_for_the_named_monitor(monkeypatch, monitors, count) -> None:
+    def scripted(plain):
+        failing = monitors[plain["validators"]["count"] - 4]
+        breaches = (BrokenInvariant(name, 0, "") for name in failing)
+        return ProbeResult(tuple(breaches), over=False, conflicts=False)
+
+    monkeypatch.setattr(sys.modules[failure_of.__module__], "probe", scripted)
+    swept = validate({**SMALL, "sweep": {"grid": {"validators.count": [4, 5]}}})[0]
+    assert failure_of(swept, "agreement").plain["validators"]["count"] == count
+    with pytest.raises(ValueError, match=r"rejoin holds; the failing monitors are .*agreement"):
+        failure_of(swept, "rejoin")
+
+
+def test_a_scenario_that_holds_is_told_that_only_one_replicate_ran() -> None:
+    with pytest.raises(ValueError, match="only replicate 0 is run"):
+        failure_of(validate({**SMALL, "replicates": 2})[0])
+
+
 def test_an_expected_fork_is_named_as_the_reason_not_to_shrink() -> None:
+    twins = {"kind": "twins", "nodes": {"ids": [0, 1]}, "end": "2 s"}
+    changes = {"duration": "9 s", "adversaries": [twins], "expect": [{"safety": "violated"}]}
+    changes["consensus"] = {**SMALL["consensus"], "leader": "reshuffled"}
     with pytest.raises(ValueError, match="its fork is expected"):
-        failure_of(load_scenario("threats/amnesia"))
+        failure_of(validate(SMALL | changes)[0])
 
 
 @pytest.mark.integration

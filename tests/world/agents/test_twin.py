@@ -93,19 +93,7 @@ MUST_OCCUR = (
 """Counted by the reference over all cases; the last two by the columns."""
 
 
-@pytest.mark.integration
-@pytest.mark.parametrize("examples", [10, pytest.param(60, marks=pytest.mark.slow)])
-def test_columns_equal_the_reference(examples: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    seen: Counter[str] = Counter()
-    release = book.PayloadBook._release
-
-    def counted(self: book.PayloadBook, before_ns: int) -> None:
-        before = len(self._free)
-        release(self, before_ns)
-        seen["place_used_again"] += len(self._free) > before
-
-    monkeypatch.setattr(book.PayloadBook, "_release", counted)
-
+def compare_random_cases(examples: int, seen: Counter[str]) -> None:
     @settings(
         max_examples=examples,
         derandomize=True,
@@ -117,8 +105,32 @@ def test_columns_equal_the_reference(examples: int, monkeypatch: pytest.MonkeyPa
     def check(case: Case) -> None:
         compare(case, seen)
 
+    check()
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("case", fixed_cases())
+def test_columns_equal_the_reference(case: Case) -> None:
+    compare(case, Counter())
+
+
+@pytest.mark.integration
+def test_columns_equal_the_reference_in_random_cases() -> None:
+    compare_random_cases(10, Counter())
+
+
+@pytest.mark.slow
+def test_the_compared_cases_cover_every_behaviour(monkeypatch: pytest.MonkeyPatch) -> None:
+    seen: Counter[str] = Counter()
+    release = book.PayloadBook._release
+
+    def counted(self: book.PayloadBook, before_ns: int) -> None:
+        before = len(self._free)
+        release(self, before_ns)
+        seen["place_used_again"] += len(self._free) > before
+
+    monkeypatch.setattr(book.PayloadBook, "_release", counted)
     for case in fixed_cases():
         compare(case, seen)
-    check()
-    if examples == 60:
-        assert not [what for what in MUST_OCCUR if not seen[what]]
+    compare_random_cases(60, seen)
+    assert not [what for what in MUST_OCCUR if not seen[what]]

@@ -160,7 +160,7 @@ def _timelines(
     parties = _parties(faults, effects, scenario, end_ns)
     of_offences = {rule.name for rule in scenario.alert_rules() if rule.metric in _OF_OFFENCES}
     median_ns = median(b - a for a, b in pairwise(commits)) if commits[BASELINE_COMMITS:] else 0
-    pause_ns = shortest_pause_ns(scenario.consensus.timer_base_ns, median_ns)
+    pause_ns = shortest_pause_ns(scenario, median_ns)
     usual_ns = _usual_gap_ns(commits, waits, parties[0].begin_ns)
     stall_ns = pause_ns if usual_ns is None else STALL * usual_ns
     names = Names(scenario)

@@ -282,7 +282,8 @@ class StudyStatus:
         """Return one line that sums up all replicates."""
         progress = self._progress
         if progress is None:
-            return with_elapsed("starting", time.monotonic() - self._since_s)
+            # Without workers, the first report comes only when the first replicate has ended.
+            return with_elapsed("running", time.monotonic() - self._since_s)
         return study_line(progress, self._pace)
 
     def details(self) -> RenderableType:

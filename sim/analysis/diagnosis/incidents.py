@@ -154,7 +154,7 @@ class Diagnosis:
         waits = recorded.waits.ended
         if (stopped_ns := stop_of(self.result.metrics)[1]) is not None:
             waits = [each for each in waits if each[1] <= stopped_ns]
-        least_ns = shortest_pause_ns(recorded.timer_ns, recorded.usual_gap_ns)
+        least_ns = shortest_pause_ns(recorded.scenario, recorded.usual_gap_ns)
         long = [(a, b) for a, b in waits if b - a > least_ns and b > from_ns and a < to_ns]
         return sorted(long, key=lambda pause: pause[0] - pause[1])
 
@@ -170,7 +170,7 @@ class Diagnosis:
         """The wait at the end, if it is as long as a pause but does not yet count as a stall."""
         recorded = self.recorded
         waited_ns = recorded.end_ns - recorded.waits.open_from_ns
-        is_long = waited_ns > shortest_pause_ns(recorded.timer_ns, recorded.usual_gap_ns)
+        is_long = waited_ns > shortest_pause_ns(recorded.scenario, recorded.usual_gap_ns)
         return waited_ns if is_long and stop_of(self.result.metrics)[1] is None else None
 
     @cached_property

@@ -20,6 +20,7 @@ from sim.record.metrics.unfinished import CommitWaits, commit_waits
 from sim.scenario.model import Scenario
 from sim.scenario.names import Names
 from sim.scenario.notes.stake_notes import knows_weights
+from sim.scenario.sections.alerts import block_interval_ns
 
 _PAUSE_GAPS = 5
 """A pause also lasts longer than this many usual intervals between commits."""
@@ -27,9 +28,13 @@ MOST_BRANCHES = 4
 """Later conflicting branches share the number of this one."""
 
 
-def shortest_pause_ns(timer_ns: int, usual_gap_ns: float) -> float:
-    """Return the time without a commit above which a chain has paused."""
-    return max(PAUSE_TIMERS * timer_ns, _PAUSE_GAPS * usual_gap_ns)
+def shortest_pause_ns(scenario: Scenario, usual_gap_ns: float) -> float:
+    """Return the time without a commit above which a chain has paused.
+
+    If there were too few commits for a usual gap, the configured block interval stands in for it.
+    """
+    gap_ns = usual_gap_ns or block_interval_ns(scenario.consensus, scenario.protocol)
+    return max(PAUSE_TIMERS * scenario.consensus.timer_base_ns, _PAUSE_GAPS * gap_ns)
 
 
 def stop_of(metrics: Mapping[str, int | None]) -> tuple[Literal["halt", "stall"], int | None]:

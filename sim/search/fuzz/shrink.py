@@ -258,11 +258,11 @@ def save(failure: Failure, path: Path, seed: int | None = None) -> Path:
     """
     plain = seen_from(path.parent, failure.plain)
     plain.pop("name", None)
-    origin = "" if seed is None else f", scenario {failure.number} of seed {seed}"
-    plain["title"] = f"Found by fuzz: {failure.monitor}"
+    origin = "shrink" if seed is None else f"fuzz, scenario {failure.number} of seed {seed}"
+    plain["title"] = f"{'Shrunk' if seed is None else 'Found by fuzz'}: {failure.monitor}"
     plain["question"] = f"Does {failure.monitor} hold?"
     path.parent.mkdir(parents=True, exist_ok=True)
-    text = scenario_text(plain, [f"creto-sim fuzz{origin}"])
+    text = scenario_text(plain, [f"creto-sim {origin}"])
     if seed is None:
         path.write_text(text, encoding="utf-8")
     else:

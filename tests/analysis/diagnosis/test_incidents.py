@@ -335,6 +335,11 @@ def test_a_healthy_run_has_no_incident_and_records_no_pause(tmp_path: Path) -> N
     assert found.run.table("pauses").collect().is_empty()
 
 
+def test_a_configured_wait_between_a_few_blocks_is_no_stall(tmp_path: Path) -> None:
+    protocol = {"kind": "tendermint", "commit_wait": "1 s"}
+    assert not diagnosed(tmp_path, protocol=protocol, duration="2900 ms").incidents
+
+
 def test_the_evidence_shows_who_sent_what(tmp_path: Path) -> None:
     """Each of the four others broadcasts every timeout to six validators."""
     rows = diagnosed(tmp_path, adversaries=[attack("silent")]).run.table("pauses").collect()

@@ -17,6 +17,7 @@ from functools import cache, partial
 
 import numpy as np
 import polars as pl
+from numpy.typing import ArrayLike
 
 from sim.engine.judging import token_buckets
 from sim.engine.judging.machine_use import MachineAccount, ResourceUse
@@ -456,6 +457,13 @@ def never_idle(
         yield name, [wait for wait in series for _ in range(account.step_s)]
 
 
+def longest_usual_gap_ns(scenario: Scenario, gaps_ns: ArrayLike) -> int:
+    """Return the time between two blocks above which a view has timed out."""
+    view_ns = scenario.consensus.timer_base_ns + scenario.consensus.min_block_interval_ns
+    # Some protocols wait that long for every block, so a pause must also be unusually long.
+    return max(view_ns, 3 * int(np.median(np.asarray(gaps_ns))))
+
+
 def block_loads(account: MachineAccount, first: int | None = None) -> list[ClassLoad]:
     """Return how full the committed blocks were, from the second `first` or the warm-up's end.
 
@@ -474,9 +482,7 @@ def block_loads(account: MachineAccount, first: int | None = None) -> list[Class
     if blocks.height < 2 or not int(blocks["transactions"].sum()):
         return []
     gaps_ns = np.diff([after_ns, *blocks["proposed_ns"].sort(), account.ended_ns])
-    view_ns = scenario.consensus.timer_base_ns + scenario.consensus.min_block_interval_ns
-    # Some protocols wait that long for every block, so a pause must also be unusually long.
-    if 2 * gaps_ns[gaps_ns > max(view_ns, 3 * int(np.median(gaps_ns)))].sum() > gaps_ns.sum():
+    if 2 * gaps_ns[gaps_ns > longest_usual_gap_ns(scenario, gaps_ns)].sum() > gaps_ns.sum():
         return []
     limits = {
         "transactions": scenario.consensus.max_block_transactions,

@@ -112,6 +112,30 @@ def test_a_backlog_behind_a_saturated_consensus_cpu_is_not_met(seconds):
     assert SUSTAINED in unmet(probe(changes))
 
 
+@pytest.mark.integration
+@pytest.mark.replay
+@pytest.mark.parametrize(
+    ("rate", "seconds", "lines"),
+    [
+        (25, 10, {}),
+        (32.2, 20, {SUSTAINED: "not tested"}),
+        pytest.param(32.2, 75, {SUSTAINED: "missed"}, marks=pytest.mark.slow),
+        pytest.param(25, 75, {}, marks=pytest.mark.slow),
+    ],
+)
+def test_timeouts_of_busy_consensus_need_a_long_run(rate, seconds, lines):
+    """At the higher rate, the backlog is flat for 20 s and then grows without end."""
+    changes = {
+        "duration": f"{seconds} s",
+        "protocol": {"kind": "autobahn"},
+        "validators.count": 7,
+        "signatures": {"kind": "custom", "size": "64 B", "sign": "1 ms", "verify": "12 ms"},
+        "consensus": {},
+        "clients": {"rate": f"{rate} /s"},
+    }
+    assert unmet(probe(changes)) == lines
+
+
 @pytest.mark.parametrize(
     "harm",
     [

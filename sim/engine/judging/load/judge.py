@@ -26,7 +26,13 @@ from sim.engine.judging.load.trend import (
     ROOMY,
     growth,
 )
-from sim.engine.judging.utilisation import MEMPOOL, NEVER_IDLE_PPM, ClassLoad, never_idle
+from sim.engine.judging.utilisation import (
+    MEMPOOL,
+    NEVER_IDLE_PPM,
+    ClassLoad,
+    longest_usual_gap_ns,
+    never_idle,
+)
 from sim.engine.stations.servers import LEADER
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.folder.runs import NotRecorded, Run
@@ -146,6 +152,8 @@ class _LoadJudge:
         if has_open_loop:
             self._findings += self._growing_queues()
         self._judge_full_resources()
+        if has_open_loop:
+            self._doubt_timeouts()
         self._doubt_cold_caches()
         self._doubts += other_bursts(self._account, self._first)
         self._judge_levels(checks)
@@ -309,6 +317,23 @@ class _LoadJudge:
         full = [load for load in full if not any(map(load.carries, self._draining))]
         paid = refilling(self._account, self._first) if full else set()
         return [load for load in full if load.station not in paid]
+
+    def _doubt_timeouts(self) -> None:
+        """Add a doubt if busy consensus stalls an undisturbed chain, in a period that is not long.
+
+        What piles up in one stall is more work for the next views, so the network can tip into an
+        overload after many seconds with a flat backlog.
+        """
+        if self._is_long or self._is_disturbed:
+            return
+        loads = (e for e in self._limits.loads if e.lane == "consensus" and e.has_series)
+        busy = next((e for e in loads if e.sustained_ppm >= LIGHT_LOAD * PPM), None)
+        if busy is None or not self._outcomes.of(*GROUPS["transactions"]).count("offered"):
+            return
+        gaps_ns = commit_waits(self._account.tables).lengths_ns(self._first * SECOND_NS)
+        if gaps_ns and gaps_ns[-1] > longest_usual_gap_ns(self._account.scenario, gaps_ns):
+            detail = f"views time out without any fault while the {busy.located} is busy"
+            self._doubts.append(LoadFinding("backlog", "transactions", detail=detail))
 
     def _doubt_cold_caches(self) -> None:
         """Turn findings into doubts if they may pass once the gateways' caches have filled."""

@@ -92,6 +92,11 @@ def is_full(load: ClassLoad, margin: float = LEAST_MARGIN) -> bool:
     return load.follows_load and load.lane != MEMPOOL and load.sustained_ppm >= PPM * (1 - margin)
 
 
+def is_busy_consensus(load: ClassLoad) -> bool:
+    """Return whether a resource of consensus is so busy that its queue could time views out."""
+    return load.lane == "consensus" and load.has_series and load.sustained_ppm >= LIGHT_LOAD * PPM
+
+
 def overloaded_machines(limits: ResourceLimits) -> Iterator[LoadFinding]:
     """Yield the longest overload, if there is one."""
     if longest := limits.longest_overload:
@@ -326,14 +331,13 @@ class _LoadJudge:
         """
         if self._is_long or self._is_disturbed:
             return
-        loads = (e for e in self._limits.loads if e.lane == "consensus" and e.has_series)
-        busy = next((e for e in loads if e.sustained_ppm >= LIGHT_LOAD * PPM), None)
+        busy = next(filter(is_busy_consensus, self._limits.loads), None)
         if busy is None or not self._outcomes.of(*GROUPS["transactions"]).count("offered"):
             return
         gaps_ns = commit_waits(self._account.tables).lengths_ns(self._first * SECOND_NS)
         if gaps_ns and gaps_ns[-1] > longest_usual_gap_ns(self._account.scenario, gaps_ns):
             detail = f"views time out without any fault while the {busy.located} is busy"
-            self._doubts.append(LoadFinding("backlog", "transactions", detail=detail))
+            self._doubts.append(LoadFinding("backlog", "transactions", detail=detail, may_tip=True))
 
     def _doubt_cold_caches(self) -> None:
         """Turn findings into doubts if they may pass once the gateways' caches have filled."""

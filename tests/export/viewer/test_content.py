@@ -299,7 +299,7 @@ def test_the_command_writes_a_window_and_names_mistakes(run_of, tmp_path, monkey
         return CliRunner().invoke(app, ["view", str(run_of("outage").path), *options])
 
     out = tmp_path / "part.html"
-    assert view("--from", "500 ms", "--to", "2 s", "-o", str(out)).output == f"{out}\n"
+    assert view("--from", "500 ms", "--to", "2 s", "-o", str(out)).stdout == f"{out}\n"
     assert read(out)[1]["window"] == [0.5, 2]
     assert out.stat().st_size < 10e6
     for options, words in (

@@ -20,7 +20,7 @@ from sim.cli.results import supervision_line
 from sim.engine.run import Progress, ReplicateIndex
 from sim.record.folder.runs import RunError, open_run
 from sim.study import units
-from sim.study.progress import Pace, phase_of, runs_done, study_line, study_progress
+from sim.study.progress import Pace, StudyStatus, phase_of, runs_done, study_line, study_progress
 from sim.study.runner import StudyProgress, WorkerPool, run_study
 from sim.study.schedule import RunningReplicate
 from tests.study.studies import silent_address, study, study_file
@@ -281,6 +281,10 @@ def test_the_progress_line_tells_time_left_from_the_pace_of_the_last_seconds() -
     pace.see(10, runs_done(_progress()))
     shown = study_line(_progress(broken=2), pace)
     assert shown == line.format("4:48 left  ", "2 workers lost")
+
+
+def test_a_study_is_running_before_its_first_report() -> None:
+    assert StudyStatus().line().startswith("running")
 
 
 def test_a_study_says_what_its_units_are_busy_with() -> None:

@@ -344,3 +344,4 @@ def test_the_command_shrinks_a_file(tmp_path: Path) -> None:
     assert ran.exit_code == 0, ran.output
     small = load_scenario(tmp_path / "small.yaml")
     assert [check for check in small.expect if hasattr(check, "liveness")]
+    assert small.title == "Shrunk: liveness"

@@ -27,6 +27,7 @@ from sim.record.folder.runs import Run
 from sim.scenario.geography import network_tables, peers_of
 from sim.scenario.model import Scenario
 from sim.scenario.names import cited, place_text
+from sim.scenario.sections.alerts import block_interval_ns
 from sim.scenario.sections.checks import UTILISATIONS, ShareCheck
 from sim.scenario.sybils import count_newcomers
 from sim.world.cloud import tunnels
@@ -457,9 +458,10 @@ def never_idle(
         yield name, [wait for wait in series for _ in range(account.step_s)]
 
 
-def longest_usual_gap_ns(scenario: Scenario, gaps_ns: ArrayLike) -> int:
-    """Return the time between two blocks above which a view has timed out."""
-    view_ns = scenario.consensus.timer_base_ns + scenario.consensus.min_block_interval_ns
+def longest_usual_gap_ns(scenario: Scenario, gaps_ns: ArrayLike, timers: float = 1) -> int:
+    """Return the time between two blocks above which a view has taken so many of its `timers`."""
+    interval_ns = block_interval_ns(scenario.consensus, scenario.protocol)
+    view_ns = interval_ns + int(timers * scenario.consensus.timer_base_ns)
     # Some protocols wait that long for every block, so a pause must also be unusually long.
     return max(view_ns, 3 * int(np.median(np.asarray(gaps_ns))))
 

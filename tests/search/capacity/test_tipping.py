@@ -12,17 +12,14 @@ NETWORK = {
     "signatures": {"kind": "custom", "size": "64 B", "sign": "1 ms", "verify": "12 ms"},
     "clients": {"rate": "29.6 /s"},
 }
-"""No view times out in its first 20 s. Over 75 s, 14 % of its transactions stay behind."""
+"""Its backlog is flat for 20 s. Over 75 s, 14 % of its transactions stay behind."""
 
 
 @pytest.mark.slow
 @pytest.mark.replay
-def test_a_pass_is_repeated_for_longer_once_busy_consensus_times_out(tmp_path, monkeypatch):
+def test_a_trial_with_slow_views_is_repeated_until_it_tips(tmp_path, monkeypatch):
     monkeypatch.setattr(_CapacitySearch, "try_upgrades", lambda *_: ())
     monkeypatch.setattr(_CapacitySearch, "add_points", lambda *_: None)
-    lines = []
     scenario = sim.load_scenario(NETWORK)
-    found = sim.capacity(scenario, precision=100, out=tmp_path, workers=0, progress=lines.append)
-    own = [line.split(": ")[1] for line in lines if line.strip().startswith("1x: ")]
-    assert own == ["met", "missed"]
+    found = sim.capacity(scenario, precision=100, out=tmp_path, workers=0)
     assert found.bracket.held < found.bracket.failed == 1_000

@@ -51,6 +51,8 @@ _FULL_S = 15
 """A resource that is full for this long is not full by chance, however much a backlog varies."""
 _STUCK_S = 2
 """A request counts as stuck at most this much later than those behind it were served."""
+_NEAR_TIMEOUT = 0.5
+"""If a view takes this share of its timer in a short run, a longer run may see one time out."""
 _OF_COLD_CACHES = ("backlog", "failures", "queue", "full")
 """The findings that a directory can cause while it fills the caches."""
 
@@ -90,11 +92,6 @@ def is_full(load: ClassLoad, margin: float = LEAST_MARGIN) -> bool:
     A mempool counts as full in every second with a refusal, so its refusals decide instead.
     """
     return load.follows_load and load.lane != MEMPOOL and load.sustained_ppm >= PPM * (1 - margin)
-
-
-def is_busy_consensus(load: ClassLoad) -> bool:
-    """Return whether a resource of consensus is so busy that its queue could time views out."""
-    return load.lane == "consensus" and load.has_series and load.sustained_ppm >= LIGHT_LOAD * PPM
 
 
 def overloaded_machines(limits: ResourceLimits) -> Iterator[LoadFinding]:
@@ -199,7 +196,8 @@ class _LoadJudge:
         is_stuck = group == "transactions" and self._keep_getting_stuck(requests)
         if share == 0 and since_ns is None and busiest < ROOMY and not is_stuck:
             return
-        course = BacklogCourse(requests, self._first, self._waits(group))
+        waits = self._commit_waits if group == "transactions" else None
+        course = BacklogCourse(requests, self._first, waits)
         if self._is_disturbed and course.has_receded and (course.is_shrinking or not is_stuck):
             self._draining += [group] if course.is_shrinking else []
             return
@@ -237,9 +235,9 @@ class _LoadJudge:
         is_recent = min(stuck) <= (requests.backlog_ages_s[-1] + _STUCK_S + 1) * SECOND_NS
         return is_recent and max(stuck) - min(stuck) >= _STUCK_S * SECOND_NS // 2
 
-    def _waits(self, group: str) -> CommitWaits | None:
-        """Return the waits for commits if `group` is the transactions, and otherwise None."""
-        return commit_waits(self._account.tables) if group == "transactions" else None
+    @cached_property
+    def _commit_waits(self) -> CommitWaits:
+        return commit_waits(self._account.tables)
 
     def _are_left_behind(self, requests: RequestCounts) -> bool:
         """Return whether many requests are overdue and have waited for half of the period."""
@@ -324,20 +322,22 @@ class _LoadJudge:
         return [load for load in full if load.station not in paid]
 
     def _doubt_timeouts(self) -> None:
-        """Add a doubt if busy consensus stalls an undisturbed chain, in a period that is not long.
+        """Add a doubt if busy consensus brings a view of an undisturbed chain near its timeout.
 
         What piles up in one stall is more work for the next views, so the network can tip into an
-        overload after many seconds with a flat backlog.
+        overload after many seconds with a flat backlog. Only a long period can rule that out.
         """
         if self._is_long or self._is_disturbed:
             return
-        busy = next(filter(is_busy_consensus, self._limits.loads), None)
+        loads = (e for e in self._limits.loads if e.lane == "consensus" and e.has_series)
+        busy = next((each for each in loads if each.sustained_ppm >= LIGHT_LOAD * PPM), None)
         if busy is None or not self._outcomes.of(*GROUPS["transactions"]).count("offered"):
             return
-        gaps_ns = commit_waits(self._account.tables).lengths_ns(self._first * SECOND_NS)
-        if gaps_ns and gaps_ns[-1] > longest_usual_gap_ns(self._account.scenario, gaps_ns):
-            detail = f"views time out without any fault while the {busy.located} is busy"
-            self._doubts.append(LoadFinding("backlog", "transactions", detail=detail, may_tip=True))
+        gaps_ns = self._commit_waits.lengths_ns(self._first * SECOND_NS)
+        scenario = self._account.scenario
+        if gaps_ns and gaps_ns[-1] > longest_usual_gap_ns(scenario, gaps_ns, _NEAR_TIMEOUT):
+            detail = f"views may time out without any fault because the {busy.located} is busy"
+            self._doubts.append(LoadFinding("backlog", "transactions", detail=detail))
 
     def _doubt_cold_caches(self) -> None:
         """Turn findings into doubts if they may pass once the gateways' caches have filled."""

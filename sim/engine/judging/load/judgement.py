@@ -57,8 +57,6 @@ class LoadFinding:
     """Whether a backlog grows as fast as the metric `overloaded_since` requires."""
     is_at_limit: bool = False
     """Whether the requests of a backlog pass a saturated resource, that of consensus included."""
-    may_tip: bool = False
-    """Whether busy consensus has timed views out, which can start an overload at any time."""
     is_too_good: bool = False
     """Whether the run did not slow down for an overloaded machine."""
 

@@ -458,10 +458,10 @@ def never_idle(
         yield name, [wait for wait in series for _ in range(account.step_s)]
 
 
-def longest_usual_gap_ns(scenario: Scenario, gaps_ns: ArrayLike, timers: float = 1) -> int:
-    """Return the time between two blocks above which a view has taken so many of its `timers`."""
+def longest_usual_gap_ns(scenario: Scenario, gaps_ns: ArrayLike, timer_share: float = 1) -> int:
+    """Return the block interval above which a view has used `timer_share` of its timeout."""
     interval_ns = block_interval_ns(scenario.consensus, scenario.protocol)
-    view_ns = interval_ns + int(timers * scenario.consensus.timer_base_ns)
+    view_ns = interval_ns + int(timer_share * scenario.consensus.timer_base_ns)
     # Some protocols wait that long for every block, so a pause must also be unusually long.
     return max(view_ns, 3 * int(np.median(np.asarray(gaps_ns))))
 

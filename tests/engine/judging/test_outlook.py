@@ -119,12 +119,14 @@ def test_a_backlog_behind_a_saturated_consensus_cpu_is_not_met(seconds):
     [
         (25, 10, {}),
         (29.6, 20, {SUSTAINED: "not tested"}),
+        pytest.param(32.2, 20, {SUSTAINED: "not tested"}, marks=pytest.mark.slow),
+        pytest.param(32.2, 75, {SUSTAINED: "missed"}, marks=pytest.mark.slow),
         pytest.param(29.6, 75, {SUSTAINED: "missed"}, marks=pytest.mark.slow),
         pytest.param(25, 75, {}, marks=pytest.mark.slow),
     ],
 )
 def test_slow_views_of_busy_consensus_need_a_long_run(rate, seconds, lines):
-    """At the higher rate, no commit takes a whole timer for 20 s, and then the backlog grows."""
+    """At the higher rates, the backlog is flat for 20 s and then grows without end."""
     changes = {
         "duration": f"{seconds} s",
         "protocol": {"kind": "autobahn"},

@@ -32,7 +32,6 @@ from sim.record.metrics.catalogue import METRICS
 from sim.record.metrics.derived import DERIVED, FRACTIONAL, USUAL
 from sim.record.metrics.histogram import bucket_edges
 from sim.record.tables.definitions import NO_ID, TABLES
-from sim.scenario.rules.rulebook import hint
 from sim.settings.quantities import (
     BANDWIDTH,
     DURATION,
@@ -45,6 +44,7 @@ from sim.settings.quantities import (
     Between,
     range_of,
 )
+from sim.settings.spellings import hint
 
 _SETTING_UNITS = (
     (DURATION, "s", "1 s"),

@@ -27,9 +27,9 @@ from sim.analysis.story.caveats import point_caveats
 from sim.record.folder.runs import Run, RunError
 from sim.record.metrics.catalogue import RunMetric
 from sim.scenario.model import Scenario
-from sim.scenario.rules.rulebook import hint
 from sim.scenario.sections.sweep import GridDesign, Sobol, Zip, value_text
 from sim.settings.quantities import DIMENSIONS, Dimension, QuantityError
+from sim.settings.spellings import hint
 
 MOST_METRICS = 4
 """The number of metrics that are shown if the user names none."""

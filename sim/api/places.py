@@ -14,7 +14,6 @@ from sim.readers.table.files import folded
 from sim.scenario.geography import is_stray, paths_between, region_at, region_named, region_names
 from sim.scenario.loading.load import scenario_of
 from sim.scenario.model import Scenario
-from sim.scenario.rules.faults import homes
 from sim.scenario.sections.chain import NetworkSettings
 from sim.scenario.sections.protocols import Regional
 from sim.settings.spellings import hint
@@ -81,7 +80,7 @@ def _network(scenario: Any, edition: int | None) -> tuple[NetworkSettings, Seque
         loaded = scenario_of(scenario)
         of_agents = loaded.agents.placement.regions if loaded.agents else ()
         network = loaded.network
-        listed = [*homes(loaded.validators), *of_agents]
+        listed = [*loaded.validators.regions(), *of_agents]
     if edition is not None:
         network = replace(network, delays=Regional(edition=edition))
     if not isinstance(network.delays, Regional | LatencyTable | Underlay):

@@ -30,7 +30,7 @@ from sim.record.folder.errors import NotRecorded
 from sim.record.folder.runs import Run, RunError
 from sim.record.metrics.catalogue import METRICS
 from sim.record.metrics.derived import DERIVED
-from sim.scenario.rules.rulebook import hint
+from sim.settings.spellings import hint
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes

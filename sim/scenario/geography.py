@@ -219,3 +219,13 @@ def _cities() -> Mapping[str, str]:
         for city in () if region.government else (region.city, short):
             found.setdefault(folded(city), region.name)
     return found
+
+
+def placed_regions(validators: Validators) -> dict[str, int]:
+    """Return the number of genesis validators in each region that has any, over all its zones."""
+    return Counter(genesis_regions(validators))
+
+
+def genesis_regions(validators: Validators) -> list[str]:
+    """Return the region of each genesis validator, without its zone."""
+    return [site.partition("/")[0] for site in validators.placement.each(validators.count)]

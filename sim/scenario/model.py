@@ -21,8 +21,6 @@ from sim.scenario.formats import filling
 from sim.scenario.formats.defaults import SWITCHES
 from sim.scenario.formats.region_case import with_defined_case
 from sim.scenario.notes.exposure import genesis_weights
-from sim.scenario.rules.applied import broken_rules
-from sim.scenario.rules.rulebook import inside
 from sim.scenario.sections.alerts import Alerts, block_interval_ns, rules_in_force
 from sim.scenario.sections.chain import (
     Consensus,
@@ -55,6 +53,7 @@ from sim.settings.errors import Finding, Path
 from sim.settings.fields import Count, Derived, Text, duration, settings, to_plain, yaml_key
 from sim.settings.reading import read_fields
 from sim.settings.variants import stale_defaults
+from sim.settings.walk import inside
 from sim.world.agents.settings import Agents
 from sim.world.cloud.settings import Clouds
 from sim.world.compliance.settings import Compliance
@@ -248,7 +247,7 @@ class Scenario:
         sections = filling.sections_of(self)
         values = dict(inside((), self))
         names = {}
-        for path, _ in broken_rules(sections):
+        for path, _ in _broken_rules(sections | {"shortened_from": None}):
             item = path[: next((i + 1 for i, step in enumerate(path) if isinstance(step, int)), 2)]
             kind = getattr(values[item], "kind", "")
             names[item] = ".".join(map(str, item)) + (kind and f" ({kind})")
@@ -267,11 +266,12 @@ class Scenario:
     def points(self) -> tuple[Point, ...]:
         """Return one scenario for each point of the sweep, or this scenario if there is no sweep.
 
-        Raises ValueError if a point is not valid, which cannot happen for a loaded scenario.
+        The rules are not applied again. Raises ValueError if a point cannot be read, which cannot
+        happen for a loaded scenario.
         """
         if self.sweep is None:
             return (Point(0, (), self),)
-        points, wrong = checked_points(self)
+        points, wrong = checked_points(self, with_rules=False)
         if wrong:
             raise ValueError(f"point {wrong[0].point}: {wrong[0].findings}")
         return points
@@ -296,19 +296,20 @@ class WrongPoint(NamedTuple):
 
 
 _Checked: TypeAlias = tuple[tuple[Point, ...], list[WrongPoint]]
-_LAST_CHECKED: list[tuple[Scenario, _Checked]] = []
+_LAST_CHECKED: list[tuple[Scenario, bool, _Checked]] = []
 """The sweep that was checked last, cached because one command asks for its points many times."""
 
 
-def checked_points(scenario: Scenario) -> _Checked:
+def checked_points(scenario: Scenario, *, with_rules: bool = True) -> _Checked:
     """Return the valid points of a sweep, and the others with what is wrong with them.
 
     Only the sections that the sweep varies are read again. Raise QuantityError if the path of a
     setting leads nowhere.
     """
-    for known, checked in _LAST_CHECKED:
+    for known, had_rules, checked in _LAST_CHECKED:
         # The API wraps the same settings in a subclass.
-        if all(getattr(known, f.name) is getattr(scenario, f.name) for f in fields(Scenario)):
+        is_same = all(getattr(known, f.name) is getattr(scenario, f.name) for f in fields(Scenario))
+        if is_same and (had_rules or not with_rules):
             return checked
     assert scenario.sweep is not None
     rest = replace(scenario, sweep=None)
@@ -320,16 +321,16 @@ def checked_points(scenario: Scenario) -> _Checked:
     for index, values in enumerate(_values_by_point(scenario)):
         plain, paths = _with_values(base, values)
         if varied <= plain.keys():
-            valid, findings = validate(plain, rest)
+            valid, findings = validate(plain, rest, with_rules=with_rules)
         else:  # The point leaves out a whole section, which `rest` would supply again.
-            valid, findings = validate(_with_values(whole, values)[0])
+            valid, findings = validate(_with_values(whole, values)[0], with_rules=with_rules)
         if valid is None:
             wrong.append(WrongPoint(index, paths, findings))
         else:
             texts = tuple((path, value_text(value)) for path, value in values.items())
             points.append(Point(index, texts, valid))
     checked = tuple(points), wrong
-    _LAST_CHECKED[:] = [(scenario, checked)]
+    _LAST_CHECKED[:] = [(scenario, with_rules, checked)]
     return checked
 
 
@@ -371,20 +372,22 @@ def _copy_plain(plain: Any) -> Any:
 
 
 def validate(
-    plain: Mapping[str, Any], rest: Scenario | None = None
+    plain: Mapping[str, Any], rest: Scenario | None = None, *, with_rules: bool = True
 ) -> tuple[Scenario | None, list[Finding]]:
     """Return the scenario for plain YAML values, or None and everything that is wrong with them.
 
-    If `rest` is given, it supplies the sections that `plain` lacks.
+    If `rest` is given, it supplies the sections that `plain` lacks. Without the rules, each setting
+    is checked only by itself, which is how a stored result is opened.
     """
     valid, findings = read_fields(Scenario, filling.with_required_keys(plain), rest)
     findings += complete_validators(plain, valid)
     filling.fill_defaults(plain, valid, rest)
     valid["schema"] = FORMAT
-    findings += _broken_rules(valid)
+    if (respelled := with_defined_case(plain, valid)) != plain:
+        return validate(respelled, rest, with_rules=with_rules)
+    if with_rules:
+        findings += _broken_rules(valid)
     if findings:
-        if (respelled := with_defined_case(plain, valid)) != plain:
-            return validate(respelled, rest)
         return None, findings
     return Scenario(**{item.name: valid[yaml_key(item.name)] for item in fields(Scenario)}), []
 
@@ -401,6 +404,8 @@ def own_class_findings(scenario: Scenario) -> list[Finding]:
 
 def _broken_rules(valid: Mapping[str, Any]) -> list[Finding]:
     """Return the findings of all rules. A shortened run is judged by its whole duration."""
+    from sim.scenario.rules.applied import broken_rules  # Stored results open without them.
+
     whole = dict(valid)
     if valid.get("shortened_from") and "duration" in valid:
         whole["duration"] = max(valid["duration"], valid["shortened_from"])

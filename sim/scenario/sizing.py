@@ -16,11 +16,11 @@ from typing import Any, NamedTuple
 from sim.protocol.units import SECOND_NS
 from sim.scenario import spikes
 from sim.scenario.demand import at_fullest, at_mean, busiest_times, serving
+from sim.scenario.gateways import gateways_and_regions
 from sim.scenario.hardware import Hardware, hardware_of
 from sim.scenario.model import Scenario
 from sim.scenario.notes.estimate import view_s
 from sim.scenario.notes.offered import offered_requests, online_share
-from sim.scenario.rules.agents import gateways_and_regions
 from sim.scenario.sections.chain import Crypto
 from sim.scenario.sections.state_sync import application_bytes
 from sim.scenario.sections.validators import Workers

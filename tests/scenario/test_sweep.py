@@ -144,7 +144,7 @@ def test_a_mistake_that_many_points_share_is_reported_once(errors_of, minimal) -
 
 def test_points_are_validated_once_and_equal_their_own_files(loaded, minimal, monkeypatch) -> None:
     calls, validate = [], model.validate
-    monkeypatch.setattr(model, "validate", lambda *given: calls.append(given) or validate(*given))
+    monkeypatch.setattr(model, "validate", lambda *a, **k: calls.append(a) or validate(*a, **k))
     axes = "consensus.epoch_blocks: [10, 11, 12], quorum: [{initial_level: 1}, {}]"
     scenario = loaded(minimal + f"sweep: {{grid: {{{axes}}}}}\n")
     points = [point.scenario for point in (*scenario.points(), *scenario.points())]

@@ -37,7 +37,6 @@ from sim.scenario import kernel_choice
 from sim.scenario.coalitions import differ_only_in_nodes, places_of_same_kind
 from sim.scenario.geography import mean_round_trip_ns
 from sim.scenario.model import Scenario
-from sim.scenario.rules.faults import homes
 from sim.scenario.sections.connections import Retransmission
 from sim.scenario.sections.dissemination import Coded, Star
 from sim.scenario.sections.protocols import Constant, TendermintSettings, overrides_of
@@ -196,7 +195,7 @@ def _without_limit(scenario: Scenario, setting: Cause) -> Scenario:
     if setting == FLOW_LIMIT:
         return replace(scenario, network=replace(network, flow_limit_bits_per_s=_UNLIMITED))
     if setting == PATH_LIMITS:
-        round_trip_ns = mean_round_trip_ns(network, homes(scenario.validators))
+        round_trip_ns = mean_round_trip_ns(network, scenario.validators.regions())
         delays = Constant(kind="constant", delay_ns=max(1, round(round_trip_ns / 2)))
         return replace(scenario, network=replace(network, delays=delays))
     if setting == SLOW_START and network.connections is not None:

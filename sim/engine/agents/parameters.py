@@ -17,11 +17,11 @@ from sim.scenario import geography
 from sim.scenario.hardware import Hardware, hardware_of, lane_bits_per_s
 from sim.scenario.model import Scenario
 from sim.scenario.notes.offered import longitude_udeg
-from sim.scenario.rules.agents import DEFAULT_ALPHA
 from sim.scenario.sections.chain import NetworkSettings
 from sim.scenario.sections.recording import Record
 from sim.world.agents import directory_settings, kinds
 from sim.world.agents import parameters as model
+from sim.world.agents.directory_settings import DEFAULT_ALPHA
 from sim.world.agents.kinds import MESSAGE
 from sim.world.agents.settings import Agents, AlwaysOn, Direct, Uniform
 from sim.world.chance import Chance

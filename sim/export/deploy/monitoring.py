@@ -7,8 +7,8 @@ from collections.abc import Iterator
 
 from sim.export.deploy.dashboards import dashboards, prometheus_rules
 from sim.export.deploy.files import PlanFile, yaml_text
+from sim.scenario.geography import placed_regions
 from sim.scenario.model import Scenario
-from sim.scenario.rules.clouds import placed_regions
 from sim.world.cloud.settings import Clouds
 
 JOB = "creto-validators"

@@ -22,8 +22,8 @@ from sim.export.deploy.monitoring import monitoring, namespace_of
 from sim.live.deployed import only_simulated
 from sim.record.folder.store import write_together
 from sim.scenario import sizing
+from sim.scenario.geography import placed_regions
 from sim.scenario.model import Scenario
-from sim.scenario.rules.clouds import placed_regions
 from sim.world.cloud.custody import Custody, custody_of
 from sim.world.cloud.deployment import (
     PROVIDERS,

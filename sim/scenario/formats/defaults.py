@@ -14,7 +14,7 @@ from sim.attacks.on_agents import RegistrationFlood
 from sim.faults.kinds import ShardLoss
 from sim.protocol.pacemaker import ConsensusParameters
 from sim.protocol.units import PPM, SECOND_NS
-from sim.scenario.rules.agents import gateways_and_regions
+from sim.scenario.gateways import gateways_and_regions
 from sim.scenario.sections.chain import Consensus, Crypto, LedgerSettings, NetworkSettings, Weights
 from sim.scenario.sections.connections import ConnectionSettings, Reconnect
 from sim.scenario.sections.partial_synchrony import PartialSynchrony

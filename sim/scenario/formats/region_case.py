@@ -10,13 +10,15 @@ from collections.abc import Mapping
 from typing import Any
 
 from sim.scenario.geography import region_named
-from sim.scenario.rules.validators import named_regions
+from sim.scenario.selections import named_regions
 from sim.settings.errors import Key, Path
 
 
 def with_defined_case(plain: Mapping[str, Any], valid: Mapping[str, Any]) -> Mapping[str, Any]:
     """Return plain YAML values with their regions respelled, given their `valid` sections."""
     if "network" not in valid or "validators" not in valid:
+        return plain
+    if not (valid["network"].regions or hasattr(valid["network"].delays, "file")):
         return plain
     others = (valid.get(key) for key in ("agents", "faults", "adversaries"))
     for path, name in named_regions(valid["network"], valid["validators"], *others):

@@ -25,16 +25,9 @@ from sim.scenario.loading.naming import own_name
 from sim.scenario.loading.pinning import enclosing_axes, pin_axes
 from sim.scenario.loading.run_folders import LATEST, manifest_of, resolve_latest
 from sim.scenario.loading.settle import AmbiguityResolver, node_at, normalise_tree
-from sim.scenario.model import (
-    DURATION_NS,
-    Scenario,
-    checked_points,
-    own_class_findings,
-    validate,
-)
-from sim.scenario.rules.validators import MAX_AGENT_REGIONS
+from sim.scenario.model import DURATION_NS, Scenario, checked_points, own_class_findings, validate
 from sim.scenario.sections.sweep import LEFT_OUT, MAX_POINTS
-from sim.scenario.sections.validators import GOVERNMENT_REGIONS, Validators
+from sim.scenario.sections.validators import GOVERNMENT_REGIONS, MAX_AGENT_REGIONS, Validators
 from sim.settings.document import (
     MAX_CHARACTERS,
     REFUSED,

@@ -8,9 +8,9 @@ from pathlib import Path
 from typing import Any
 
 from sim.record.migrations.defaults import earlier_defaults, with_value
+from sim.scenario.gateways import gateways_and_regions
 from sim.scenario.loading.load import load_scenario, stated_values
 from sim.scenario.model import Scenario
-from sim.scenario.rules.agents import gateways_and_regions
 from sim.settings.document import yaml_text
 from sim.settings.errors import ScenarioErrors
 

@@ -15,11 +15,11 @@ from sim.scenario.files.placing import table_of_validators
 from sim.scenario.files.roster import RosterPlacement
 from sim.scenario.files.validator_file import read_roster, roster_reading
 from sim.scenario.model import Scenario
-from sim.scenario.rules.rulebook import inside
 from sim.scenario.sections.validators import Validators
 from sim.settings.fields import is_settings
 from sim.settings.input_files import InputPath, as_input
 from sim.settings.labels import label_named
+from sim.settings.walk import inside
 from sim.world.cloud.machines import MachineTable, types_reading
 from sim.world.network.graph_reading import graph_reading
 from sim.world.network.graph_settings import GraphFile

@@ -21,11 +21,10 @@ from sim.scenario.geography import (
     peers_of,
 )
 from sim.scenario.model import Scenario
-from sim.scenario.rules.faults import homes
-from sim.scenario.rules.rulebook import inside
 from sim.scenario.sections.dissemination import Mesh
 from sim.scenario.sybils import groups_of
 from sim.settings.quantities import plural
+from sim.settings.walk import inside
 from sim.world.cloud.machines import read_types
 from sim.world.network.graphs import GraphFile, LinkGraph, Underlay, read_graph
 from sim.world.network.latency_tables import LatencyTable, read_latencies
@@ -162,7 +161,7 @@ def _peer_graph_notes(scenario: Scenario) -> Iterator[str]:
 def _paths_in_use(scenario: Scenario) -> PlaceMatrix:
     """Return the RTTs between the regions that have validators or agents."""
     agents = scenario.agents
-    names = [*homes(scenario.validators), *(agents.placement.regions if agents else ())]
+    names = [*scenario.validators.regions(), *(agents.placement.regions if agents else ())]
     return paths_between(scenario.network, list(dict.fromkeys(names)))
 
 
@@ -187,7 +186,7 @@ def _incident_notes(scenario: Scenario, source: Incidents) -> tuple[str, ...]:
 
 def _fitted_link_notes(scenario: Scenario) -> Iterator[str]:
     """Yield a note if a notable share of the links' latencies is estimated from distance."""
-    shares = links_by_kind(scenario.network, homes(scenario.validators))
+    shares = links_by_kind(scenario.network, scenario.validators.regions())
     if shares.get("fitted", 0) < _NOTABLY_FITTED:
         return
     text = f"latency: {_percent(shares.pop('fitted'))} of inter-validator links are estimated"
@@ -212,7 +211,7 @@ def _latency_table_notes(scenario: Scenario, source: LatencyTable) -> Iterator[s
     filled = ", ".join(f"{counts[kind]:,} {how}" for kind, how in _FILLED.items() if counts[kind])
     missing = f"{len(kinds) - counts['given']:,} missing, filled in: {filled}"
     yield f"{len(kinds):,} pairs in use, {missing if filled else 'none missing'}"
-    share = links_by_kind(scenario.network, homes(scenario.validators)).get("fitted", 0)
+    share = links_by_kind(scenario.network, scenario.validators.regions()).get("fitted", 0)
     if share >= _NOTABLY_FITTED:
         yield f"{_percent(share)} of inter-validator links are estimated from distance"
     how = scenario.consensus.dissemination

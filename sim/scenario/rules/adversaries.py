@@ -20,18 +20,19 @@ from sim.attacks.twins import Twins
 from sim.faults.kinds import AgentFault, MassDisconnect, OverloadBurst, ShardLoss
 from sim.faults.places import members
 from sim.scenario.coalitions import overlap_in_time, simultaneous_twins
+from sim.scenario.gateways import dht_nodes, gateways_and_regions
 from sim.scenario.notes.exposure import WeightRules, genesis_stakes, ids_of
-from sim.scenario.rules.agents import dht_nodes, flows_of, gateways_and_regions
-from sim.scenario.rules.rulebook import Finding, each, hint, inside, needs
-from sim.scenario.rules.validators import LEAST_VALIDATORS
+from sim.scenario.rules.agents import flows_of
+from sim.scenario.rules.rulebook import Finding, each, hint, needs
 from sim.scenario.sections.chain import Consensus, LedgerSettings
-from sim.scenario.sections.validators import Validators
+from sim.scenario.sections.validators import LEAST_VALIDATORS, Validators
 from sim.scenario.sybils import groups_of, seats_taken, stakes_of
 from sim.settings import selection
 from sim.settings.errors import Path
 from sim.settings.fields import to_plain
 from sim.settings.labels import ids_with_labels
 from sim.settings.quantities import SHARE
+from sim.settings.walk import inside
 from sim.world.agents.directory_settings import AgentNodes, OneHop, server_counts
 from sim.world.agents.settings import ClosedLoop
 

@@ -5,17 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from sim.scenario.gateways import _gateway_places, dht_nodes, gateways_and_regions
 from sim.scenario.rules.rulebook import Finding, needs
 from sim.settings.quantities import DURATION, RATE, SHARE
-from sim.settings.selection import ByCount, ByStake, ByWeight, CountShare, Ids, InRegion, Random
-from sim.world.agents.directory_settings import AgentNodes, Directory, OneHop, RouterNodes
+from sim.world.agents.directory_settings import Directory, OneHop
 from sim.world.agents.settings import Bursts, Diurnal, EntryGateway, WeibullSessions
 
 _YEAR_NS = 365 * 86_400 * 10**9
 _FARTHEST_TAIL = 30
 """The tables of session lengths end before lengths that are as rare as exp(-30)."""
-DEFAULT_ALPHA = 3
-"""Concurrent queries of a lookup (Maymounkov and Mazieres, "Kademlia", 2002, section 2.3)."""
 _SHARD_REPLICAS = 16
 COLLISIONS_PER_RUN = 2_000
 """2^id_bits >= n^2 x 1,000 keeps the chance that two of n ids are equal below 1 / 2,000."""
@@ -174,31 +172,6 @@ def _waits(agents: Any) -> Iterator[Finding]:
 # -- directory: replicas that fit a shard, ids that suffice, nothing ignored ----------------------
 
 
-def gateways_and_regions(agents: Any, validators: Any) -> tuple[int, int]:
-    """Return how many gateways there are, and the most regions that they can lie in."""
-    most, places = _gateway_places(agents, validators)
-    return min(most, len(places)), min(most, len(dict.fromkeys(places)))
-
-
-def _gateway_places(agents: Any, validators: Any) -> tuple[int, list[str]]:
-    """Return the most gateways that are selected, and the region of each possible gateway."""
-    places = list(validators.placement.each(validators.count))
-    chosen = agents.gateways
-    most = validators.count
-    match chosen:
-        case Ids(ids=ids):
-            places = [places[i] for i in ids if i < len(places)]
-        case InRegion(region=region):
-            places = [place for place in places if place == region]
-        case Random(random=most) | ByCount(count=most):
-            pass
-        case ByStake(by_stake=most) | ByWeight(by_weight=most):
-            pass
-        case CountShare(share_ppm=share_ppm):
-            most = max(1, most * share_ppm // _WHOLE)
-    return most, places
-
-
 @needs("agents!")
 def _replicas(agents: Any) -> Iterator[Finding]:
     """Refuse too many replicas per shard, and replication settings with a single replica."""
@@ -273,12 +246,3 @@ def _routing(agents: Any, validators: Any) -> Iterator[Finding]:
             f"{routing.id_bits} bits are too few for {nodes:,} nodes: 2^id_bits must be at least "
             f"1,000 times the square of the node count, so use {needed} or more",
         )
-
-
-def dht_nodes(agents: Any, validators: Any) -> int:
-    """Return how many nodes the directory's DHT has, at most."""
-    gateways, regions = gateways_and_regions(agents, validators)
-    who = agents.directory.routing.nodes
-    if isinstance(who, AgentNodes):
-        return int(agents.count)
-    return regions * who.per_region if isinstance(who, RouterNodes) else gateways

@@ -19,6 +19,7 @@ from sim.scenario.rules import (  # noqa: F401
     expect,
     fault_effects,
     faults,
+    lockstep,
     machines,
     message_rules,
     network,
@@ -26,11 +27,12 @@ from sim.scenario.rules import (  # noqa: F401
     policies,
     programs,
     protocol,
+    script,
+    sweep,
     timetables,
     validators,
 )
 from sim.scenario.rules.rulebook import RULES, Finding
-from sim.scenario.sections import sweep  # noqa: F401
 from sim.settings.fields import Derived
 
 

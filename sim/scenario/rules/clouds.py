@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterator, Mapping
 from ipaddress import IPv4Network
 from itertools import combinations, pairwise
@@ -11,6 +10,7 @@ from typing import Any
 from sim.faults.effects import FaultEffect, stated_effects
 from sim.faults.kinds import KmsThrottle
 from sim.protocol.adaptive_quorum import quorum_weight
+from sim.scenario.geography import genesis_regions, placed_regions
 from sim.scenario.notes.exposure import WeightRules, genesis_weights, ids_of
 from sim.scenario.rules.faults import unknown_figure
 from sim.scenario.rules.rulebook import Finding, expecting, hint, needs
@@ -30,15 +30,6 @@ from sim.world.cloud.settings import (
 )
 from sim.world.cloud.tunnels import links_between
 from sim.world.network.regions import provider_of, zones_of
-
-
-def placed_regions(validators: Any) -> dict[str, int]:
-    """Return the number of genesis validators in each region that has any, over all its zones."""
-    return Counter(_regions(validators))
-
-
-def _regions(validators: Validators) -> list[str]:
-    return [site.partition("/")[0] for site in validators.placement.each(validators.count)]
 
 
 def refers_to_nobody(name: str, regions: dict[str, int]) -> str | None:
@@ -357,7 +348,7 @@ def _nothing_to_copy_to(clouds: Any) -> Iterator[Finding]:
 @needs("clouds", "validators")
 def _sites_are_elsewhere(clouds: Any, validators: Validators) -> Iterator[Finding]:
     """Refuse recovery sites in unknown regions, or in the failure domain that they protect."""
-    regions = list(dict.fromkeys(_regions(validators)))
+    regions = list(dict.fromkeys(genesis_regions(validators)))
     for region, site in _sites(clouds).items():
         where = (*_RECOVERY, "sites", region)
         strange = next((name for name in (region, site) if name not in regions), None)
@@ -391,7 +382,7 @@ def _copies_outlast_what_they_are_for(
         return
     table = genesis_weights(validators, weights, ledger=ledger if protocol.has_ledger else None)
     needed = quorum_weight(table.total, quorum.initial_level, quorum.levels_ppm)
-    regions = _regions(validators)
+    regions = genesis_regions(validators)
     homes = regions
     if clouds.recovery.survives == "provider":
         homes = [provider_of(region) for region in regions]

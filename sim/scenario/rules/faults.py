@@ -39,7 +39,7 @@ _OF_AGENTS = ("no_lost_message", "no_lost_registration")
 @needs("faults", "validators")
 def _groups_are_apart(faults: Any, validators: Validators) -> Iterator[Finding]:
     """Refuse a partition with no groups, or with overlapping ones."""
-    regions = homes(validators)
+    regions = validators.regions()
     for path, fault in each("faults", faults, Partition):
         if not fault.groups:
             yield (*path, "groups"), "a partition needs at least one group"
@@ -52,15 +52,6 @@ def _groups_are_apart(faults: Any, validators: Validators) -> Iterator[Finding]:
             for what in twice:
                 yield (*path, "groups", rank), f"`{what}` is in two groups"
             seen.update(dict.fromkeys([*names, *nodes]))
-
-
-def homes(validators: Validators) -> list[str]:
-    """Return the region of every identity: genesis validators first, then candidates."""
-    found = validators.placement.each(validators.count)
-    if validators.candidates is not None:
-        placement = validators.candidates.placement
-        found += placement.each(sum(placement.amounts or ()))
-    return found
 
 
 def nobody_there(path: Path, end: Any, regions: list[str]) -> Iterator[Finding]:
@@ -93,7 +84,7 @@ def empty_place(path: Path, place: Any, regions: list[str]) -> Iterator[Finding]
 @needs("faults", "validators")
 def _outages_strike_somebody(faults: Any, validators: Validators) -> Iterator[Finding]:
     """Refuse an outage with no location, a repeated one, or one without validators."""
-    regions = homes(validators)
+    regions = validators.regions()
     for path, fault in each("faults", faults, Outage):
         key = names_of(fault)[0]
         places = places_of(fault)

@@ -16,12 +16,12 @@ from sim.scenario.geography import (
     region_named,
     region_names,
 )
-from sim.scenario.rules.faults import homes
-from sim.scenario.rules.rulebook import Finding, inside, needs
+from sim.scenario.rules.rulebook import Finding, needs
 from sim.scenario.sections.chain import Consensus, NetworkSettings
 from sim.scenario.sections.dissemination import Mesh
 from sim.scenario.sections.validators import Validators
 from sim.settings.quantities import plural
+from sim.settings.walk import inside
 from sim.world.agents.settings import Diurnal
 from sim.world.network.graphs import (
     GeneratedGraph,
@@ -58,7 +58,9 @@ def _pairs_have_delays(
     """Refuse a table or graph that lacks a node, a delay or coordinates that the run needs."""
     if not isinstance(network.delays, LatencyTable | Underlay) or any(_table_errors(network)):
         return
-    names = list(dict.fromkeys([*homes(validators), *(agents.placement.regions if agents else ())]))
+    names = list(
+        dict.fromkeys([*validators.regions(), *(agents.placement.regions if agents else ())])
+    )
     if not names or any(region_named(network, name) != name for name in names):
         return
     if strays := [name for name in names if is_stray(network, name)]:

@@ -11,17 +11,12 @@ from sim.attacks.base import OwnAttack, ValidatorAttack
 from sim.scenario.rules.rulebook import Finding, each, needs
 from sim.scenario.sections.chain import Consensus
 from sim.scenario.sections.checks import traits_of
-from sim.scenario.sections.protocols import ClientCosts, ProgramSettings, Protocol
+from sim.scenario.sections.protocols import UNMEASURED, ClientCosts, ProgramSettings, Protocol
 from sim.settings.fields import yaml_key
 from sim.settings.input_files import as_input
 
 ON_PACKETS = ("message_rules", "selective_send", "silent", "twins")
 """The attacks by validators that need not understand a message."""
-UNMEASURED = (
-    *("block_latency_p50_ns", "block_latency_p99_ns", "blocks_discarded", "certificates_bytes"),
-    *("timeouts", "forks", "offenders_accused", "offenders_punished"),
-)
-"""The metrics of proposals, views and evidence, of which a program tells nothing."""
 
 
 @needs("protocol")

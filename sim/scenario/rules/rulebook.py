@@ -6,15 +6,13 @@ A rule takes effect when its module is imported. `applied` imports them all.
 from __future__ import annotations
 
 from collections.abc import Callable, Container, Iterator, Mapping
-from dataclasses import fields
 from typing import Any, TypeAlias
 
 from sim.scenario.notes.exposure import WeightRules
 from sim.settings.errors import Finding, Path
-from sim.settings.fields import is_settings, yaml_key
 from sim.settings.spellings import hint
 
-__all__ = ["RULES", "Finding", "each", "expecting", "hint", "inside", "needs"]
+__all__ = ["RULES", "Finding", "each", "expecting", "hint", "needs"]
 
 Check: TypeAlias = Callable[..., Iterator[Finding]]
 RULES: list[Callable[[Mapping[str, Any]], Iterator[Finding]]] = []
@@ -54,17 +52,6 @@ def needs(*sections: str, maybe: tuple[str, ...] = ()) -> Callable[[Check], Chec
 def each(section: str, items: Any, kind: Any = object) -> Iterator[tuple[Path, Any]]:
     """Yield the items of a section that are of a kind, with their paths."""
     return (((section, index), item) for index, item in enumerate(items) if isinstance(item, kind))
-
-
-def inside(path: Path, value: Any) -> Iterator[tuple[Path, Any]]:
-    """Yield a value and every setting in it, with their paths."""
-    yield path, value
-    if isinstance(value, tuple):
-        for index, item in enumerate(value):
-            yield from inside((*path, index), item)
-    elif is_settings(type(value)):
-        for field in fields(value):
-            yield from inside((*path, yaml_key(field.name)), getattr(value, field.name))
 
 
 def expecting(expect: Any, metrics: Container[str]) -> Iterator[Finding]:

@@ -10,10 +10,11 @@ from sim.readers.load.tables import LoadTable, read_load
 from sim.readers.table.files import table_findings
 from sim.scenario.files.incidents import IncidentSetting, read_incidents
 from sim.scenario.rules.faults import MOST_OCCURRENCES
-from sim.scenario.rules.rulebook import Finding, each, inside, needs
+from sim.scenario.rules.rulebook import Finding, each, needs
 from sim.scenario.sections.chain import NetworkSettings
 from sim.scenario.sections.validators import Validators
 from sim.settings.quantities import DURATION, plural
+from sim.settings.walk import inside
 
 _MOST_PER_AGENT_NHZ = 1000 * 10**9
 

@@ -4,32 +4,31 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator
-from dataclasses import replace
-from itertools import chain
 from typing import Any
 
-from sim.faults.kinds import DelayRule, RegionOutage, ZoneOutage
+from sim.faults.kinds import DelayRule
 from sim.readers.table.files import some
 from sim.scenario.geography import region_named, region_names
 from sim.scenario.notes.exposure import genesis_stakes
 from sim.scenario.rules.faults import empty_place, nobody_there, which_links
-from sim.scenario.rules.rulebook import Finding, each, hint, inside, needs
+from sim.scenario.rules.rulebook import Finding, each, hint, needs
 from sim.scenario.sections import chain as sections
 from sim.scenario.sections.chain import Consensus, LedgerSettings, NetworkSettings
 from sim.scenario.sections.protocols import overrides_of
 from sim.scenario.sections.recording import Record
-from sim.scenario.sections.validators import ListedStake, Validators
+from sim.scenario.sections.validators import (
+    LEAST_VALIDATORS,
+    MAX_AGENT_REGIONS,
+    ListedStake,
+    Validators,
+)
+from sim.scenario.selections import SELECTED, named_regions, selecting_settings
 from sim.settings import selection
 from sim.settings.errors import Key, Path
-from sim.settings.fields import Placement, to_plain
+from sim.settings.fields import to_plain
 from sim.settings.labels import Wanted, fold_label, ids_with_labels, label_named
 from sim.settings.quantities import DURATION, SHARE
 
-LEAST_VALIDATORS = 4
-MAX_AGENT_REGIONS = 255
-"""The agent model keeps the number of a region in one byte."""
-SELECTED = ("nodes", "hosts", "gateways", "first_leader")
-"""Keys under which consensus, agents, faults and adversaries select validators."""
 _WHOLE = 1_000_000
 
 
@@ -175,17 +174,6 @@ def _regions_exist(
             yield place, f"unknown region `{name}`{meant and f'; {meant}'}"
 
 
-def named_regions(
-    network: NetworkSettings, validators: Validators, agents: Any, faults: Any, adversaries: Any
-) -> Iterator[tuple[Path, str]]:
-    """Yield each region that these sections name, with its path."""
-    # The places of a file were checked when it was read.
-    stated = replace(validators, placement=Placement(())) if validators.file else validators
-    places = inside(("validators",), stated)
-    for path, setting in chain(places, _that_select(network, agents, faults, adversaries)):
-        yield from _regions_of(path, setting)
-
-
 @needs("agents!", "validators")
 def _few_regions(agents: Any, validators: Validators) -> Iterator[Finding]:
     """Refuse more regions than the agent model supports."""
@@ -196,35 +184,6 @@ def _few_regions(agents: Any, validators: Validators) -> Iterator[Finding]:
             f"validators and agents are in {count:,} regions, but the agent model supports at most "
             f"{MAX_AGENT_REGIONS}; give nearby validators the same location, or use `clients`",
         )
-
-
-def _that_select(
-    network: NetworkSettings, agents: Any, faults: Any, adversaries: Any
-) -> Iterator[tuple[Path, Any]]:
-    """Yield every setting in the sections that can select validators or regions."""
-    yield from inside(("network", "rules"), network.rules)
-    yield from inside(("agents",), agents)
-    yield from inside(("faults",), faults)
-    yield from inside(("adversaries",), adversaries)
-
-
-def _regions_of(path: Path, setting: Any) -> Iterator[tuple[Path, str]]:
-    """Yield the regions that a setting itself names, with their paths."""
-    match setting:
-        case Placement(regions=names, amounts=amounts):
-            for index, name in enumerate(names):
-                yield (*path, index if amounts is None else Key(name)), name
-        case Validators(unplaced=names):
-            yield from (((*path, "unplaced", rank), name) for rank, name in enumerate(names or ()))
-        case selection.InRegion(region=name) if path[-1] in SELECTED:
-            yield (*path, "region"), name
-        case selection.InZone(zone=zone):
-            yield (*path, "zone"), zone.rpartition("/")[0]
-        case selection.RegionEnd(regions=names) | RegionOutage(regions=names):
-            yield from (((*path, "regions", index), name) for index, name in enumerate(names))
-        case selection.ZoneEnd(zones=zones) | ZoneOutage(zones=zones):
-            for index, zone in enumerate(zones):
-                yield (*path, "zones", index), zone.rpartition("/")[0]
 
 
 @needs("network", "validators", maybe=("agents", "operations", "faults", "adversaries"))
@@ -242,7 +201,7 @@ def _identities_exist(
     for path, operation in each("operations", operations):
         if operation.validator >= len(regions):
             yield (*path, "validator"), _stranger(operation.validator, genesis, len(regions))
-    for path, setting in _that_select(network, agents, faults, adversaries):
+    for path, setting in selecting_settings(network, agents, faults, adversaries):
         if isinstance(setting, selection.WithLabel):
             yield from unknown_labels((*path, "label"), setting.label, validators)
         elif isinstance(setting, selection.Named) and path[-1] in SELECTED:

@@ -19,6 +19,12 @@ from sim.world.network.graphs import Underlay
 from sim.world.network.latency_tables import LatencyTable
 from sim.world.network.paths import FIRST_EDITION, LATEST_EDITION, MIXED_EDITION
 
+UNMEASURED = (
+    *("block_latency_p50_ns", "block_latency_p99_ns", "blocks_discarded", "certificates_bytes"),
+    *("timeouts", "forks", "offenders_accused", "offenders_punished"),
+)
+"""The metrics of proposals, views and evidence, of which a program tells nothing."""
+
 
 class ProtocolFeatures:
     """What a protocol has besides consensus on blocks. Ask for these instead of its `kind`."""

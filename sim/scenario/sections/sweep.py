@@ -13,7 +13,6 @@ from decimal import Decimal
 from functools import cache
 from typing import Annotated, Any, TypeAlias
 
-from sim.scenario.rules.rulebook import Finding, hint, needs
 from sim.settings.errors import Key, Path
 from sim.settings.fields import ByKey, Count, Marker, Text, settings
 from sim.settings.quantities import DIMENSIONS, Dimension, QuantityError
@@ -269,36 +268,6 @@ def sobol_design(settings: int, base: int, draw: int) -> Any:
 
 
 Sweep: TypeAlias = Annotated[GridDesign | Zip | Sobol, ByKey("a sweep")]
-
-
-@needs("sweep")
-def _check_sobol_base(sweep: Any) -> Iterator[Finding]:
-    """Refuse a Sobol `base` that is not a power of two."""
-    if isinstance(sweep, Sobol) and sweep.base & (sweep.base - 1):
-        above = 1 << sweep.base.bit_length()
-        yield (
-            ("sweep", "base"),
-            f"balanced Sobol points need a power of two, got {sweep.base}; use {above // 2} or "
-            f"{above}",
-        )
-
-
-@needs("sweep")
-def _names_fit(sweep: Any) -> Iterator[Finding]:
-    """Refuse `names` for an unswept setting, or without one distinct name per value."""
-    lists: list[tuple[Path, tuple[str, ...], int]] = []
-    if isinstance(sweep, Zip) and sweep.names is not None:
-        lists.append((("sweep", "names"), sweep.names, sweep.size))
-    for path, names in (sweep.names or {}).items() if isinstance(sweep, GridDesign) else ():
-        axes = dict(sweep.axes)
-        if path in axes:
-            lists.append((("sweep", "names", path), names, len(axes[path])))
-        else:
-            advice = hint(path, axes, f"it varies {', '.join(axes)}")
-            yield ("sweep", "names", Key(path)), f"the sweep does not vary `{path}`; {advice}"
-    for place, names, count in lists:
-        if not len(names) == len(set(names)) == count:
-            yield place, f"expected {count} distinct names"
 
 
 def by_value(value: Any) -> Hashable:

@@ -26,6 +26,9 @@ from sim.world.cloud.machines import ByPlace, Disk, MachineChoice, MachineTable
 
 Stake: TypeAlias = Annotated[int, Count(0, 10**15)]
 
+LEAST_VALIDATORS = 4
+MAX_AGENT_REGIONS = 255
+"""The agent model keeps the number of a region in one byte."""
 GOVERNMENT_REGIONS = Placement(
     (
         *("aws:us-gov-west-1", "aws:us-gov-east-1"),

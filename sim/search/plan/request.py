@@ -9,9 +9,9 @@ from typing import get_args
 
 from sim.answers.errors import Unworkable
 from sim.protocol.units import PPM
+from sim.scenario.geography import placed_regions
 from sim.scenario.model import Scenario
-from sim.scenario.rules.clouds import placed_regions
-from sim.scenario.rules.validators import LEAST_VALIDATORS
+from sim.scenario.sections.validators import LEAST_VALIDATORS
 from sim.search.capacity.recovery import Disturbance
 from sim.search.capacity.resize import why_fixed, with_validator_count
 from sim.search.capacity.resources import has_own_hardware

@@ -16,11 +16,10 @@ from sim.protocol.leader_reputation import TURNS_PER_BLOCK
 from sim.protocol.units import SECOND_NS
 from sim.scenario import demand
 from sim.scenario.demand import at_mean
-from sim.scenario.geography import peer_source
+from sim.scenario.geography import peer_source, placed_regions
 from sim.scenario.model import Scenario
 from sim.scenario.notes.estimate import view_s
 from sim.scenario.notes.offered import offered_requests
-from sim.scenario.rules.clouds import placed_regions
 from sim.scenario.sections.chain import LeaderReputation
 from sim.scenario.sections.checks import Safety, traits_of
 from sim.scenario.sections.dissemination import Coded

@@ -16,10 +16,10 @@ from sim.attacks.sybils import Sybils
 from sim.engine.faults.resolve import attack_key, members_of
 from sim.engine.genesis import census_of
 from sim.protocol.units import PPM
+from sim.scenario.gateways import dht_nodes
 from sim.scenario.loading.library import files_of, shipped
 from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
-from sim.scenario.rules.agents import dht_nodes
 from sim.scenario.sybils import groups_of
 from sim.search.worst.networks import least_stake_ppm
 from sim.search.worst.request import WorstRequest

@@ -14,6 +14,8 @@ from sim.settings.selection import MAX_VALIDATORS
 
 RECORD_BYTES = 7_552
 """The size of a signed registration; see `Directory.record_size_bytes`."""
+DEFAULT_ALPHA = 3
+"""Concurrent queries of a lookup (Maymounkov and Mazieres, "Kademlia", 2002, section 2.3)."""
 
 
 @settings

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import io
-import re
 from itertools import product
 from zipfile import ZipFile
 
@@ -21,7 +20,7 @@ def workbook_grid(content: bytes, wanted: str | None) -> Grid:
         sheets = _sheets(content, wanted)
     except TextError:
         raise
-    except Exception:  # openpyxl raises errors of any type for damaged parts.
+    except Exception:  # A damaged part can cause an error of any type.
         refuse("the workbook or ZIP archive is corrupt or password-protected")
     if wanted is not None and wanted not in sheets:
         refuse(f"there is no sheet `{wanted}`; sheets: {', '.join(sheets)}")
@@ -42,10 +41,8 @@ def _sheets(content: bytes, wanted: str | None) -> dict[str, Sheet | None]:
     # XML takes about four times the bytes of CSV for the same cells.
     if sum(each.file_size for each in archive.infolist()) > 4 * MAX_BYTES:
         refuse(f"larger than {4 * MAX_BYTES >> 20} MiB when decompressed")
-    if "xl/workbook.xml" in names:
-        # A program that cannot calculate asks the next one to do so. openpyxl hides whether it has.
-        is_stale = re.search(rb'fullCalcOnLoad="(?:1|true)"', archive.read("xl/workbook.xml"))
-        return xlsx_sheets(content, wanted, is_stale=bool(is_stale))
+    if "content.xml" not in names and any(it.lower().endswith(".rels") for it in names):
+        return xlsx_sheets(content, wanted)
     if "content.xml" not in names:
         refuse(f"cannot read a ZIP archive ({', '.join(names[:3])}); provide xlsx or CSV")
     if any(b"display-factor" in archive.read(it) for it in names if it.endswith(".xml")):

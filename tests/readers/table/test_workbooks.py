@@ -187,3 +187,41 @@ def test_a_far_cell_with_nothing_but_a_format_is_ignored():
     book.active["XFD1000000"].number_format = "0.0"
     book.save(written := io.BytesIO())
     assert workbook_grid(written.getvalue(), None).rows == [["name", "stake"]]
+
+
+STRICT = {
+    "schemas.openxmlformats.org/spreadsheetml/2006": "purl.oclc.org/ooxml/spreadsheetml",
+    "schemas.openxmlformats.org/officeDocument/2006/rel": "purl.oclc.org/ooxml/officeDocument/rel",
+}
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [
+        STRICT,
+        {"xl/": ""},
+        {"xl/": "book/"},
+        {"workbook.xml": "main.xml", "sheet1.xml": "first.xml"},
+        {"styles.xml": "looks.xml"},
+        {"sharedStrings.xml": "texts.xml"},
+        {"xl/sharedStrings": "xl/SharedStrings"},
+        {'Target="worksheets': 'Target="/xl/worksheets'},
+        {'<family val="2"/>': '<family val="34"/>'},
+        {'<fill><patternFill patternType="none"/></fill>': "<fill/>"},
+        {"<sheetView ": '<sheetView view="odd" synchVertical="1" '},
+        {' r="B3"': "", '<row r="3"': "<row"},
+    ],
+    ids=range(12),
+)
+def test_namespaces_part_names_and_styles_do_not_change_the_cells(changes):
+    def changed(text):
+        for old, new in changes.items():
+            text = text.replace(old, new)
+        return text
+
+    for value, code, shown in [(0.6, "0%", "60 %"), (45_719, "yyyy-mm-dd", "2025-03-03")]:
+        with zipfile.ZipFile(io.BytesIO(xlsx(value, code))) as archive:
+            parts = {name: archive.read(name).decode() for name in archive.namelist()}
+        unusual = {changed(name): changed(text) for name, text in parts.items()}
+        assert unusual != parts
+        assert workbook_grid(zipped(unusual), None).rows == [["name", "x"], ["ash", shown]]

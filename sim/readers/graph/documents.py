@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Any
 
-from sim.readers.graph.records import MAX_EDGES, MAX_GRAPH_BYTES, TOO_LARGE, GraphRecords, Record
+from sim.readers.graph.records import MAX_GRAPH_BYTES, MAX_NODES, GraphRecords, Record, check_limits
 from sim.readers.table.grid import refuse
 from sim.readers.table.json import json_cell, json_value
 from sim.settings.document import RefusedValue, read_document
@@ -13,6 +13,8 @@ from sim.settings.errors import ScenarioError
 from sim.text import TextError, TextProblem
 
 HAS_NODES = re.compile(r"""(?m)(?:^[ \t]*|[{,] *)["']?nodes["']? *:""")
+_BLOCK = re.compile(r"""(?m)^ *["']?nodes["']? *:(?: *(?:#.*)?\n)+( *+)(?:(-\s)|[^\s\[{#])""")
+_FLOW_MARK = re.compile(r""""[^"]*"|'[^']*'|[\[\]{},]""")
 _WRAPPERS = ("data", "attributes", "metadata")
 """The keys under which Cytoscape, Graphology and the JSON Graph Format keep attributes."""
 _GRAPH_TYPES = ("directed", "undirected", "mixed")
@@ -25,6 +27,7 @@ def parse_document(text: str) -> GraphRecords:
         if isinstance(root, dict) and "nodes" not in root and isinstance(root.get(key), dict):
             root = root | root[key]
     nodes = root.get("nodes") if isinstance(root, dict) else None
+    check_limits(len(nodes) if isinstance(nodes, list | dict) else 0)
     if nodes is not None and ("links" in root or "edges" in root):
         return _node_link(root)
     if not isinstance(nodes, dict):
@@ -36,13 +39,28 @@ def _document(text: str) -> Any:
     """Return the lists, maps and texts of a document. JSON is parsed much faster than YAML."""
     if re.match(r'\s*\{\s*"', text):
         return json_value(text)
-    if max(text.count("latency-ms"), text.count("source:")) > MAX_EDGES:
-        refuse(TOO_LARGE)
+    check_limits(_yaml_nodes(text), max(text.count("latency-ms"), text.count("source:")))
     errors: list[ScenarioError] = []
     root = read_document(text, "", errors, scale=MAX_GRAPH_BYTES >> 20)
     if root is None or errors:
         raise TextError(*(TextProblem(each.line, each.column, each.message) for each in errors))
     return root.plain()
+
+
+def _yaml_nodes(text: str) -> int:
+    """Count the entries under `nodes` without parsing them, and stop just beyond the limit."""
+    if block := _BLOCK.search(text):
+        indent, entry = block[1], r"-\s" if block[2] else r"[^\s#]"
+        rest = re.split(rf"\n(?!{indent}(?: |{entry})| *[#\n])", text[block.start(1) :], maxsplit=1)
+        return len(re.findall(rf"(?m)^{indent}{entry}", rest[0]))
+    count = depth = 0
+    flow = re.search(r"""\bnodes["']? *:\s*(?=[\[{])""", text)
+    for mark in _FLOW_MARK.finditer(text, flow.end()) if flow else ():
+        depth += (mark[0] in "[{") - (mark[0] in "]}")
+        count += mark[0] == "," and depth == 1
+        if not depth or count > MAX_NODES:
+            break
+    return count
 
 
 def _text(value: Any) -> str:
@@ -83,6 +101,7 @@ def _node_link(root: dict[str, Any]) -> GraphRecords:
         nodes = [_map(node, f"`{name}`") | {"id": name} for name, node in nodes.items()]
     if not (isinstance(nodes, list) and isinstance(edges, list)):
         refuse("expected a list of nodes and a list of edges")
+    check_limits(edges=len(edges))
     for node in nodes:
         graph.nodes.append({"id": node} if isinstance(node, str) else _record(node, "each node"))
     for edge in edges:

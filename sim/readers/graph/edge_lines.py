@@ -11,10 +11,10 @@ from collections.abc import Callable
 from itertools import islice
 from typing import NamedTuple
 
-from sim.readers.graph.records import MAX_EDGES, TOO_LARGE, Record, without_numpy
+from sim.readers.graph.records import Record, check_limits, without_numpy
 from sim.readers.table import numbers
 from sim.readers.table.formats import FIRST_ROWS, separator_of, split_at
-from sim.readers.table.grid import MAX_COLUMNS, Grid, Row, refuse
+from sim.readers.table.grid import MAX_COLUMNS, Grid, Row
 from sim.readers.table.headers import is_unit
 
 BLANK = " "
@@ -53,8 +53,7 @@ def split_lines(text: str, known: Callable[[Row], int]) -> EdgeLines:
             cells = cells[: found.start()]
         lines.append(cells)
         rows += bool(cells.strip())
-        if rows > MAX_EDGES + FIRST_ROWS:
-            refuse(TOO_LARGE)
+        check_limits(edges=rows - FIRST_ROWS)
     separator, table = separator_of("\n".join(lines), known)
     if _is_separated(lines, separator, has_dictionaries=bool(dictionaries)):
         return EdgeLines(text, split_at(table, separator), comments, dictionaries)

@@ -8,7 +8,7 @@ from itertools import permutations
 
 from sim.readers.graph.edge_lines import BLANK, EdgeLines, cells_of
 from sim.readers.graph.lookalikes import check_not_lookalike
-from sim.readers.graph.records import MAX_EDGES, TOO_LARGE
+from sim.readers.graph.records import check_limits
 from sim.readers.table import numbers
 from sim.readers.table.formats import FIRST_ROWS
 from sim.readers.table.grid import Grid, Row, check_size, refuse
@@ -47,6 +47,7 @@ def edge_grid(lines: EdgeLines, source: TableFile, roles: Roles) -> tuple[Grid, 
     rows = lines.grid.rows
     if not rows:
         refuse("there are no edges")
+    check_limits(edges=len(rows) - FIRST_ROWS)
     names = _ColumnNames(source, roles)
     comments = list(filter(None, lines.comments))
     top = names.header_among(rows) if lines.grid.has_lines else 0
@@ -60,6 +61,11 @@ def edge_grid(lines: EdgeLines, source: TableFile, roles: Roles) -> tuple[Grid, 
     else:
         header = names.take_header_comment(comments, lines.grid)
     usual = names.unusual_ends(header)
+    ends = names.end_places(header, usual) if header or source.columns else [0, 1]
+    if len(ends) == 2 and not source.where:
+        # Totals and repeated headers are no nodes, so the exact count comes when they are gone.
+        cells = {row[at] for row in rows[first:] for at in ends if at < len(row)}
+        check_limits(len(set(map(str.strip, cells))) - FIRST_ROWS)
     if not header:
         if {"from", "to"}.isdisjoint(source.columns or ()):
             check_not_lookalike(lines.text, lines.grid, source)
@@ -99,8 +105,7 @@ def _below(header: list[str], lines: EdgeLines, first: int) -> Grid:
         if row != repeated:
             cells = (*row, *padding)[: len(header)]
             grid.add(line, [*cells, *(own.get(key, "") for key in keys), *row[len(header) :]])
-    if len(grid.rows) - 1 > MAX_EDGES:
-        refuse(TOO_LARGE)
+    check_limits(edges=len(grid.rows) - 1)
     return grid
 
 
@@ -118,6 +123,14 @@ class _ColumnNames:
     def has_ends(self, cells: Row) -> bool:
         """Return whether a row has the usual or the stated names of both ends."""
         return all(count(cells) for count in self._ends)
+
+    def end_places(self, header: Row, usual: dict[str, str]) -> list[int]:
+        """Return the positions of the columns that may be the ends."""
+        return [
+            at
+            for at, name in enumerate(header)
+            if name in usual.values() or any(count([name]) for count in self._ends)
+        ]
 
     def unusual_ends(self, header: Row) -> dict[str, str]:
         """Return the columns of the ends, if they have no usual names but leave no doubt."""

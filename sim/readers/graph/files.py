@@ -14,14 +14,7 @@ from sim.readers.graph.edge_lines import EdgeLines, split_lines
 from sim.readers.graph.edge_lists import END_ROLES, edge_grid
 from sim.readers.graph.gml import GML_START, has_direct_paths, parse_gml
 from sim.readers.graph.markup import parse_markup
-from sim.readers.graph.records import (
-    MAX_EDGES,
-    MAX_GRAPH_BYTES,
-    MAX_NODES,
-    TOO_LARGE,
-    GraphRecords,
-    grid_of_records,
-)
+from sim.readers.graph.records import MAX_GRAPH_BYTES, GraphRecords, check_limits, grid_of_records
 from sim.readers.graph.sndlib import SNDLIB_START, parse_sndlib
 from sim.readers.table.errors import TableErrors, text_errors
 from sim.readers.table.files import CellTable, Roles, TableFile, content_of, folded
@@ -125,8 +118,7 @@ def _of_records(
 ) -> GraphTables:
     if not records.edges or not records.nodes:
         refuse(f"there are no {'nodes' if records.edges else 'edges'}")
-    if len(records.nodes) > MAX_NODES or len(records.edges) > MAX_EDGES:
-        refuse(TOO_LARGE)
+    check_limits(len(records.nodes), len(records.edges))
     if source.totals is not None:
         refuse("only an edge list can have totals; remove `totals`")
     node_grid = grid_of_records(records.nodes, ("id",), records.text)

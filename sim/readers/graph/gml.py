@@ -6,6 +6,7 @@ NetworkX rejects non-ASCII text and Gephi's key `latency(ms)`, and misreads igra
 from __future__ import annotations
 
 import re
+from collections import Counter
 from dataclasses import dataclass, field
 from html import unescape
 from html.entities import html5
@@ -15,6 +16,7 @@ from sim.readers.graph.records import (
     OFFSET,
     GraphRecords,
     Record,
+    check_limits,
     follow_arrows,
     place_in,
 )
@@ -68,6 +70,7 @@ def parse_gml(text: str, opening: re.Match[str]) -> GraphRecords:
 def _brackets(text: str, start: int) -> _Brackets:
     """Return what the brackets hold that open before `start`. A repeated key lists its values."""
     stack = [root := _Brackets()]
+    counts = Counter[str]()
     for part in _PART.finditer(text, start):
         closing, key, value, stray = part.groups()
         if stray:
@@ -79,6 +82,8 @@ def _brackets(text: str, start: int) -> _Brackets:
                     refuse("a second graph starts here", *place_in(text, more.start()))
                 break
         elif value == "[":
+            counts[key] += len(stack) == 1
+            check_limits(counts["node"], counts["edge"])
             opened = _Brackets({OFFSET: str(part.start())} if key in ("node", "edge") else {})
             stack[-1].inner.append((key, opened))
             stack.append(opened)

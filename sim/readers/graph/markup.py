@@ -11,7 +11,14 @@ from dataclasses import replace
 from xml.etree.ElementTree import Element, ParseError, fromstring
 
 from sim.readers.graph.periods import TIME_KEYS, keep_snapshot
-from sim.readers.graph.records import DRAWN_LABEL, OFFSET, GraphRecords, Record, follow_arrows
+from sim.readers.graph.records import (
+    DRAWN_LABEL,
+    OFFSET,
+    GraphRecords,
+    Record,
+    check_limits,
+    follow_arrows,
+)
 from sim.readers.table.grid import refuse
 
 _STRUCTURE = ("id", "source", "target")
@@ -29,12 +36,12 @@ def parse_markup(text: str, snapshot: str | None) -> GraphRecords:
     inline = re.search(r"(?s)<topology>\s*<!\[CDATA\[\s*(.*?)]]>", text)
     if "<!ENTITY" in text:
         refuse("XML entities are not supported")
+    starts = iter(_starts(text, inline.start(1) if inline else 0))
     try:
         root = fromstring(inline[1] if inline else text)
     except ParseError as error:
         line, column = error.position
         refuse(f"not valid XML: {error.msg.partition(':')[0]}", line, column + 1)
-    starts = (it.start() for it in _START.finditer(text, inline.start(1) if inline else 0) if it[1])
     for element in root.iter():
         element.tag = element.tag.rpartition("}")[2]
         if element.tag in ("node", "edge"):
@@ -49,6 +56,17 @@ def parse_markup(text: str, snapshot: str | None) -> GraphRecords:
     graph.is_dynamic = bool(remarks)
     graph.remarks += remarks
     return graph
+
+
+def _starts(text: str, first: int) -> list[int]:
+    """Return where each node and edge begins from an offset on. Refuse too many of them."""
+    starts = []
+    nodes = 0
+    for found in (it for it in _START.finditer(text, first) if it[1]):
+        starts.append(found.start())
+        nodes += found[1] == "node"
+        check_limits(nodes, len(starts) - nodes)
+    return starts
 
 
 def _graph(root: Element, outermost: Element) -> GraphRecords:

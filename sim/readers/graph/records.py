@@ -6,7 +6,7 @@ import re
 from dataclasses import dataclass, field
 from typing import TypeAlias
 
-from sim.readers.table.grid import Grid, check_size
+from sim.readers.table.grid import Grid, check_size, refuse
 
 MAX_NODES = 5_000
 MAX_EDGES = 200_000
@@ -49,6 +49,12 @@ class GraphRecords:
         if boxes:
             self.nodes = [node for node in self.nodes if node.get("id") not in boxes]
             self.remarks.append(f"node groups are ignored ({len(boxes):,} found)")
+
+
+def check_limits(nodes: int = 0, edges: int = 0) -> None:
+    """Raise TextError if a graph is too large. Each parser calls this as soon as it can count."""
+    if nodes > MAX_NODES or edges > MAX_EDGES:
+        refuse(TOO_LARGE)
 
 
 def follow_arrows(edge: Record, at_source: str | None, at_target: str | None) -> None:

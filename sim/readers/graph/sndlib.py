@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import io
 import re
 
-from sim.readers.graph.records import GraphRecords, Record
+from sim.readers.graph.records import MAX_EDGES, MAX_NODES, TOO_LARGE, GraphRecords, Record
 from sim.readers.table.grid import refuse
 
 SNDLIB_START = re.compile(r"(?m)^\?SNDlib native|^NODES \($")
@@ -14,23 +15,25 @@ _LINK = r"(?P<id>\S+) \( (?P<source>\S+) (?P<target>\S+) \).*"
 
 def parse_sndlib(text: str) -> GraphRecords:
     """Return the sections `NODES` and `LINKS`. Raises TextError."""
-    spaced = (re.sub(r"[()]", r" \g<0> ", line.partition("#")[0]) for line in text.split("\n"))
-    lines = [" ".join(line.split()) for line in spaced]
-    nodes = _section(lines, "NODES", _NODE)
-    return GraphRecords(nodes, _section(lines, "LINKS", _LINK), is_directed=False)
+    nodes = _section(text, "NODES", _NODE, MAX_NODES)
+    return GraphRecords(nodes, _section(text, "LINKS", _LINK, MAX_EDGES), is_directed=False)
 
 
-def _section(lines: list[str], name: str, form: str) -> list[Record]:
-    """Return the named groups of the pattern `form` in each line of a section."""
-    try:
-        first = lines.index(f"{name} (") + 1
-        end = lines.index(")", first)
-    except ValueError:
-        refuse(f"the section `{name}` is missing or has no closing `)`")
-    records = []
-    for number, line in enumerate(lines[first:end], first + 1):
+def _section(text: str, name: str, form: str, most: int) -> list[Record]:
+    """Return the named groups of the pattern `form` in each of at most `most` lines."""
+    records: list[Record] = []
+    opening = re.search(rf"(?m)^[ \t]*{name}[ \t]*\([ \t]*(?:#.*)?\n", text)
+    start = opening.end() if opening else len(text)
+    for number, written in enumerate(io.StringIO(text[start:]), text.count("\n", 0, start) + 1):
+        line = " ".join(re.sub(r"[()]", r" \g<0> ", written.partition("#")[0]).split())
+        if line == ")":
+            break
         if found := re.fullmatch(form, line):
             records.append(found.groupdict(""))
         elif line:
             refuse(f"expected `id ( ... )` with two values in `{name}`", number, 1)
+        if len(records) > most:
+            refuse(TOO_LARGE)
+    else:
+        refuse(f"the section `{name}` is missing or has no closing `)`")
     return records

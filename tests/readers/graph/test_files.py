@@ -245,3 +245,25 @@ def test_a_run_keeps_its_graphs(tmp_path: Path) -> None:
     Path(delays["file"]).unlink()
     assert len(list(run.path.glob("*/inputs/*"))) == 2
     assert sim.verify(run.path).exit_code == 0
+
+
+@pytest.mark.parametrize(
+    ("opening", "node", "closing"),
+    [
+        ("graph [\n", "node [ id {} ]\n", "?"),
+        ("<graphml><graph>", '<node id="{}"/>', "<"),
+        ("<gexf><graph><nodes>", '<node id="{}"/>', "<"),
+        ("NODES (\n", "n{}\n", "? ?\n)\nLINKS (\n"),
+        ("nodes:\n", "- id: {}\n  name: a\n", "links: ["),
+        ("nodes:\n  # Leios\n", "  n{}:\n    stake: 1\n", "  ["),
+        ("nodes: [", "{{id: {}, name: a}}, ", "{"),
+        ('{"links": [], "nodes": [', '{{"id": {}}}, ', "5]}"),
+    ],
+    ids=range(8),
+)
+def test_reading_stops_at_the_node_limit(
+    opening: str, node: str, closing: str, tmp_path: Path
+) -> None:
+    flawed = opening + "".join(map(node.format, range(5_001))) + closing
+    with pytest.raises(ScenarioErrors, match="exceeds the limit of 5,000 nodes"):
+        read_graph(GraphFile(file=saved(tmp_path, flawed)))

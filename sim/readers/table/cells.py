@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from bisect import bisect_right
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, NamedTuple, NoReturn, TypeAlias
 
 from sim.readers.table import numbers
@@ -23,7 +23,7 @@ from sim.readers.table.headers import (
     title_of,
 )
 from sim.readers.table.json_lists import PLUS
-from sim.readers.table.pages import page_hint, page_sign
+from sim.readers.table.pages import page_sign
 from sim.readers.table.rows import is_summary
 from sim.readers.table.source import TableFile
 
@@ -140,9 +140,8 @@ class InputTable:
         last = [cell for cell in rows[-1] if cell.strip()]
         footnote = last[0] if len(last) == 1 and width > 1 else ""
         self._captions = f"{self.title}; {footnote}"[-2000:]
-        self.page_doubts = [] if source.partial else self._check_pages(grid.missing_page)
-        """A warning if the rows may be one page of an answer. The account repeats it."""
-        self.remarks += self.page_doubts
+        if not source.partial:
+            self._check_pages(grid.missing_page)
 
     def __len__(self) -> int:
         return len(self._lines)
@@ -174,6 +173,13 @@ class InputTable:
     def texts(self, column: str) -> list[str | None]:
         """Return the cells of a column without surrounding blanks, or None where they are empty."""
         return [cell or None for cell in self._series(column).to_list()]
+
+    def rewrite(self, column: str, plain: Callable[[str], str]) -> None:
+        """Replace each cell of a column with what a function makes of it."""
+        cells = [plain(cell) for cell in self._series(column)]
+        self._cells = self._cells.clone().scatter(
+            range(self._at[column][0], len(self._cells), self._width), cells
+        )
 
     def missing(self, column: str) -> list[bool]:
         """Return whether each cell of a column has no value, which includes `n/a` and the like."""
@@ -255,19 +261,14 @@ class InputTable:
             )
         self.remarks.append(f"there is no header, so {self.line(0)} is read as data")
 
-    def _check_pages(self, missing: str | None) -> list[str]:
-        """Refuse a part of a longer response, and return a warning if the rows may be one.
-
-        `missing` is what shows that a page is missing among joined responses.
-        """
+    def _check_pages(self, missing: str | None) -> None:
+        """Refuse a part of a longer response. `missing` is what shows that a page is missing."""
         advice = "merge the pages, or add `partial: true`"
         counts = {path: it for path, it in self.around.items() if not self._is_stake_sum(path, it)}
         if sign := page_sign(counts, len(self), self._captions):
             self.fail(f"this is one page of a longer response: {sign}; {advice}")
         if missing and not self.source.is_stored:
             self.fail(f"a page of the response is missing: {missing}; {advice}")
-        hint = page_hint(counts, len(self), is_joined=self.is_gathered)
-        return [f"this may be one page of a longer response, as {hint}; {advice}"] if hint else []
 
     def _is_stake_sum(self, path: str, value: str) -> bool:
         """Return whether a key `total` has the sum of the stakes, and so does not count rows."""

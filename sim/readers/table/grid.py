@@ -50,7 +50,7 @@ class Grid:
     other_lists: dict[str, int] = field(default_factory=dict)
     """The lengths of the further lists of objects in a JSON file, under such keys."""
     missing_page: str | None = None
-    """What shows that a page is missing among the responses that a JSON file joins."""
+    """What shows that a page is missing before a JSON file's response, or among several."""
     changes: Sequence[str] = ()
     """How a file of a known format says that its rows change later, in phrases."""
     format: str = ""

@@ -18,7 +18,7 @@ from sim.readers.table.json_lists import (
     select_sheet,
     under,
 )
-from sim.readers.table.pages import Page, missing_page
+from sim.readers.table.pages import Page, earlier_page, missing_page
 from sim.settings.input_files import NAMING_KEYS
 from sim.settings.quantities import plural
 
@@ -66,6 +66,8 @@ def json_grid(
                 # The last page shows whether more follow.
                 outer = value[-1]
         grid.around = _single_values(outer)
+        if outer is value:
+            grid.missing_page = earlier_page(grid.around, len(grid.rows) - 1)
         grid.other_lists = {path: len(it) for path, it in _around(outer) if _is_other(it, grid)}
         return grid
     except RecursionError:

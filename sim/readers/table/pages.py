@@ -8,9 +8,15 @@ from typing import NamedTuple
 
 _OFFSET = "offset|skip"
 _PAGE = "page|pagenumber|currentpage"
-_NEXT = r"next(?:key|token|cursor|page|pagetoken|pagelink|link|url)?|has(?:more|next|nextpage)"
+_LINK = "(?:page)?(?:key|token|cursor|marker|offset|link|ur[li])?"
+_NEXT = (
+    rf"next{_LINK}|hasnext(?:page)?|(?:has)?more(?:pages|results|items|data)?|(?:is)?truncated"
+    "|incompleteresults|lastevaluatedkey"
+)
+_PREVIOUS = rf"(?:has)?prev(?:ious)?{_LINK}"
+_NOTHING = ("", "false", "null", "none", "0", "-1")
 _COUNT = r"total(?:count|items|results|records|elements|rows|entries)?|recordstotal"
-_PAGING = r"(?i)(?:(?:result|data|meta|metadata|_meta|pag\w+)\.)*[^.]+"
+_PAGING = r"(?i)(?:.*\.(?=pag\w+\.))?(?:(?:result|data|meta|metadata|_meta|pag\w+)\.)*[^.]+"
 """The paths at which a common word such as `count` may be about pages."""
 _PAGES = r"(?:total|num|last)pages?|pages|pagecount"
 _PAGE_TEXT = (
@@ -39,61 +45,75 @@ def missing_page(pages: Sequence[Page]) -> str | None:
             # Cosmos reports the total only on the first page, so every page counts.
             limits = {_COUNT: rows, _OFFSET: before, _PAGE: number}
             most = next((limits[it] for it in limits if re.fullmatch(it, _key_of(path))), None)
-            is_count = re.fullmatch(_PAGING, path) and re.fullmatch("[0-9]{1,7}", value)
-            if is_count and most is not None and int(value) > most:
+            if re.fullmatch(_PAGING, path) and most is not None and _number(value) > most:
                 return f"`{path}` is {value} in response {number}, but the file has {rows:,} rows"
         before += page.rows
+    return earlier_page(pages[0].around, rows)
+
+
+def earlier_page(around: Mapping[str, str], rows: int) -> str | None:
+    """Return what shows that a response is not the first page, or None."""
+    for key, path, value in [] if _has_all(around, rows) else _markers(around):
+        if re.fullmatch(_PREVIOUS, key) and value not in _NOTHING:
+            return f"`{path}` points to an earlier page"
+        signs = {
+            "(?:is)?first(?:page)?": value == "false",
+            _OFFSET: _number(value) > 0,
+            _PAGE: _number(value) > 1,
+        }
+        if re.fullmatch(_PAGING, path) and _shows(signs, key):
+            return f"`{path}` is {value}"
     return None
 
 
 def page_sign(around: Mapping[str, str], rows: int, text: str) -> str | None:
-    """Return what shows that some rows are one page of a longer answer, or None.
+    """Return what shows that more rows follow, or may follow, or None.
 
     `around` has the values that stand around the rows in a JSON file, by their dotted paths.
     `text` is the title and the last row.
     """
     if found := re.search(_PAGE_TEXT, text):
         return f"it contains `{found[0]}`"
-    for path, value in around.items():
-        key = _key_of(path)
-        # GraphQL puts `pageInfo` beside its list, however deep that is.
-        is_unrelated = path.count(".") > 2 and ".pageInfo." not in path
-        if is_unrelated or value.lower() in ("", "false", "null", "0"):
-            continue
-        if re.fullmatch(_COUNT, key) and re.fullmatch("[0-9]{1,7}", value) and int(value) > rows:
+    markers = _markers(around)
+    has_all = _has_all(around, rows)
+    may_go_on = not has_all and not any(re.fullmatch(_NEXT, m[0]) for m in markers)
+    for key, path, value in markers:
+        if re.fullmatch(_COUNT, key) and _number(value) > rows:
             return f"it has {rows:,} of the {int(value):,} rows that `{path}` reports"
-        if re.fullmatch(_PAGES, key) and value.isdecimal() and value != "1":
-            return f"`{path}` is {value}"
-        if re.fullmatch(_NEXT, key):
+        if re.fullmatch(_NEXT, key) and value not in _NOTHING:
             return f"`{path}` points to another page"
-    return None
-
-
-def page_hint(around: Mapping[str, str], rows: int, *, is_joined: bool) -> str | None:
-    """Return a phrase for a key that hints at paging without proving it, or None.
-
-    `is_joined` tells that the rows are from several pages, of which `around` describes the last.
-    """
-    near = {_key_of(path): path for path in around if re.fullmatch(_PAGING, path)}
-    counts = (around[path] for key, path in near.items() if re.fullmatch(_COUNT, key))
-    if str(rows) in counts:
-        return None
-    # `page_sign` has refused an answer that points to a further page.
-    is_last = any(re.fullmatch(_NEXT, key) for key in near)
-    for key, path in near.items():
-        value = around[path]
-        number = int(value) if re.fullmatch("[0-9]{1,7}", value) else 0
-        has_value = value.lower() not in ("", "false", "null", "0")
         signs = {
-            "count|numresults|recordsfiltered": number > rows,
-            _OFFSET: number > 0 and not is_joined,
-            _PAGE: number > 1 and not is_joined,
-            "limit|perpage|pagesize": number == rows and not is_last,
-            "(?:end)?cursor|continuation(?:token)?": has_value and not is_last,
+            "count|numresults|recordsfiltered": _number(value) > rows and not has_all,
+            "(?:is)?last(?:page)?": value == "false",
+            "limit|perpage|pagesize": may_go_on and _number(value) == rows,
+            "(?:end)?cursor|continuation(?:token)?": may_go_on and value not in _NOTHING,
         }
-        if any(holds and re.fullmatch(names, key) for names, holds in signs.items()):
+        has_pages = re.fullmatch(_PAGES, key) and _number(value) > 1
+        if has_pages or (re.fullmatch(_PAGING, path) and _shows(signs, key)):
             return f"`{path}` is {value:.60}"
     return None
+
+
+def _markers(around: Mapping[str, str]) -> list[tuple[str, str, str]]:
+    """Return the key, path and value of everything that is close enough to describe the rows."""
+    return [
+        (_key_of(path.removesuffix(".href")), path, value.lower())
+        for path, value in around.items()
+        # GraphQL puts `pageInfo` beside its list, however deep that is.
+        if path.count(".") <= 2 or re.search(r"(?i)\.(?:page_?info|pagination|paging)\.", path)
+    ]
+
+
+def _has_all(around: Mapping[str, str], rows: int) -> bool:
+    return any(re.fullmatch(_COUNT, key) and it == str(rows) for key, _, it in _markers(around))
+
+
+def _shows(signs: Mapping[str, bool], key: str) -> bool:
+    return any(holds and re.fullmatch(names, key) for names, holds in signs.items())
+
+
+def _number(value: str) -> int:
+    return int(value) if re.fullmatch("[0-9]{1,7}", value) else 0
 
 
 def _key_of(path: str) -> str:

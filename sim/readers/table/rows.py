@@ -31,7 +31,8 @@ def matching(cells: Sequence[str], values: Sequence[str]) -> list[bool]:
     """Return whether each cell meets a condition of `where`.
 
     A cell must equal one of the plain values, if there are any, and meet every value that begins
-    with `not` or with a comparison. A value that some cell equals is always plain.
+    with `not` or with a comparison. A value that some cell equals is always plain, and an empty
+    cell equals `empty`.
     """
     known = {cell: _match_key(cell) for cell in dict.fromkeys(cells)}
     kept = set(known)
@@ -52,7 +53,7 @@ def matching(cells: Sequence[str], values: Sequence[str]) -> list[bool]:
 def _match_key(text: str) -> str | Decimal:
     if re.fullmatch(_PLAIN, text):
         return Decimal(text)
-    return re.sub(r"(?<![0-9])[ _-]|[ _-](?![0-9])", "", fold_label(text))
+    return re.sub(r"(?<![0-9])[ _-]|[ _-](?![0-9])", "", fold_label(text or "empty"))
 
 
 def flow_text(text: str) -> str:

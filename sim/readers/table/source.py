@@ -26,8 +26,8 @@ class TableFile:
     word in the file, such as `{EUR: 1.08 USD}`. Default: taken from the cells and headers."""
     where: Labels | None = None
     """Keeps the rows that have one of the given values in each named column. A value may also be
-    `not VALUE` or a comparison such as `"> 0"`, and `line` refers to a row's line number. Default:
-    all rows."""
+    `not VALUE` or a comparison such as `"> 0"`. `empty` matches an empty cell, and `line` refers
+    to a row's line number. Default: all rows."""
     totals: Literal["drop", "keep"] | None = None
     """How to handle a row that could be either a total or data. Default: it is rejected."""
     partial: Annotated[bool, Flag()] | None = None

@@ -32,8 +32,14 @@ _STATUS = "(?:validator|bond|bonding|staking)?(?:status|state)"
 _FLAG = re.compile(f"(?:is)?(?:{_OUT}|pendingactive|(?:in)?(?:{_IN}))")
 _MAY_BE_STATUS = (
     r"(?:validat\w+|bond\w*|stak\w+|consensus|node)?(?:status|state)(?:code|id)?"
-    r"|(?:is|in)(?:validator|valset|validatorset|committee|consensus|producer)|producer"
-    r"|(?:validator|node)?(?:role|set)|(?:is)?(?:candidate|waiting|standby|selected|banned|kicked)"
+    r"|(?:is|in|can)?(?:validator|valset|validatorset|committee|consensus|producer|vot(?:e|er|ing))"
+    r"|(?:validator|node)?set|(?:is)?(?:candidate|waiting|standby|selected|banned|kicked|observer)"
+)
+_ROLE = r".*roles?(?:name|id|type)?|(?:node|validator|peer|member|participant)(?:type|kind|class)"
+_VOTES = "(?:validat(?:or|ing)|consensus|vot(?:er|ing)|(?:block)?producer|sealer|signer)"
+_SERVES = (
+    f"non{_VOTES}|rpc|api|sentry|seed|boot|full|light|archiv(?:e|al)|observer|learner|listener"
+    "|relay|access|collection|execution|verification|gateway"
 )
 _MOST_CHOICES = 12
 _SEATS = "paramsmax(?:providerconsensus)?validators$"
@@ -51,6 +57,7 @@ _PENALTIES = "(?:slashed|jaileduntil|exitepoch)$"
 _NO_PENALTY = rf"(?i)1970-.*|0001-.*|1\.?84467.{{5,}}|never|none|null|n/a|-|{'|'.join(_NO)}"
 """Cosmos writes its first date, and Ethereum 2^64 - 1, for a validator that nothing happened to."""
 _NUMBER_OR_ADDRESS = r"[0-9]+(?:\.[0-9]+)?|(?=.*[0-9])[0-9A-Za-z]{32,}"
+_NOTE = re.compile(r"(?i)[*†]|(?:sources?|notes?):|(?:as of|exported|generated|showing|page) ")
 _SNAPSHOT = (
     r"(?:snapshot|asof|block)?(?:epoch|era|height|date|day|month|time|timestamp)?|chain(?:id)?"
 )
@@ -174,34 +181,47 @@ def _unclear(table: CellTable, column: str, stakes: Stakes) -> str:
     choices = []
     for cell, of in list(rows.items())[:_MOST_CHOICES]:
         size = rows_text([stakes[row] for row in of]) if stakes else plural(len(of), "row")
-        choices.append(f"`{cell:.60}` ({size})" if cell else f"empty ({size})")
+        choices.append(f"`{cell or 'empty':.60}` ({size})")
     choices += ["..."] * (len(rows) > _MOST_CHOICES)
-    exclusion = ", or exclude one with `not VALUE`" if None in rows else ""
     return (
         f"cannot determine which values of `{column}` mean active: {', '.join(choices)}; list the "
-        f"active values with `where: {{{flow_text(column)}: [VALUE, ...]}}`{exclusion}"
+        f"active values with `where: {{{flow_text(column)}: [VALUE, ...]}}`"
     )
 
 
-def status_doubts(table: CellTable, free: Sequence[str], stakes: Stakes) -> Iterator[str]:
-    """Yield a warning for each column that may be a status in codes, although no rule knows it.
+def check_roles(table: CellTable, free: Sequence[str], stakes: Stakes) -> None:
+    """Note an error for each column of roles or status codes, by which some rows may not vote."""
+    for column in _unsettled(table, free):
+        name, cells = _name_of(column), set(table.texts(column))
+        values = {folded(cell).removesuffix("node") for cell in cells if cell}
+        are_codes = all(it.isdecimal() or it in ("", *_YES, *_NO) for it in values)
+        has_inactive = any(map(_STATUS_OUT.fullmatch, values))
+        is_status = re.fullmatch(_MAY_BE_STATUS, name) and (are_codes or has_inactive)
+        kinds = [any(re.fullmatch(kind, it) for it in values) for kind in (_VOTES, _SERVES)]
+        is_type = re.fullmatch("type|kind|class|category|function|mode", name) and any(kinds)
+        # Under any header, `validator` beside `sentry` is a role.
+        is_role = re.fullmatch(_ROLE, name) or is_type or all(kinds)
+        if (is_role and len(cells) > 1) or (is_status and 1 < len(values) <= _MOST_CHOICES):
+            table.complain_of_file(_unclear(table, column, stakes))
 
-    In JSON so unfamiliar that `columns` must name its stake, any column of a few codes may be one.
-    """
-    if "status" in (table.source.columns or ()):
+
+def status_doubts(table: CellTable, free: Sequence[str], stakes: Stakes) -> Iterator[str]:
+    """Yield a warning for each column of codes in JSON so unfamiliar that `columns` is needed."""
+    if table.has_lines or "stake" not in (table.source.columns or ()):
         return
-    is_unfamiliar = not table.has_lines and "stake" in (table.source.columns or ())
-    known = (*table.joined_lists, *status_columns(table, free))
-    for column in (each for each in free if each not in table.filtered):
-        values = _values_of(table, column)
-        are_codes = all(cell.isdecimal() or cell.lower() in _YES + _NO for cell in values)
-        has_inactive = any(_STATUS_OUT.fullmatch(folded(cell)) for cell in values)
-        is_named = re.fullmatch(_MAY_BE_STATUS, _name_of(column)) and (are_codes or has_inactive)
-        is_flag = {cell.lower() for cell in values} <= _CODES and len(values) < len(table)
-        is_open = column not in known and not re.search(_ABSENT, _name_of(column))
-        is_suspect = is_named or (is_flag and is_open and is_unfamiliar)
-        if is_suspect and 1 < len(values) <= _MOST_CHOICES:
+    for column in _unsettled(table, free):
+        values = {cell.lower() for cell in _values_of(table, column)}
+        is_flag = values <= _CODES and 1 < len(values) < len(table)
+        if is_flag and not re.search(_ABSENT, _name_of(column)):
             yield f"all rows are kept, but {_unclear(table, column, stakes)}"
+
+
+def _unsettled(table: CellTable, free: Sequence[str]) -> list[str]:
+    """Return those of the columns `free` whose bearing on the active set nothing has decided."""
+    if (table.source.columns or {}).get("status", "").lower() == "none":
+        return []
+    settled = (*table.filtered, *table.joined_lists, table.find("status"))
+    return [each for each in free if each not in settled and not _is_flag(table, each)]
 
 
 def missing_status_doubts(
@@ -263,6 +283,15 @@ def commented_rows(table: CellTable, amounts: Sequence[Decimal]) -> list[int]:
         advice = "add `totals: drop` to exclude such rows, or `totals: keep` to use them"
         table.complain(row, first, f"`{marked[row]:.60}` may be commented out; {advice}")
     return [row for row in marked if totals == "drop" or row not in unclear]
+
+
+def footnote_rows(table: CellTable) -> Iterator[int]:
+    """Yield the last rows, as long as they hold nothing but a note such as `Source: ...`."""
+    first, *others = map(table.texts, table.headers)
+    for row in reversed(range(len(table))):
+        if not others or any(cells[row] for cells in others) or not _NOTE.match(first[row] or ""):
+            return
+        yield row
 
 
 def penalty_remarks(table: CellTable, free: Sequence[str]) -> Iterator[str]:

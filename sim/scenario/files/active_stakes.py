@@ -17,8 +17,10 @@ from sim.scenario.files.active_set import (
     check_listed_once,
     check_no_heading,
     check_one_metric,
+    check_roles,
     check_unmarked,
     commented_rows,
+    footnote_rows,
     header_doubts,
     inactive_rows,
     leave_out_unseated,
@@ -29,7 +31,7 @@ from sim.scenario.files.active_set import (
     unvoting_rows,
 )
 from sim.scenario.files.stake_amounts import amount_text, exact_sum, stakes_if_any, summed_stakes
-from sim.scenario.files.stake_columns import delegation_doubts, rival_doubts
+from sim.scenario.files.stake_columns import check_one_stake
 from sim.scenario.files.stated_totals import compare_totals, totals_around
 from sim.settings.selection import MAX_VALIDATORS
 
@@ -40,10 +42,9 @@ _OUTSIDE = "outside the active set"
 
 
 class ActiveStakes(NamedTuple):
-    """The stake of each row that is left, the lines whose stake is empty, and any warnings."""
+    """The stake of each row that is left, and any warnings."""
 
     amounts: list[Decimal]
-    unknown: tuple[str, ...]
     doubts: tuple[str, ...]
 
 
@@ -57,6 +58,7 @@ def active_stakes(
     if export is None:
         rows.leave_out_totals()
         table.leave_out(commented_rows(table, rows.amounts), "commented out")
+        table.leave_out(footnote_rows(table), "of notes")
     else:
         table.leave_out(other_periods(table, export), "from other periods")
     whole = exact_sum(rows.amounts)
@@ -75,25 +77,31 @@ def active_stakes(
         )
     rows.describe()
     doubts = [*compare_totals(table, rows.stated, rows.totals(export, whole))]
-    doubts += (*table.page_doubts, *missing_status_doubts(table, export, free))
+    doubts += missing_status_doubts(table, export, free)
     if export is None:
-        doubts += rival_doubts(table, parts[0], rows.amounts) if parts else ()
-        doubts += delegation_doubts(table, parts[0]) if parts else ()
+        if parts:
+            check_one_stake(table, parts[0], rows.amounts)
+        check_roles(table, free, rows.amounts if parts else None)
         doubts += status_doubts(table, free, rows.amounts if parts else None)
         doubts += header_doubts(table) if name is None or not parts else ()
     else:
         doubts += (*repeat_doubts(table, export), *change_doubts(table, export))
-    return ActiveStakes(rows.amounts, rows.unknown, tuple(doubts))
+    return ActiveStakes(rows.amounts, tuple(doubts))
 
 
 def _check_stakes_known(table: CellTable, parts: Sequence[str]) -> None:
-    """Note an error in each cell of the columns `parts` that says `n/a` or the like."""
-    for column in parts:
-        for row, cell in enumerate(table.texts(column)):
+    """Note an error in each row whose stake is empty, or has a part that says `n/a` or the like."""
+    for row, cells in enumerate(zip(*map(table.texts, parts), strict=True)):
+        for column, cell in zip(parts, cells, strict=True):
             if cell and cell.lower() in NO_VALUE:
                 without = f"where: {{{flow_text(column)}: {flow_text(f'not {cell}')}}}"
                 advice = f"fill it in, or exclude such rows with `{without}`"
                 table.complain(row, column, f"the stake `{cell}` is unknown; {advice}")
+        if not any(cells):
+            without = f"{flow_text(parts[0])}: not empty"
+            without = table.line(row).replace(" ", ": not ") if parts[1:] else without
+            advice = f"fill it in, or exclude the row with `where: {{{without}}}`"
+            table.complain(row, parts[0], f"the stake is empty; {advice}")
 
 
 def _identities(table: CellTable, name: str | None, free: Sequence[str]) -> list[str]:
@@ -118,9 +126,6 @@ class _StakeRows:
         equal = [Decimal(1)] * len(table), ""
         amounts, self.unit = summed_stakes(table, parts) if parts else equal
         self._by_line = {table.line(row): amount for row, amount in enumerate(amounts)}
-        missing = enumerate(zip(*map(table.missing, parts), strict=True))
-        self.unknown = tuple(table.line(row) for row, cells in missing if all(cells))
-        """The lines without a stake."""
         self.stated = totals_around(table)
         """The totals that the file states, by their places."""
 

@@ -37,8 +37,6 @@ class Roster:
     stake_column: str | None
     stake_exponent: int
     """A stake of 1 in the file is 10 ** `stake_exponent` stake units."""
-    unknown_stake: tuple[str, ...]
-    """The lines that are left out because their stake is empty."""
     account: tuple[str, ...] = field(compare=False)
     """What was read and left out, in sentences."""
     doubts: tuple[str, ...] = field(default=(), compare=False)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from decimal import Decimal
 from itertools import combinations
 
@@ -17,13 +17,14 @@ from sim.settings.spellings import hint
 
 _MAY_BE_STAKE = "stake|amount|balance|delegat|bond|power|share|weight|token"
 _NAMES_STAKE = (
-    "stake|delegat|nominat|bonded|power|weight|token|topup"
-    "|^(?:total|own|self|others|locked)(?:amount|balance|bond|value)?$"
+    "stak(?:e|ing)|deleg|nominat|bond|power|weight|token|topup|backing|backed|pledge|deposit"
+    "|collateral|^(?:total|own|self|others?|locked|external|thirdparty)(?:amount|balance|value)?$"
 )
 _LISTS_STAKE = "delegat(?:ions|ors)|nominat(?:ions|ors)|bonds|stakers|stakes"
 _IS_NO_STAKE = (
-    r"count|^num|^n(?=del|stak)|rate|fee|commission|reward|time|height|epoch|rank|change|^min|^max"
-    r"|^cum|pending|unbond|unstak|address|(?:id|delegators|nominators|stakers)$"
+    r"(?<!ac)count|^n(?:um|o?(?:of)?(?=del|stak))|rate|fee|commission|reward|yield|ap[ry]$|time"
+    r"|(?<!vali)date|since|edat$|height|epoch|rank|change|^min|^max|^cum|pending|unbond|unstak"
+    r"|address|(?:id|^(?:total|active|unique)?(?:delegators|nominators|stakers))$"
 )
 """Parts of a header that show that its numbers are about stake, but are no stake."""
 _SAME_SHARE = Decimal("0.001")
@@ -113,42 +114,38 @@ def _choices_text(choices: Mapping[str, Sequence[Decimal] | None]) -> str:
     )
 
 
-def rival_doubts(table: CellTable, column: str, stakes: Sequence[Decimal]) -> Iterator[str]:
-    """Yield a warning if the stake was chosen by its name, and other columns would differ."""
+def check_one_stake(table: CellTable, column: str, stakes: Sequence[Decimal]) -> None:
+    """Note an error if the stake was chosen by its name, but a column or a list may add to it."""
     if "stake" in (table.source.columns or {}):
         return
-    others = {}
-    for each in table.others():
-        name = folded(each)
-        is_named = re.search(_NAMES_STAKE, name) and not re.search(_IS_NO_STAKE, name)
-        if is_named and each not in table.filtered and (amounts := stakes_if_any(table, each)):
-            others[each] = amounts
-    rivals = {
-        each: amounts
+    named = [
+        each
+        for each in table.others()
+        if re.search(_NAMES_STAKE, folded(each)) and not re.search(_IS_NO_STAKE, folded(each))
+    ]
+    others = {each: amounts for each in named if (amounts := stakes_if_any(table, each))}
+    rivals = [
+        each
         for each, amounts in others.items()
         if not _have_same_shares(amounts, stakes) and not _is_part(each, others, column, stakes)
-    }
+    ]
+    # One cell that cannot be read must not hide the other amounts of its column.
+    rivals += [each for each in named if each not in others and _has_amounts(table, each)]
     if rivals:
-        shown = dict(list(rivals.items())[:_MOST_CHOICES])
-        yield (
-            f"using {_choices_text({column: stakes})} as the stake and ignoring "
-            f"{_choices_text(shown)}; to confirm or change this, {choose('stake')}, or sum several "
-            "with `A + B`"
-        )
-
-
-def delegation_doubts(table: CellTable, column: str) -> Iterator[str]:
-    """Yield a warning if the stake was chosen by its name, and another list may add to it."""
-    if "stake" in (table.source.columns or {}):
-        return
+        table.complain_of_file(_advice(table, [column, *rivals]))
     for path, size in table.other_lists.items():
         key = path.rpartition(".")[2]
         if re.fullmatch(_LISTS_STAKE, folded(key)) and key not in table.joined_lists:
             confirm = choose("stake", column)
-            yield (
-                f"`{path}` ({plural(size, 'item')}) is not added to `{column}`; add its amounts to "
-                f"the validators' rows or, if the stake already includes them, {confirm}"
+            table.complain_of_file(
+                f"`{path}` ({plural(size, 'item')}) may add to `{column}`; add its amounts to the "
+                f"validators' rows or, if the stake already includes them, {confirm}"
             )
+
+
+def _has_amounts(table: CellTable, column: str) -> bool:
+    cells = list(filter(None, table.texts(column)))
+    return 2 * table.words(column) < len(cells) and any(re.search("[1-9]", it) for it in cells)
 
 
 def _have_same_shares(first: Sequence[Decimal], second: Sequence[Decimal]) -> bool:

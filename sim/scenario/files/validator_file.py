@@ -110,7 +110,6 @@ def read_roster(source: TableFile) -> Roster:
         labels={label: tuple(cell or "" for cell in cells) for label, cells in texts.items()},
         stake_column=PLUS.join(parts) or None,
         stake_exponent=exponent,
-        unknown_stake=active.unknown,
         account=(
             *_format_notes(table, export, parts),
             *table.account(*_delinquent(table, free), *penalty_remarks(table, free)),

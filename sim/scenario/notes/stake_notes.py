@@ -121,10 +121,8 @@ def _unplaced_warnings(
 
 
 def _roster_doubts(roster: Roster) -> Iterator[str]:
-    """Warn of doubtful readings, empty stakes and duplicate names in `validators.file`."""
+    """Warn of doubtful readings and duplicate names in `validators.file`."""
     yield from (f"validators.file: {doubt}" for doubt in roster.doubts)
-    if roster.unknown_stake:
-        yield f"validators.file: an empty stake counts as 0 in {some(roster.unknown_stake)}"
     names = Counter(filter(None, roster.labels.get("name", ())))
     if twice := [f"`{name}`" for name, count in names.items() if count > 1]:
         yield f"validators.file: several rows share the name {some(twice)}; each is a validator"

@@ -9,7 +9,6 @@ from itertools import chain
 from typing import Any
 
 from sim.faults.kinds import DelayRule, RegionOutage, ZoneOutage
-from sim.readers.table.files import some
 from sim.scenario.geography import region_named, region_names
 from sim.scenario.notes.exposure import genesis_stakes
 from sim.scenario.rules.faults import empty_place, nobody_there, which_links
@@ -38,12 +37,6 @@ def _fewest(protocol: Any) -> int:
     return 3 if getattr(protocol, "resilience", 3) <= 2 else LEAST_VALIDATORS
 
 
-def _dropped_rows(validators: Validators) -> str:
-    """Return a clause on the rows of `validators.file` that an empty stake has removed, or ""."""
-    lines = validators.roster.unknown_stake if validators.roster else ()
-    return f"; an empty stake excludes {some(lines)}" if lines else ""
-
-
 @needs("validators", maybe=("protocol",))
 def _enough_validators(validators: Validators, protocol: Any) -> Iterator[Finding]:
     """Refuse too few validators, a placement of another total, and a multi-worker `process`."""
@@ -51,7 +44,7 @@ def _enough_validators(validators: Validators, protocol: Any) -> Iterator[Findin
         yield (
             ("validators", "file" if validators.file else "count"),
             f"{validators.count} validators cannot tolerate a fault: Byzantine agreement needs n "
-            f">= 3f + 1, so use at least {LEAST_VALIDATORS}{_dropped_rows(validators)}",
+            f">= 3f + 1, so use at least {LEAST_VALIDATORS}",
         )
     amounts = validators.placement.amounts
     if amounts is not None and sum(amounts) != validators.count:
@@ -79,7 +72,7 @@ def _stakes(validators: Validators, ledger: LedgerSettings, protocol: Any) -> It
         yield (
             ("validators", "file" if validators.file else "stake"),
             f"only {able} validators have the minimum stake of {least}; consensus needs at least "
-            f"{LEAST_VALIDATORS} members{advice}{_dropped_rows(validators)}",
+            f"{LEAST_VALIDATORS} members{advice}",
         )
 
 

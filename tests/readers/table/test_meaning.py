@@ -220,7 +220,7 @@ def test_the_advice_leads_to_the_value(read: Callable[..., Any], text: str, righ
     ("column", "cells", "choices"),
     [
         ("jailed", ("nein", "ja", "nein"), "`nein` (2 rows, 14 in total), `ja` (1 row, 7 in"),
-        ("active", ("x", "", "x"), "`x` (2 rows, 14 in total), empty (1 row, 7 in total)"),
+        ("active", ("x", "", "x"), "`x` (2 rows, 14 in total), `empty` (1 row, 7 in total)"),
         ("status", ("active", "frozen", "active"), "`active` (2 rows, 14 in total), `frozen` ("),
         ("status", ("4", "1", "4"), "`4` (2 rows, 14 in total), `1` (1 row, 7 in total)"),
     ],
@@ -320,7 +320,7 @@ def test_a_currency_needs_its_rate() -> None:
         (stakes, "stake,bandwidth (TB/month)\n5,20\n", "bandwidth: none"),
         (stakes, "name,stake (cumulative)\na,5\nb,7\n", "cumulative total"),
         (cores, "name,cores per socket\nown,8\n", "one socket only"),
-        (cores, "name,cores,network\nown,8,Up to 10 Gigabit\n", "bandwidth: none"),
+        (cores, "name,cores,network\nown,8,ample\n", "bandwidth: none"),
         (stakes, "stake,lat,lon\n5,33.9 S,18.4\n", "is not a number"),
     ],
 )

@@ -64,9 +64,10 @@ def test_a_total_may_be_a_coin(key):
 @pytest.mark.parametrize(
     ("column", "usual", "other"), [("role", "validator", "candidate"), ("standby", False, True)]
 )
-def test_rows_that_may_only_be_candidates_are_shown(column, usual, other):
+def test_rows_that_may_only_be_candidates_are_refused(column, usual, other):
     rows = [{**row, column: other if row["stake"] == 300 else usual} for row in ROWS]
-    assert f"`{str(other).lower()}` (1 row, 300 in total)" in repr(read(rows))
+    assert f"`{str(other).lower()}` (1 row, 300 in total)" in refusal(rows)
+    assert stakes(rows, where={column: str(usual)}) == [900, 700, 500]
 
 
 def test_stakes_may_be_hexadecimal():
@@ -139,18 +140,25 @@ def test_transitions_that_change_the_validators_are_named_and_can_be_chosen(wrap
     assert read(with_transitions(wrap([{"block": 9, "blockperiodseconds": 4}]))).doubts == ()
 
 
-@pytest.mark.parametrize("column", ["total", "topUp", "locked"])
-def test_a_further_amount_beside_the_stake_is_named(column):
-    (doubt,) = read([{**row, column: 1_000} for row in ROWS]).doubts
-    assert f"and ignoring `{column}` (4 rows, 4,000 in total)" in doubt
+@pytest.mark.parametrize(
+    "column",
+    [
+        *("total", "topUp", "locked", "delegated", "Delegations (ATOM)", "nominated", "backing"),
+        *("stake_from_delegators", "selfBond", "external", "pledge", "account_stake"),
+    ],
+)
+def test_a_further_amount_beside_the_stake_is_refused(column):
+    rows = [{**row, column: 1_000} for row in ROWS]
+    assert f"or `{column}` (4 rows, 4,000 in total); select the column with" in refusal(rows)
+    assert stakes(rows, columns={"stake": "stake"}) == [900, 700, 500, 300]
+    assert f"or `{column}`; select" in refusal([*rows[:3], {**ROWS[3], column: "unknown yet"}])
     assert read([{**row, "total_blocks": 1_000} for row in ROWS]).doubts == ()
 
 
 @pytest.mark.parametrize("key", ["validators", "data"])
-def test_a_separate_list_of_delegations_is_named(key):
+def test_a_separate_list_of_delegations_is_refused(key):
     content = {key: ROWS, "delegations": [{"validator": "v300", "amount": 5_000}]}
-    (doubt,) = read(content).doubts
-    assert doubt.startswith("`delegations` (1 item) is not added to `stake`")
+    assert "`delegations` (1 item) may add to `stake`" in refusal(content)
     assert read(content, columns={"stake": "stake"}).doubts == ()
     assert read({"stakers": ROWS}).doubts == ()
 
@@ -172,13 +180,63 @@ def test_a_total_that_is_no_amount_is_named():
 
 
 @pytest.mark.parametrize(
-    "sign", [{"count": 40}, {"cursor": "abc"}, {"offset": 4}, {"page": 2}, {"meta": {"limit": 4}}]
+    "sign",
+    [
+        *({"count": 40}, {"cursor": "abc"}, {"offset": 4}, {"page": 2}, {"meta": {"limit": 4}}),
+        {"pageInfo": {"hasPreviousPage": True, "hasNextPage": False}},
+        {"a": {"b": {"c": {"page_info": {"has_previous_page": True}}}}},
+        {"previous": "https://example.org/?page=1", "next": None},
+        {"_links": {"prev": {"href": "/validators?page=1"}}},
+        {"pagination": {"prev_cursor": "abc"}},
+        {"first": False, "last": True},
+    ],
 )
-def test_what_may_be_one_page_gets_a_warning(sign):
-    (doubt,) = read({"validators": ROWS, **sign}).doubts
-    assert doubt.startswith("this may be one page of a longer response")
-    assert read({"validators": ROWS, **sign}, partial=True).doubts == ()
-    assert read({"validators": ROWS, "total": 4, **sign}).doubts == ()
+def test_what_may_be_one_page_is_refused(sign):
+    assert "add `partial: true`" in refusal({"validators": ROWS, **sign})
+    assert len(stakes({"validators": ROWS, **sign}, partial=True)) == 4
+    assert len(stakes({"validators": ROWS, "total": 4, **sign})) == 4
+
+
+@pytest.mark.parametrize("sign", [{"IsTruncated": True}, {"last": False}, {"NextMarker": "v3"}])
+def test_other_signs_of_a_next_page(sign):
+    assert "one page of a longer response" in refusal({"validators": ROWS, **sign})
+
+
+def test_only_the_first_of_joined_pages_must_have_no_previous_one():
+    infos = [{"hasPreviousPage": at > 0, "hasNextPage": at < 3} for at in range(4)]
+    pages = [{"nodes": [row], "pageInfo": it} for row, it in zip(ROWS, infos, strict=True)]
+    assert stakes(pages, sheet="nodes") == [900, 700, 500, 300]
+    assert "`pageInfo.hasPreviousPage` points to an earlier" in refusal(pages[1:], sheet="nodes")
+
+
+@pytest.mark.parametrize(
+    ("column", "votes", "other"),
+    [
+        ("Role", "consensus", "collection"),
+        ("node_role", "1", "3"),
+        ("Node Type", "core", "edge"),
+        ("type", "Validator", "backup"),
+        ("purpose", "validator", "RPC node"),
+        ("voting", "yes", "no"),
+        ("roles", "validator", ""),
+    ],
+)
+def test_a_node_list_with_roles_needs_the_voting_ones(column, votes, other):
+    text = f"name,stake,{column}\na,5,{votes}\nb,7,{other}\nc,9,{votes}\n"
+    assert f"`where: {{{column}: [VALUE, ...]}}`" in refusal(text)
+    assert stakes(text, where={column: votes}) == [5, 9]
+    assert stakes(text, columns={"status": "none"}) == [5, 7, 9]
+    assert stakes(text.replace(f"b,7,{other}", f"b,7,{votes}")) == [5, 7, 9]
+    assert stakes(text.replace("b,7,", "b,0,")) == [5, 9]
+
+
+def test_an_empty_stake_is_not_zero():
+    text = "name,stake,lent\na,5k,\nb,,\nc,7k,1k\nSource: the explorer,,\n"
+    own, both = {"columns": {"stake": "stake"}}, {"columns": {"stake": "stake + lent"}}
+    assert refusal(text, **own).endswith("exclude the row with `where: {stake: not empty}`")
+    assert stakes(text, where={"stake": "not empty"}, **own) == [5_000, 7_000]
+    assert refusal(text, **both).endswith("exclude the row with `where: {line: not 3}`")
+    assert stakes(text, where={"line": "not 3"}, **both) == [5_000, 8_000]
 
 
 def test_a_whole_answer_is_not_taken_for_a_page():

@@ -244,13 +244,13 @@ def test_several_possible_stakes_are_shown_and_can_be_added():
     ],
 )
 def test_a_column_that_gives_other_shares_is_not_dropped_in_silence(text, rival):
-    assert [rival in each for each in read(text).doubts] == [True] * bool(rival)
+    assert rival in refusal(text) if rival else read(text).doubts == ()
     assert read(text, columns={"stake": text.partition(",")[0]}).doubts == ()
 
 
-def test_codes_that_may_be_a_status_are_shown():
-    (doubt,) = read("stake,state\n5,0\n7,2\n9,2\n").doubts
-    assert "`0` (1 row, 5 in total), `2` (2 rows, 16 in total)" in doubt
+def test_codes_that_may_be_a_status_are_refused():
+    said = refusal("stake,state\n5,0\n7,2\n9,2\n")
+    assert "`0` (1 row, 5 in total), `2` (2 rows, 16 in total)" in said
     assert read("stake,state\n5,Texas\n7,Ohio\n").doubts == ()
 
 
@@ -335,9 +335,8 @@ def test_delegations_in_a_genesis_add_to_the_stake():
     assert stakes({"gen_txs": [{"body": {"messages": [*created, delegated]}}]}) == [6, 16]
 
 
-def test_a_flag_of_producers_is_shown():
-    (doubt,) = read("stake,producer\n5,true\n7,false\n").doubts
-    assert "which values of `producer` mean active" in doubt
+def test_a_flag_of_producers_is_refused():
+    assert "which values of `producer` mean active" in refusal("stake,producer\n5,true\n7,false\n")
 
 
 def test_an_object_around_the_list_is_no_validator():

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cache
 from itertools import zip_longest
 
@@ -13,7 +14,8 @@ from sim.scenario.files.roster import RosterEntry
 from sim.scenario.sections.chain import NetworkSettings
 from sim.scenario.sections.validators import Validators
 from sim.world.agents.settings import Agents, EntryGateway
-from sim.world.cloud.machines import EVERYWHERE, Machine, machine_named, machine_types
+from sim.world.cloud.deployment import PROVIDERS
+from sim.world.cloud.machines import EVERYWHERE, Machine, machine_named, machine_types, provider_in
 from sim.world.cloud.settings import entry_at
 from sim.world.network.graphs import Underlay, read_graph
 
@@ -40,7 +42,7 @@ def hardware_of(network: NetworkSettings, validators: Validators) -> tuple[Hardw
     entries = () if validators.roster is None else validators.roster.entries
     by_place = dict(validators.machine or ())
     types = validators.machine_types
-    named = cache(lambda name: machine_named(name, machine_types(types)))
+    named = cache(lambda name, region: _rented(name, region, machine_types(types)))
     found = []
     hosts = dict[str, dict[str, int]]()
     if isinstance(network.delays, Underlay):
@@ -51,8 +53,17 @@ def hardware_of(network: NetworkSettings, validators: Validators) -> tuple[Hardw
     for region, entry in zip_longest(validators.regions(), entries):
         name = (entry and entry.machine) or entry_at(by_place, region) or by_place.get(EVERYWHERE)
         usual = hosts.get(region, {}).get("host_bits_per_s", network.bandwidth_bits_per_s)
-        found.append(_hardware(usual, validators, entry, named(name) if name else None))
+        found.append(_hardware(usual, validators, entry, named(name, region) if name else None))
     return tuple(found)
+
+
+def _rented(name: str, region: str, types: Mapping[str, Machine]) -> Machine | None:
+    """Return a named type. If its table has no provider, the name or else the region gives it."""
+    machine = machine_named(name, types)
+    provider = provider_in(name) or provider_in(region)
+    if machine is None or machine.provider or provider not in PROVIDERS:
+        return machine
+    return replace(machine, name=f"{provider}:{machine.type}")
 
 
 def _hardware(
@@ -65,6 +76,7 @@ def _hardware(
     bits_per_s, cores = (entry.bandwidth_bits_per_s, entry.cores) if entry else (None, None)
     if machine is not None:
         bits_per_s = bits_per_s or machine.bandwidth_bits_per_s
+        usual_bits_per_s = min(usual_bits_per_s, machine.burst_bits_per_s or usual_bits_per_s)
         cores = cores or machine.cores
     consensus, agents = _workers(validators, cores)
     bits_per_s = bits_per_s or usual_bits_per_s

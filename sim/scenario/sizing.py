@@ -462,7 +462,7 @@ def lacks(machine: Machine, simulated: Hardware, memory: int) -> Iterator[str]:
             f"has {plural(machine.cores, 'physical core')}, but the scenario simulates {workers} "
             "workers with one core each"
         )
-    rate = machine.bandwidth_bits_per_s
+    rate = machine.bandwidth_bits_per_s or machine.burst_bits_per_s
     if rate is not None and rate < simulated.bandwidth_bits_per_s:
         yield (
             f"sustains {rate / 1000000000.0:g} Gbit/s, but the scenario simulates "
@@ -544,8 +544,12 @@ def machine_warnings(scenario: Scenario) -> list[str]:
                 "Arm costs in `crypto.costs`"
             )
         if machine.bandwidth_bits_per_s is None:
+            burst = machine.burst_bits_per_s
             found.append(
-                f"no bandwidth is listed for {machine.name}, so `network.bandwidth` applies"
+                f"{machine.name} sustains an unknown part of its {burst / 1e9:g} Gbit/s, so "
+                "`network.bandwidth` applies up to that rate"
+                if burst
+                else f"no bandwidth is listed for {machine.name}, so `network.bandwidth` applies"
             )
     if named:
         roster = validators.roster

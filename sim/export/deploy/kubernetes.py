@@ -32,7 +32,7 @@ from sim.scenario.sizing import volumes
 from sim.settings.user_code.own import COPIES
 from sim.world.cloud.deployment import CloudDeployment, Site
 from sim.world.cloud.limits import Volumes
-from sim.world.cloud.machines import machine_types
+from sim.world.cloud.machines import machine_named, machine_types
 
 _VERSION = own_version()
 IMAGE = f"creto-sim-validator:{_VERSION}"
@@ -74,11 +74,9 @@ def _parameters(site: Site, bought: Mapping[str, Volumes]) -> dict[str, str]:
 def _values(scenario: Scenario, whole: CloudDeployment, site: Site | None) -> str:
     """Return the values for the cluster of `site`, or for one cluster with all validators."""
     here = site or whole.sites[0]
-    machine = next(
-        each
-        for each in machine_types(scenario.validators.machine_types).values()
-        if each.type == here.machine and each.provider == here.provider
-    )
+    types = machine_types(scenario.validators.machine_types)
+    machine = machine_named(f"{here.provider}:{here.machine}", types)
+    assert machine is not None
     memory_mib = whole.memory_gib << 10
     hosts = enumerate(_remote_hosts(scenario) if site else ())
     bought = volumes(scenario)

@@ -28,6 +28,12 @@ EVERYWHERE = ""
 _BUILT_IN = Path(__file__).with_name("data") / "machines.csv"
 _NAME = Text(100, what="a machine type, such as aws:m6i.4xlarge")
 _PROCESSOR = re.compile(r"(?:(physical|cores?)|(v|vcpus?|vcores?|threads?|virtual|logical)|cpus?)")
+_PROVIDERS = {"aws": "amazon(?: web services| ec2)?|(?:aws )?ec2", "az": "(?:microsoft )?azure"}
+"""The other ways in which tables name the providers."""
+_BURST = re.compile(r"(?i)up to ")
+_NO_FIGURE = re.compile(r"(?i)ebs(?:[ -]?only)?|(?:very )?low(?: to moderate)?|moderate|high")
+_SEVERAL = re.compile(r"^([0-9]{1,3}) ?[x\u00d7*] ?([0-9]+(?:\.[0-9]+)?)(?![0-9,.])")
+_REMARKS = re.compile(r"(?i) ?\([0-9]+ ?[x\u00d7*].*\)| (?:nvme|ssds?|hdds?)\b")
 _ROLES = {
     "name": ("name", "type", "machine", "machine_type", "instance_type", "api_name", "size"),
     "provider": ("provider", "cloud"),
@@ -63,6 +69,8 @@ class Machine:
     """The size of its local disks, or 0 if it only has network volumes."""
     source: str = ""
     date: str = ""
+    burst_bits_per_s: int | None = None
+    """The most that it can reach, if its table gives only that, as in `Up to 12.5 Gigabit`."""
 
     @property
     def provider(self) -> str:
@@ -165,12 +173,18 @@ def machine_named(name: str, types: Mapping[str, Machine]) -> Machine | None:
 
     Of several that match, the last is returned, so that a user's table wins.
     """
-    provider, _, bare = name.strip().lower().rpartition(":")
+    provider, bare = provider_in(name), name.strip().lower().rpartition(":")[2]
     for machine in reversed(list(types.values())):
         fits = not provider or machine.provider in ("", provider)
         if fits and machine.type.lower() == bare:
             return machine
     return None
+
+
+def provider_in(name: str) -> str:
+    """Return the provider in a name such as `Azure:D4s_v5`, as regions spell it, or ""."""
+    stated = name.strip().lower().rpartition(":")[0]
+    return next((key for key, it in _PROVIDERS.items() if re.fullmatch(it, stated)), stated)
 
 
 @cache
@@ -226,6 +240,7 @@ def read_types(source: MachineTable) -> OwnTypes:
         table.need("vcpus")
     memory = _amounts(table, "memory")
     disk = _amounts(table, "disk")
+    is_burst = list(map(_BURST.match, _texts(table, "bandwidth")))
     bandwidth = _amounts(table, "bandwidth")
     providers, sources, dates = (_texts(table, role) for role in ("provider", "source", "date"))
     table.suspect(
@@ -238,16 +253,17 @@ def read_types(source: MachineTable) -> OwnTypes:
         if name is None:
             table.complain(row, name_column, "a machine type needs a name")
             continue
-        provider, _, bare = name.rpartition(":")
-        provider = (provider or providers[row]).lower()
+        bare = name.rpartition(":")[2]
+        provider = provider_in(name) or provider_in(f"{providers[row]}:{bare}")
         name = f"{provider}:{bare}" if provider else bare
         threads, cores = counts[row]
         if threads is None or cores is None:
             if not any((cells[row] or "").lower() not in NO_VALUE for cells in stated):
                 table.complain(row, name_column, f"`{name}` has no core or vCPU count")
             continue
-        figures = (threads, cores, memory[row], bandwidth[row], disk[row] or 0)
-        machine = Machine(name, *figures, sources[row], dates[row])
+        sustained, burst = (None, bandwidth[row]) if is_burst[row] else (bandwidth[row], None)
+        figures = (threads, cores, memory[row], sustained, disk[row] or 0)
+        machine = Machine(name, *figures, sources[row], dates[row], burst)
         # A price list repeats a type for each region and operating system.
         if found.setdefault(name, machine) != machine:
             table.complain(row, name_column, f"`{name}` is listed twice; choose rows with `where`")
@@ -331,10 +347,10 @@ def _amounts(table: CellTable, role: str) -> list[int | None]:
     column = table.find(role)
     if column is None:
         return [None] * len(table)
+    table.rewrite(column, _plain_amount)
     if any(
         is_word(c or "") and re.match(r"(?i)[a-z]|\d+ ?x", c or "") for c in table.texts(column)
     ):
-        # `Up to 10 Gigabit` is a burst and not what the machine sustains.
         advice = f"write one value in each cell, or add `columns: {{{role}: none}}`"
         table.complain_of_file(f"some cells of `{column}` are not a valid {role}; {advice}")
         return [None] * len(table)
@@ -343,3 +359,9 @@ def _amounts(table: CellTable, role: str) -> list[int | None]:
         if role == "bandwidth" and value is not None and not 10**6 <= value <= 10**12:
             table.complain(row, column, "expected a bandwidth from 1 Mbit/s to 1 Tbit/s")
     return values
+
+
+def _plain_amount(cell: str) -> str:
+    """Return the amount in a catalogue's wording, such as `EBS only` or `2 x 950 GB NVMe SSD`."""
+    cell = "" if _NO_FIGURE.fullmatch(cell) else _REMARKS.sub("", _BURST.sub("", cell))
+    return _SEVERAL.sub(lambda it: str(int(it[1]) * Decimal(it[2])), cell)

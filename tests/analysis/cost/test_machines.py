@@ -172,3 +172,46 @@ def test_plans_have_the_machine_and_a_volume_for_the_retention(tmp_path: Path) -
         "1 x az:Standard_D64s_v5 (32 physical cores, 256 GiB, 30 Gbit/s), assumed"
         in files["README.md"]
     )
+
+
+def listed(folder: Path, text: str, machine: str) -> Scenario:
+    (file := folder / "types.csv").write_text(text)
+    types = {"file": str(file)}
+    return scenario(placement={WEST: 3, AZURE: 1}, machine=machine, machine_types=types)
+
+
+@pytest.mark.parametrize(
+    ("provider", "named", "rented"),
+    [
+        ("", "aws:own.large", ["aws:own.large", None]),
+        ("", "own.large", ["aws:own.large", "az:own.large"]),
+        ("Amazon Web Services", "own.large", ["aws:own.large", None]),
+        ("Azure", "azure:own.large", [None, "az:own.large"]),
+    ],
+)
+def test_a_named_type_is_rented_however_its_provider_is_given(
+    provider: str, named: str, rented: list[str | None], tmp_path: Path
+) -> None:
+    groups = sizing.fleet(listed(tmp_path, f"name,vcpus,cloud\nown.large,4,{provider}\n", named))
+    assert [None if it.is_assumed else it.machine and it.machine.name for it in groups] == rented
+
+
+@pytest.mark.parametrize(
+    ("storage", "network", "gigabytes", "gigabits"),
+    [
+        ("EBS only", "25 Gigabit", 0, 25),
+        ("EBS-Only", "Up to 12.5 Gigabit", 0, 10),
+        ("2 x 950 GB NVMe SSD", "Up to 5000 Megabit", 1_900, 5),
+        ("1900 GB (2 * 950 GB NVMe SSD)", "4x 100 Gigabit", 1_900, 400),
+        ("118 GB NVMe SSD", "Moderate", 118, 10),
+    ],
+)
+def test_the_wording_of_a_catalogue_is_read_and_a_burst_is_only_a_ceiling(
+    storage: str, network: str, gigabytes: int, gigabits: int, tmp_path: Path
+) -> None:
+    text = f"API Name,vCPUs,Instance Storage,Network Performance\nown,4,{storage},{network}\n"
+    asked = listed(tmp_path, text, "aws:own")
+    machine = sizing.fleet(asked)[0].machine
+    assert machine is not None
+    assert (machine.disk_bytes, figures(asked)[0][0]) == (gigabytes * 10**9, gigabits)
+    assert any("an unknown part" in it for it in warnings_of(asked)) == ("Up to" in network)

@@ -92,8 +92,8 @@ class Incidents(DatedFile, Fault):
     """Replays a table of incidents: what failed, `from` when and `until` when, in calendar time.
 
     Each row names validators, a region, a zone, a provider or a label value. The affected
-    validators crash, unless the `effect` column says `cut_off` or `slow`. The result of a
-    Prometheus range query for `up` is also accepted.
+    validators crash, unless the `effect` column says `cut_off` or `slow`. A log of start and end
+    events is also accepted, and so is the result of a Prometheus range query for `up`.
 
     Shows in the results as the crashes, outages, partitions and slow validators that the rows
     describe.
@@ -106,6 +106,9 @@ class Incidents(DatedFile, Fault):
     names: tuple[Annotated[str, Text(200)], ...] | None = None
     """The table's names for validators 0, 1, 2 and so on. Default: their numbers, or their names in
     `validators.file`."""
+    events: dict[str, Literal["start", "end"]] | None = None
+    """Whether each word in a log's `event` column starts or ends an incident, such as
+    `{stopped: start, started: end}`. Default: only unambiguous words such as `down` are read."""
     unmatched: Literal["refuse", "skip"] | None = None
     """How to handle an incident that affects no validator. Default: `refuse`."""
 

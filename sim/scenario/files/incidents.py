@@ -22,6 +22,7 @@ from sim.readers.table.files import CellTable, choose, folded, read_table, remem
 from sim.readers.table.rows import flow_text
 from sim.readers.table.times import TimeReader, lengths_ns, time_column
 from sim.readers.table.units import compound_ns, header_unit
+from sim.scenario.files.incident_events import Span, event_column, event_spans
 from sim.scenario.files.incident_targets import (
     Cells,
     IncidentTargets,
@@ -35,7 +36,7 @@ from sim.settings.selection import Ids, IdsEnd
 ROLES = {
     "from": (
         *("from", "start", "begin", "since", "at", "started", "start time", "started at"),
-        *("time", "timestamp", "start date", "date"),
+        *("time", "timestamp", "event time", "start date", "date"),
     ),
     "until": (
         *("until", "end", "to", "ended", "resolved", "end time", "ended at", "resolved at"),
@@ -44,6 +45,7 @@ ROLES = {
     "date": ("date",),
     "duration": ("duration", "lasting", "downtime"),
     "up": ("up", "value"),
+    "event": ("event", "event type", "action", "transition", "state", "status", "type", "kind"),
     "validator": ("validator", "validators", "node", "nodes", "instance", "host"),
     "region": ("region", "regions"),
     "zone": ("zone", "availability zone"),
@@ -112,7 +114,7 @@ class _IncidentTable(NamedTuple):
     is_whole: bool = False
 
 
-_EXTRACT = ExtractForm("incidents", _IncidentRows, ("start", "time_zone", "dates"))
+_EXTRACT = ExtractForm("incidents", _IncidentRows, ("start", "time_zone", "dates", "events"))
 
 
 def injections_of(setting: IncidentSetting, index: int, duration_ns: int) -> list[Injection]:
@@ -177,13 +179,9 @@ def _read_rows(setting: IncidentSetting) -> _IncidentTable:
         if text is None:
             table.complain(row, begin, "the cell is empty")
     ends_ns = _ends_ns(table, clock, begins_ns, begin, until)
-    up = None if ends_ns else table.find("up")
-    if not ends_ns and up is None:
-        table.fail(
-            "no column is named `until`, `end`, `duration` or similar; for end times, "
-            f"{choose('until')}, or for durations, use `columns: {{duration: HEADER}}`"
-        )
-    effects = _effects(table)
+    words = source.events or {}
+    event, up = _log_columns(table, words, until, has_ends=bool(ends_ns))
+    effects = _effects(table, event)
     is_series = up is not None
     labels = setting.validators.labels
     columns = _target_columns(table, labels, clock.zone_column, is_series=is_series)
@@ -197,12 +195,18 @@ def _read_rows(setting: IncidentSetting) -> _IncidentTable:
         series = table.texts("series") if "series" in table.headers else instances
         clock.settle(begin, begins_ns, series)
         listed = _down_times(table, up, begins_ns, series, instances)
+    elif event is not None:
+        clock.settle(begin, begins_ns)
+        # If the ends state the effect too, it tells the overlapping incidents of one target apart.
+        has_effects = (effect := table.find("effect")) and all(table.texts(effect))
+        targets = [(it, has_effects and how[0]) for it, how in zip(cells, effects, strict=True)]
+        listed = event_spans(table, event, words, begins_ns, targets)
     else:
         listed = [(row, at, ends_ns[row]) for row, at in enumerate(begins_ns) if at is not None]
     spans = [span for span in listed if span[1] != span[2]]
     _check_targets(table, IncidentTargets(setting, columns), {row: cells[row] for row, *_ in spans})
     table.check()
-    firsts_ns = [at for _, at, _ in spans if up is None] or [at or 0 for at in begins_ns]
+    firsts_ns = [at for _, at, _ in spans if ends_ns] or [at or 0 for at in begins_ns]
     start_ns = clock.stated_ns("start", source.start, min(firsts_ns))
     incidents = [
         _Incident(at - start_ns, None if end is None else end - start_ns, *effects[row], cells[row])
@@ -215,8 +219,31 @@ def _read_rows(setting: IncidentSetting) -> _IncidentTable:
         table.account(*_length_remarks(spans)),
         instant,
         unused,
-        table.is_whole(*columns) and not is_series and not instant,
+        table.is_whole(*columns) and bool(ends_ns) and not instant,
     )
+
+
+def _log_columns(
+    table: CellTable, words: Mapping[str, str], until: str | None, *, has_ends: bool
+) -> tuple[str | None, str | None]:
+    """Return the column of a log's events, or else that of a series `up`, if rows have no ends."""
+    event = None if until else event_column(table, words)
+    if has_ends:
+        # A list of incidents often says whether each is `open` or `resolved`.
+        if words or (event and folded(event) not in ("status", "state")):
+            advice = f"`columns: {{{'until' if until else 'duration'}: none}}`"
+            other = "remove `events`" if words else "add `columns: {event: none}`"
+            table.fail(f"if each row is a start or an end, add {advice}; otherwise {other}")
+        return None, None
+    if not event and not words and (up := table.find("up")):
+        return None, up
+    if not (event := event or table.find("event")):
+        table.fail(
+            "no column is named `until`, `end`, `duration` or similar; for end times, "
+            f"{choose('until')}; for durations, use `columns: {{duration: HEADER}}`; and for a "
+            "log of starts and ends, `columns: {event: HEADER}`"
+        )
+    return table.take("event", event), None
 
 
 def _check_targets(table: CellTable, targets: IncidentTargets, rows: Mapping[int, Cells]) -> None:
@@ -227,7 +254,7 @@ def _check_targets(table: CellTable, targets: IncidentTargets, rows: Mapping[int
             table.complain(row, *problem)
 
 
-def _length_remarks(spans: Sequence[tuple[int, int, int | None]]) -> list[str]:
+def _length_remarks(spans: Sequence[Span]) -> list[str]:
     known = sorted(end_ns - at for _, at, end_ns in spans if end_ns is not None)
     ends = [DURATION.approximate(each, 3) for each in known[:1] + known[-1:]]
     remarks = []
@@ -296,7 +323,7 @@ def _down_times(
     times_ns: list[int | None],
     series: Sequence[Hashable],
     instances: Sequence[Hashable],
-) -> list[tuple[int, int, int | None]]:
+) -> list[Span]:
     """Return the row, start and end of each time in which a series of an instance is 0.
 
     A series that ends with 0 is up again when another series of its instance is.
@@ -306,7 +333,7 @@ def _down_times(
     samples = sorted((at, row) for row, at in enumerate(times_ns) if at is not None)
     last_ns = {series[row]: time_ns for time_ns, row in samples}
     down: dict[Hashable, dict[Hashable, tuple[int, int]]] = {}
-    spans: list[tuple[int, int, int | None]] = []
+    spans: list[Span] = []
     for time_ns, row in samples:
         own = down.setdefault(instances[row], {})
         if values[row] == 0:
@@ -317,11 +344,11 @@ def _down_times(
     return [*spans, *((*each, None) for own in down.values() for each in own.values())]
 
 
-def _effects(table: CellTable) -> list[tuple[str, int]]:
+def _effects(table: CellTable, event: str | None) -> list[tuple[str, int]]:
     """Return the effect of each row, and its factor in millionths."""
     column = table.find("effect")
     of_factors = table.find("factor")
-    if column is None:
+    if column is None or column == event:
         return [("crash", 0)] * len(table)
     factors = table.decimals(of_factors) if of_factors else [None] * len(table)
     found = []

@@ -216,3 +216,76 @@ def test_incidents_give_the_run_of_the_same_faults_written_out() -> None:
     Path("incidents.csv").unlink()
     stored = sim.load_scenario(run.path / "scenario.yaml")
     assert faults(stored) == [("region_outage", (0, 1), 1, 2)]
+
+
+def log(*events: str, header: str = "event") -> str:
+    """Return a log of events such as `ann 1 down`, whose number is the hour of the run."""
+    rows = (each.split(" ", 2) for each in events)
+    lines = (f"{node},2024-11-21 0{hour}:00,{word}\n" for node, hour, word in rows)
+    return f"node,time,{header}\n{''.join(lines)}"
+
+
+@pytest.mark.parametrize(
+    ("header", "start", "end"),
+    [
+        ("event_type", "fault_start", "fault_end"),
+        ("phase", "BEGIN", "END"),
+        ("status", "down", "up"),
+        ("state", "firing", "resolved"),
+        ("what", "NodeCrashed", "NodeRecovered"),
+        ("fault", "outage started", "outage stopped"),
+    ],
+)
+@pytest.mark.parametrize("order", [1, -1])
+def test_a_log_of_starts_and_ends(header: str, start: str, end: str, order: int) -> None:
+    events = [f"ann 0 {start}", f"bob 1 {start}", f"ann 2 {end}", f"ann 2 {start}", f"ann 3 {end}"]
+    assert faults(scenario(log(*events[::order], header=header))) == [
+        ("crash", (0,), 0, 2),
+        ("crash", (1,), 1, None),
+        ("crash", (0,), 2, 3),
+    ]
+
+
+def test_a_state_may_be_reported_again() -> None:
+    table = log("ann 0 up", "ann 1 down", "ann 2 down", "ann 3 up", "ann 4 up")
+    assert faults(scenario(table)) == [("crash", (0,), 1, 3)]
+
+
+@pytest.mark.parametrize(
+    ("events", "said", "keys"),
+    [
+        (
+            ["ann 0 stop", "ann 2 start"],
+            "add `events: {stop: MEANING, start: start}`",
+            {"events": {"stop": "start", "start": "end"}},
+        ),
+        (
+            ["ann 0 crashed", "bob 1 started", "ann 2 recovered"],
+            "exclude other rows with `where`",
+            {"where": {"event": "not started"}},
+        ),
+        (
+            ["ann 0 start", "bob 1 end", "ann 2 end"],
+            ":3:3: .*this end has no start.*`where: {line: not 3}`",
+            {"where": {"line": "not 3"}},
+        ),
+        (
+            ["ann 0 start", "ann 1 start", "ann 2 end"],
+            ":3:3: .*one of them has no end.*`where: {line: not 3}`",
+            {"where": {"line": "not 3"}},
+        ),
+    ],
+)
+def test_unclear_events_are_refused_with_advice_that_works(
+    events: list[str], said: str, keys: Any
+) -> None:
+    with pytest.raises(sim.ScenarioErrors, match=said):
+        scenario(log(*events))
+    assert faults(scenario(log(*events), **keys)) == [("crash", (0,), 0, 2)]
+
+
+def test_a_duration_does_not_turn_each_event_into_an_incident() -> None:
+    table = log("ann 0 start,", "ann 2 end,2 h", header="event,duration")
+    with pytest.raises(sim.ScenarioErrors, match=r"add `columns: \{duration: none}`"):
+        scenario(table)
+    assert faults(scenario(table, columns={"duration": "none"})) == [("crash", (0,), 0, 2)]

@@ -260,7 +260,7 @@ def arrivals_table(rng: Rng, draft: Draft, most: int) -> Settings:
         {"time": f"2025-03-03 08:00:0{second}", "value": most * rng.whole(1, 10) // 10}
         for second in range(4)
     ]
-    return {"kind": "table", "file": "load.csv", "unit": "/s"}
+    return {"kind": "table", "file": "load.csv", "unit": "/s", "repeat": True}
 
 
 @feature("table of load", lambda draft: "load.csv" in draft.files)

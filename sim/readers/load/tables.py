@@ -15,7 +15,7 @@ from sim.readers.load.series import Spans, load_spans
 from sim.readers.table.errors import TableErrors, error_at
 from sim.readers.table.extracts import ExtractForm, Reading, extract_account
 from sim.readers.table.files import read_table, remembered
-from sim.settings.fields import Text, decimal, rate, settings
+from sim.settings.fields import Flag, Text, decimal, rate, settings
 from sim.settings.quantities import DURATION
 
 NS_NHZ = 10**18
@@ -32,8 +32,9 @@ class LoadTable(LoadFile):
 
     kind: Literal["table"]
     end: Annotated[str, Text(60, what="a time")] | None = None
-    """Timestamp in the table at which the window ends. A longer run repeats the window. Default:
-    the end of the table's last interval."""
+    """Timestamp in the table at which the window ends. Default: the end of the last interval."""
+    repeat: Annotated[bool, Flag()] | None = None
+    """Whether a run that is longer than the window repeats it. Default: such a run is rejected."""
     peak_nhz: Annotated[int, rate("0.001 /s", "10000000 /s")] | None = None
     """Scales the window to this peak rate. Default: the table's own rates."""
     scale_micro: Annotated[int, decimal("0.000001", "1000000000")] | None = None

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 import numpy as np
 
 from sim.faults.kinds import Incidents
-from sim.readers.load.tables import LoadTable, load_text, read_load
+from sim.readers.load.tables import load_text, read_load
 from sim.scenario.files.incidents import IncidentSetting, read_incidents
 from sim.scenario.geography import (
     links_by_kind,
@@ -22,7 +22,7 @@ from sim.scenario.geography import (
 )
 from sim.scenario.model import Scenario
 from sim.scenario.rules.faults import homes
-from sim.scenario.rules.rulebook import inside
+from sim.scenario.rules.timetables import load_tables
 from sim.scenario.sections.dissemination import Mesh
 from sim.scenario.sybils import groups_of
 from sim.settings.quantities import plural
@@ -61,12 +61,11 @@ def data_notes(scenario: Scenario) -> list[str]:
     notes += [f"peers: {note}" for note in _peer_graph_notes(scenario)]
     if types := scenario.validators.machine_types:
         notes += [f"machine types: {note}" for note in read_types(types).account]
-    flows = inside((), scenario.agents.workload) if scenario.agents else ()
-    for path, source in (*flows, *inside(("clients",), scenario.clients)):
-        if isinstance(source, LoadTable):
-            profile = read_load(source)
-            texts = (*profile.account, load_text(profile, scenario.duration_ns))
-            notes += [f"load of {'.'.join(map(str, path[:-1]))}: {text}" for text in texts]
+    for path, source in load_tables(scenario.agents, scenario.clients):
+        profile = read_load(source)
+        texts = (*profile.account, load_text(profile, scenario.duration_ns))
+        flow = ".".join(map(str, path[:-1])).removeprefix("agents.workload.")
+        notes += [f"load of {flow}: {text}" for text in texts]
     for fault in scenario.faults:
         if isinstance(fault, Incidents):
             notes += [f"incidents: {note}" for note in _incident_notes(scenario, fault)]

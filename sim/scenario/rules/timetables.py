@@ -13,9 +13,17 @@ from sim.scenario.rules.faults import MOST_OCCURRENCES
 from sim.scenario.rules.rulebook import Finding, each, inside, needs
 from sim.scenario.sections.chain import NetworkSettings
 from sim.scenario.sections.validators import Validators
+from sim.settings.errors import Path
 from sim.settings.quantities import DURATION, plural
 
 _MOST_PER_AGENT_NHZ = 1000 * 10**9
+
+
+def load_tables(agents: Any, clients: Any) -> list[tuple[Path, LoadTable]]:
+    """Return the load tables of a scenario's agents and clients, with their paths."""
+    flows = inside(("agents", "workload"), agents and agents.workload)
+    found = (*flows, *inside(("clients",), clients))
+    return [(path, source) for path, source in found if isinstance(source, LoadTable)]
 
 
 @needs("clients!")
@@ -32,13 +40,26 @@ def _clients_have_one_load(clients: Any) -> Iterator[Finding]:
 @needs("agents!")
 def _agents_can_send_the_load(agents: Any) -> Iterator[Finding]:
     """Refuse a load table that is unreadable or exceeds the rate limit per agent."""
-    for path, source in inside(("agents", "workload"), agents.workload):
-        if isinstance(source, LoadTable):
-            yield from (errors := list(table_findings(path, read_load, source)))
-            most_nhz = 0 if errors else max(read_load(source).rates_nhz)
-            if most_nhz > agents.count * _MOST_PER_AGENT_NHZ:
-                each_sends = f"{most_nhz / 1e9 / agents.count:,.0f} /s"
-                yield path, f"each agent would send up to {each_sends}; the limit is 1,000 /s"
+    for path, source in load_tables(agents, None):
+        yield from (errors := list(table_findings(path, read_load, source)))
+        most_nhz = 0 if errors else max(read_load(source).rates_nhz)
+        if most_nhz > agents.count * _MOST_PER_AGENT_NHZ:
+            each_sends = f"{most_nhz / 1e9 / agents.count:,.0f} /s"
+            yield path, f"each agent would send up to {each_sends}; the limit is 1,000 /s"
+
+
+@needs("duration", "clients", maybe=("agents",))
+def _load_lasts(duration: int, clients: Any, agents: Any) -> Iterator[Finding]:
+    """Refuse a load table that ends before the run does, unless it is to be repeated."""
+    for path, source in load_tables(agents, clients):
+        if source.repeat or any(table_findings(path, read_load, source)):
+            continue
+        if (length_ns := read_load(source).edges_ns[-1]) < duration:
+            yield (
+                (*path, "file"),
+                f"the load in {source.short_name} ends after {DURATION.format(length_ns)}, but the "
+                f"run lasts {DURATION.format(duration)}; shorten `duration`, or add `repeat: true`",
+            )
 
 
 @needs("faults", "network", "validators", "duration")

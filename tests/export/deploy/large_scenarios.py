@@ -20,5 +20,6 @@ def with_table(folder: Path, size: int, *, is_packed: bool) -> Scenario:
     content = f"time (s),rate,note\n{rows}".encode()
     file = folder / "load.csv"
     file.write_bytes(gzip.compress(content) if is_packed else content)
-    arrivals = f"{{kind: table, file: {file}, unit: /s, where: {{note: not none}}}}"  # All is used.
+    keys = "unit: /s, repeat: true, where: {note: not none}"  # All is used.
+    arrivals = f"{{kind: table, file: {file}, {keys}}}"
     return load_scenario("live", ["name=large", f"clients={{arrivals: {arrivals}}}"])

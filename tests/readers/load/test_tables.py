@@ -12,10 +12,12 @@ import pytest
 
 import sim
 from sim.readers.load.tables import NS_NHZ, LoadProfile, LoadTable, load_reading, read_load
+from sim.scenario.demand import rates as mean_rates
 from sim.scenario.notes.data_notes import data_notes
 from sim.scenario.notes.offered import offered_requests
 from sim.scenario.notes.warnings import warnings_of
 from sim.search.capacity.resources import with_amount
+from sim.search.worst.slowdowns.networks import with_load
 from sim.settings.input_files import InputPath
 
 S = 10**9
@@ -40,7 +42,7 @@ def scenario(table: str, more: Any = None, **keys: Any) -> sim.Scenario:
 
 
 def steps(table: str, **keys: Any) -> tuple[list[float], list[float]]:
-    profile = scenario(table, **keys).clients.profile()
+    profile = scenario(table, repeat=True, **keys).clients.profile()
     return [edge / S for edge in profile.edges_ns], [rate / S for rate in profile.rates_nhz]
 
 
@@ -127,6 +129,31 @@ def test_clients_need_a_rate_or_a_table_but_not_both() -> None:
         scenario(STEPS, {"clients.rate": "1 /s"})
     with pytest.raises(sim.ScenarioErrors, match="`rate` is missing"):
         scenario(STEPS, {"clients": {"size": "1 B"}})
+
+
+@pytest.mark.parametrize("flow", ["clients", "transactions", "messages", "registrations"])
+def test_a_table_that_ends_before_the_run_repeats_only_on_request(flow: str) -> None:
+    def loaded(duration: str, **keys: Any) -> sim.Scenario:
+        load = {"arrivals": {"kind": "table", "file": "load.csv", "peak": "400 /s", **keys}}
+        agents = {"clients": None, "agents": {"count": 200, "workload": {flow: load}}}
+        more = {"clients": load} if flow == "clients" else agents
+        return scenario(STEPS, {"duration": duration, **more})
+
+    said = "ends after 4 s, but the run lasts 8 s; shorten `duration`, or add `repeat: true`"
+    for keys in ({}, {"repeat": False}):
+        with pytest.raises(sim.ScenarioErrors, match=said):
+            loaded("8 s", **keys)
+    with pytest.raises(sim.ScenarioErrors, match="ends after 2 s"):
+        loaded("4 s", speed=2)
+    assert mean_rates(loaded("8 s", repeat=True)) == mean_rates(loaded("4 s"))
+
+
+def test_a_search_with_longer_runs_holds_a_table_at_its_peak() -> None:
+    def load(**keys: Any) -> Any:
+        return sim.load_scenario(with_load(scenario(STEPS, **keys)) | {"duration": "1 h"}).clients
+
+    assert (load().rate_nhz, load().arrivals) == (8000 * S, None)
+    assert load(repeat=True).profile().edges_ns[-1] == 4 * S
 
 
 def test_a_profile_repeats_and_can_be_inverted() -> None:
@@ -242,7 +269,7 @@ def test_a_path_is_relative_to_its_scenario(is_beside: bool) -> None:
     Path("project").mkdir()
     Path("load.csv").write_text("time (s),tps\n0,900\n1,900")
     Path("project/s.yaml").write_text(
-        "validators: {count: 4}\nclients: {arrivals: {kind: table, file: load.csv}}"
+        "duration: 2 s\nvalidators: {count: 4}\nclients: {arrivals: {kind: table, file: load.csv}}"
     )
     if is_beside:
         Path("project/load.csv").write_text("time (s),tps\n0,100\n1,100")

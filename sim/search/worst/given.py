@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from copy import deepcopy
 from dataclasses import dataclass, replace
+from functools import reduce
+from operator import getitem
 from typing import Any
 
 from sim.attacks.base import OwnAttack, ValidatorAttack
@@ -16,9 +18,11 @@ from sim.engine.attacks.sybils import with_numbered_attackers
 from sim.engine.faults.resolve import members_of
 from sim.engine.genesis import census_of
 from sim.protocol.units import PPM
+from sim.readers.load.tables import read_load
 from sim.scenario.geography import peers_of
 from sim.scenario.model import Scenario, validate
 from sim.scenario.notes.fault_model import fault_model_of
+from sim.scenario.rules.timetables import load_tables
 from sim.search.worst.halting import halting_gap_ns
 from sim.search.worst.networks import omitted_parts, stated_values
 from sim.search.worst.strategy import Strategy
@@ -121,7 +125,12 @@ class GivenAttacks:
         how = "This is the scenario's own attack."
         if sections := [key for key in omitted_parts(scenario) if key not in _EVENTS]:
             how += f" It runs with the scenario's {' and '.join(sections)}."
-        found = self._judge_attack(how, self._job(scenario, goal), _values_to_rerun(scenario))
+        job, plain = self._job(scenario, goal), _values_to_rerun(scenario)
+        for path, table in load_tables(scenario.agents, scenario.clients):
+            if not table.repeat and read_load(table).edges_ns[-1] < job.scenario.duration_ns:
+                reduce(getitem, map(str, path), plain)["repeat"] = True
+                how += f" While a halt is being confirmed, the load in {table.short_name} repeats."
+        found = self._judge_attack(how, job, plain)
         return replace(found, conditions=_helping_conditions(scenario))
 
     def _job(self, scenario: Scenario, goal: str) -> Job:

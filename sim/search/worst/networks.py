@@ -16,11 +16,13 @@ from typing import Any
 from sim.answers.valid import valid_scenario
 from sim.engine.genesis import stakes
 from sim.protocol.units import PPM
+from sim.scenario.demand import busiest_times
 from sim.scenario.formats.defaults import DEFAULTS
 from sim.scenario.geography import peer_source
 from sim.scenario.model import Scenario, validate
 from sim.scenario.notes.estimate import view_s
 from sim.scenario.notes.exposure import genesis_stakes
+from sim.scenario.rules.timetables import load_tables
 from sim.scenario.sections.chain import Weights
 from sim.scenario.sections.protocols import LIGHT_CLIENTS, may_idle
 from sim.scenario.sybils import evenly, groups_of, honest_stake, seats_taken, stakes_of
@@ -200,7 +202,12 @@ def full_network(scenario: Scenario, *, is_forked: bool = False) -> BaselineNetw
 
 
 def with_load_of(scenario: Scenario, plain: dict[str, Any]) -> dict[str, Any]:
-    """Return YAML values with a scenario's agents or clients in place of any light clients."""
+    """Return YAML values with a scenario's agents or clients in place of any light clients.
+
+    The search chooses how long its runs last, so a load table that ends is held at its peak.
+    """
+    if not all(table.repeat for _, table in load_tables(scenario.agents, scenario.clients)):
+        scenario = busiest_times(scenario)[0].scenario
     given = stated_values(scenario)
     load = {key: given[key] for key in ("agents", "clients", "request_deadline") if key in given}
     return {key: value for key, value in plain.items() if key != "clients"} | load

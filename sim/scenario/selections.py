@@ -1,4 +1,4 @@
-"""Find the settings of a scenario that select validators or name regions."""
+"""Find the settings of a scenario that select validators, name regions or replay a load."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from itertools import chain
 from typing import Any
 
 from sim.faults.kinds import RegionOutage, ZoneOutage
+from sim.readers.load.tables import LoadTable
 from sim.scenario.sections.chain import NetworkSettings
 from sim.scenario.sections.validators import Validators
 from sim.settings import selection
@@ -57,3 +58,10 @@ def _regions_of(path: Path, setting: Any) -> Iterator[tuple[Path, str]]:
         case selection.ZoneEnd(zones=zones) | ZoneOutage(zones=zones):
             for index, zone in enumerate(zones):
                 yield (*path, "zones", index), zone.rpartition("/")[0]
+
+
+def load_tables(agents: Any, clients: Any) -> list[tuple[Path, LoadTable]]:
+    """Return the load tables of a scenario's agents and clients, with their paths."""
+    flows = inside(("agents", "workload"), agents and agents.workload)
+    found = (*flows, *inside(("clients",), clients))
+    return [(path, source) for path, source in found if isinstance(source, LoadTable)]

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 import numpy as np
 
 from sim.faults.kinds import Incidents
-from sim.readers.load.tables import LoadTable, load_text, read_load
+from sim.readers.load.tables import load_text, read_load
 from sim.scenario.files.incidents import IncidentSetting, read_incidents
 from sim.scenario.geography import (
     links_by_kind,
@@ -22,9 +22,9 @@ from sim.scenario.geography import (
 )
 from sim.scenario.model import Scenario
 from sim.scenario.sections.dissemination import Mesh
+from sim.scenario.selections import load_tables
 from sim.scenario.sybils import groups_of
 from sim.settings.quantities import plural
-from sim.settings.walk import inside
 from sim.world.cloud.machines import read_types
 from sim.world.network.graphs import GraphFile, LinkGraph, Underlay, read_graph
 from sim.world.network.latency_tables import LatencyTable, read_latencies
@@ -60,12 +60,11 @@ def data_notes(scenario: Scenario) -> list[str]:
     notes += [f"peers: {note}" for note in _peer_graph_notes(scenario)]
     if types := scenario.validators.machine_types:
         notes += [f"machine types: {note}" for note in read_types(types).account]
-    flows = inside((), scenario.agents.workload) if scenario.agents else ()
-    for path, source in (*flows, *inside(("clients",), scenario.clients)):
-        if isinstance(source, LoadTable):
-            profile = read_load(source)
-            texts = (*profile.account, load_text(profile, scenario.duration_ns))
-            notes += [f"load of {'.'.join(map(str, path[:-1]))}: {text}" for text in texts]
+    for path, source in load_tables(scenario.agents, scenario.clients):
+        profile = read_load(source)
+        texts = (*profile.account, load_text(profile, scenario.duration_ns))
+        flow = ".".join(map(str, path[:-1])).removeprefix("agents.workload.")
+        notes += [f"load of {flow}: {text}" for text in texts]
     for fault in scenario.faults:
         if isinstance(fault, Incidents):
             notes += [f"incidents: {note}" for note in _incident_notes(scenario, fault)]

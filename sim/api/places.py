@@ -10,13 +10,12 @@ from typing import Any
 import numpy as np
 import polars as pl
 
-from sim.readers.table.files import folded
 from sim.scenario.geography import is_stray, paths_between, region_at, region_named, region_names
 from sim.scenario.loading.load import scenario_of
 from sim.scenario.model import Scenario
 from sim.scenario.sections.chain import NetworkSettings
 from sim.scenario.sections.protocols import Regional
-from sim.settings.spellings import hint
+from sim.settings.spellings import folded, hint
 from sim.world.network.graphs import Underlay
 from sim.world.network.latency_tables import LatencyTable, read_latencies
 from sim.world.network.paths import FIRST_EDITION, KINDS, LATEST_EDITION

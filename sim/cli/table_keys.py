@@ -62,7 +62,7 @@ def table_keys(path: str | Path | None, settings: Sequence[str] | None) -> dict[
 @contextmanager
 def advice_as_options() -> Iterator[None]:
     """Rewrite the advice in the errors of a table, which is written for YAML, for `--table`."""
-    from sim.readers.table.files import TableErrors
+    from sim.inputs.errors import TableErrors
 
     def option(found: re.Match[str]) -> str:
         *keys, value = (part.strip("'") for part in found.groups())

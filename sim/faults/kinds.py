@@ -43,7 +43,7 @@ from sim.faults.of_machines import (
 )
 from sim.faults.of_places import Outage, ProviderOutage, RegionOutage, ZoneOutage
 from sim.faults.rollout import Rollout
-from sim.readers.table.times import DatedFile
+from sim.inputs.source import DatedFile
 from sim.settings.fields import ByKind, Text, settings
 
 __all__ = [

@@ -15,7 +15,6 @@ from dataclasses import dataclass, fields, is_dataclass, replace
 from typing import Any, TypeAlias
 
 from sim.protocol.units import PPM, SECOND_NS
-from sim.readers.load.tables import LoadTable, read_load
 from sim.scenario import spikes
 from sim.scenario.geography import network_tables
 from sim.scenario.model import Scenario
@@ -30,6 +29,7 @@ from sim.world.agents.settings import (
     Lookups,
     Poisson,
 )
+from sim.world.load_tables import LoadTable, read_load
 
 Varying: TypeAlias = Bursts | Diurnal | LoadTable
 WHOLE = 1_000

@@ -15,11 +15,13 @@ from functools import cache
 
 import numpy as np
 
-from sim.readers.table.files import TableErrors, folded, remembered
+from sim.inputs.cache import remembered
+from sim.inputs.errors import TableErrors
 from sim.scenario.sections.chain import Coordinates, NetworkSettings
 from sim.scenario.sections.dissemination import Coded, Dissemination, Mesh
 from sim.scenario.sections.protocols import Constant, Normal, Regional
 from sim.scenario.sections.validators import Validators
+from sim.settings.spellings import folded
 from sim.world.network.dissemination import star_order
 from sim.world.network.graphs import (
     LinkGraph,

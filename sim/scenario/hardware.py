@@ -8,8 +8,8 @@ from dataclasses import dataclass, replace
 from functools import cache
 from itertools import zip_longest
 
+from sim.inputs.errors import TableErrors
 from sim.protocol.units import PPM
-from sim.readers.table.files import TableErrors
 from sim.scenario.files.roster import RosterEntry
 from sim.scenario.sections.chain import NetworkSettings
 from sim.scenario.sections.validators import Validators

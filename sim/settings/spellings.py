@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import difflib
 import re
+import unicodedata
 from collections.abc import Iterable
 from decimal import Decimal
 from fractions import Fraction
@@ -240,3 +241,8 @@ def quantity(text: str, dimension: Dimension) -> str | Decimal | int:
     if not parts["unit"]:
         return plain_decimal(found)
     return f"{found:f} {dimension.unit(parts['unit'])}"
+
+
+def folded(name: str) -> str:
+    """Return the letters and digits of a name in lower case, without accents."""
+    return "".join(filter(str.isalnum, unicodedata.normalize("NFKD", name).casefold()))

@@ -11,7 +11,7 @@ from sim.analysis.card import Card, Displayed, TextTable
 from sim.analysis.compare import changed_settings
 from sim.analysis.cost.bill import MonthlyCosts, amount_text, dollars, priced_usd
 from sim.analysis.cost.lines import ITEMS, BillLine
-from sim.readers.table.extracts import source_digest
+from sim.inputs.extracts import source_digest
 from sim.scenario.loading.inputs import code_files, data_files
 from sim.scenario.names import place_texts
 

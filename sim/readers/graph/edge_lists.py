@@ -6,22 +6,15 @@ import re
 from collections.abc import Sequence
 from itertools import permutations
 
+from sim.inputs.source import TableFile
 from sim.readers.graph.edge_lines import BLANK, EdgeLines, cells_of
 from sim.readers.graph.lookalikes import check_not_lookalike
 from sim.readers.graph.records import check_limits
 from sim.readers.table import numbers
 from sim.readers.table.formats import FIRST_ROWS
 from sim.readers.table.grid import Grid, Row, check_size, refuse
-from sim.readers.table.headers import (
-    Roles,
-    clean,
-    column_names,
-    folded,
-    header_row,
-    name_counter,
-    title_of,
-)
-from sim.readers.table.source import TableFile
+from sim.readers.table.headers import Roles, clean, column_names, header_row, name_counter, title_of
+from sim.settings.spellings import folded
 
 _NOUNS = ("node", "node id", "id", "name", "peer", "vertex", "router", "host", "region", "city")
 

@@ -9,6 +9,8 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass, fields, replace
 
+from sim.inputs.errors import TableErrors
+from sim.inputs.source import TableFile
 from sim.readers.graph.documents import HAS_NODES, parse_document
 from sim.readers.graph.edge_lines import EdgeLines, split_lines
 from sim.readers.graph.edge_lists import END_ROLES, edge_grid
@@ -16,13 +18,14 @@ from sim.readers.graph.gml import GML_START, has_direct_paths, parse_gml
 from sim.readers.graph.markup import parse_markup
 from sim.readers.graph.records import MAX_GRAPH_BYTES, GraphRecords, check_limits, grid_of_records
 from sim.readers.graph.sndlib import SNDLIB_START, parse_sndlib
-from sim.readers.table.errors import TableErrors, text_errors
-from sim.readers.table.files import CellTable, Roles, TableFile, content_of, folded
+from sim.readers.table.errors import text_errors
+from sim.readers.table.files import CellTable, Roles, content_of
 from sim.readers.table.formats import decompressed, grid_of, text_of
 from sim.readers.table.grid import Grid, refuse
 from sim.readers.table.headers import name_counter
 from sim.readers.table.rows import is_summary
 from sim.settings.errors import ScenarioError
+from sim.settings.spellings import folded
 
 _NOT_READ = {
     r"(?im)^ *(?:strict +)?(?:di)?graph\b[^\n{\[,;]{0,80}\s?\{(?! *['}])": "Graphviz DOT",

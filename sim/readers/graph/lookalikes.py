@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
+from sim.inputs.source import TableFile
 from sim.readers.table import numbers
 from sim.readers.table.grid import Grid, Row, refuse
-from sim.readers.table.source import TableFile
 
 _IF_EDGES = "if each row is an edge, add `columns: {from: column 1, to: column 2}`"
 _LGL = r"(?:# {0}\n(?:{0}(?: [-+.0-9eE]+)?\n)*+)++"

@@ -6,18 +6,18 @@ It knows the layouts of JMeter, k6 and CloudWatch. `series.py` gives the rows th
 from __future__ import annotations
 
 import re
-from typing import Annotated, Literal
 
 import numpy as np
 from numpy.typing import NDArray
 
-from sim.readers.table.files import CellTable, choose, folded, some
+from sim.inputs.errors import some
+from sim.inputs.source import LoadFile
+from sim.inputs.units import compound_ns, notation
+from sim.readers.table.files import CellTable, choose
 from sim.readers.table.json_lists import PLUS
 from sim.readers.table.rows import TOTAL_WORDS, flow_text, is_summary
-from sim.readers.table.times import DatedFile
-from sim.readers.table.units import compound_ns, notation
-from sim.settings.fields import duration, settings
 from sim.settings.quantities import DURATION, RATE
+from sim.settings.spellings import folded
 
 ROLES = {
     "time": (
@@ -48,27 +48,6 @@ _NUMBERED = (
 )
 _WINDOW = re.compile(r"(?i)increase\(.*\[(\w+)\]|(?:last|past)[ _]([0-9]+ ?[a-z]+)")
 _TOTAL = re.compile(rf"(?i)(?:.* )?(?:{TOTAL_WORDS})(?:[ :(].*)?|all(?: .*)?|_total|\*")
-
-
-@settings
-class LoadFile(DatedFile):
-    """The keys that say what the rows of a table of load mean."""
-
-    unit: Literal["/s", "/min", "/h", "/d", "count", "counter", "request"] | None = None
-    """What each value represents: a rate, the `count` of arrivals in its interval, or the reading
-    of a monotonic `counter`. With `request`, each row is one arrival. Default: taken from the
-    cells, header or format, and never guessed."""
-    repeated: Literal["sum", "mean"] | None = None
-    """How rows with the same timestamp are combined. Default: they are rejected."""
-    interval_ns: Annotated[int, duration("1 ms", "366 d")] | None = None
-    """The interval that each row covers, or the bin width for individual requests. Default: the
-    typical spacing of the rows, or 1 s for requests."""
-    gaps: Literal["hold", "zero", "spread"] | None = None
-    """How to fill missing rows: hold the previous rate, assume no load, or spread the previous
-    count over the gap. Default: `zero` for CloudWatch and wherever other series have rows,
-    otherwise `hold`."""
-    interpolation: Literal["step", "linear"] | None = None
-    """Whether a rate holds until the next row, or ramps to that row's rate. Default: `step`."""
 
 
 def is_cloudwatch(table: CellTable) -> bool:

@@ -9,20 +9,22 @@ from typing import NamedTuple, TypeAlias
 import numpy as np
 from numpy.typing import NDArray
 
+from sim.inputs.errors import some
+from sim.inputs.source import LoadFile
 from sim.readers.load.rows import (
     ROLES,
-    LoadFile,
     is_cloudwatch,
     label_columns,
     leave_out_aggregates,
     load_values,
     single_requests,
 )
-from sim.readers.table.files import CellTable, choose, folded, some
+from sim.readers.table.files import CellTable, choose
 from sim.readers.table.rows import flow_text
 from sim.readers.table.times import DAY_NS, TimeReader, lengths_ns, time_column
 from sim.readers.table.zones import zone_that_repeats
 from sim.settings.quantities import DURATION, plural
+from sim.settings.spellings import folded
 
 Whole: TypeAlias = NDArray[np.int64]
 Floats: TypeAlias = NDArray[np.float64]

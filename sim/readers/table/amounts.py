@@ -9,13 +9,8 @@ from decimal import Context, Decimal
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from sim.readers.table import numbers
-from sim.readers.table.cells import Columns
-from sim.readers.table.columns import ColumnTable
-from sim.readers.table.errors import MAX_ERRORS, some
-from sim.readers.table.headers import choose, folded, is_unit, spellings_of
-from sim.readers.table.rows import flow_text
-from sim.readers.table.units import (
+from sim.inputs.errors import MAX_ERRORS, some
+from sim.inputs.units import (
     BYTE_RATES,
     COUNTED,
     UNSURE,
@@ -25,7 +20,13 @@ from sim.readers.table.units import (
     notation,
     title_notation,
 )
+from sim.readers.table import numbers
+from sim.readers.table.cells import Columns
+from sim.readers.table.columns import ColumnTable
+from sim.readers.table.headers import choose, is_unit, spellings_of
+from sim.readers.table.rows import flow_text
 from sim.settings.quantities import BANDWIDTH, DURATION, MAX_INTEGER, RATE, Dimension
+from sim.settings.spellings import folded
 
 if TYPE_CHECKING:
     import numpy as np

@@ -7,8 +7,10 @@ from bisect import bisect_right
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, NamedTuple, NoReturn, TypeAlias
 
+from sim.inputs.errors import MAX_ERRORS, TableErrors, error_at
+from sim.inputs.source import TableFile
 from sim.readers.table import numbers
-from sim.readers.table.errors import MAX_ERRORS, ErrorList, TableErrors, error_at
+from sim.readers.table.errors import ErrorList
 from sim.readers.table.grid import UNKNOWN_CELLS, Grid
 from sim.readers.table.headers import (
     UNIX_TIME,
@@ -16,7 +18,6 @@ from sim.readers.table.headers import (
     cell_kind,
     clean,
     column_names,
-    folded,
     header_row,
     is_data,
     name_counter,
@@ -25,7 +26,7 @@ from sim.readers.table.headers import (
 from sim.readers.table.json_lists import PLUS
 from sim.readers.table.pages import page_sign
 from sim.readers.table.rows import is_summary
-from sim.readers.table.source import TableFile
+from sim.settings.spellings import folded
 
 if TYPE_CHECKING:
     import numpy as np

@@ -7,16 +7,17 @@ from collections.abc import Sequence
 from copy import copy
 from typing import NoReturn, Self
 
+from sim.inputs.errors import some
+from sim.inputs.glued_words import separate_words
+from sim.inputs.source import TableFile
+from sim.inputs.units import Meanings, Notation, notation, size_of
 from sim.readers.table.cells import InputTable
-from sim.readers.table.errors import ErrorList, some
-from sim.readers.table.glued_words import separate_words
+from sim.readers.table.errors import ErrorList
 from sim.readers.table.grid import Grid
-from sim.readers.table.headers import Roles, choose, folded, spellings_of
+from sim.readers.table.headers import Roles, choose, spellings_of
 from sim.readers.table.rows import matching
-from sim.readers.table.source import TableFile
-from sim.readers.table.units import Meanings, Notation, notation, size_of
 from sim.settings.quantities import plural
-from sim.settings.spellings import hint
+from sim.settings.spellings import folded, hint
 
 
 class ColumnTable(InputTable):

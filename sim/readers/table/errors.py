@@ -2,20 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import contextmanager
 
+from sim.inputs.errors import MAX_ERRORS, TableErrors, error_at
+from sim.inputs.source import TableFile
 from sim.readers.table.grid import Locator
-from sim.readers.table.source import TableFile
-from sim.settings.errors import ScenarioError, ScenarioErrors
+from sim.settings.errors import ScenarioError
 from sim.text import TextError
-
-MAX_ERRORS = 20
-"""The most bad cells that are listed one by one."""
-
-
-class TableErrors(ScenarioErrors):
-    """All errors of a table. The column of an error counts cells, not characters."""
 
 
 class ErrorList:
@@ -54,12 +48,6 @@ class ErrorList:
         return error_at(self._source, 0, 0, f"row {line}, {message}")
 
 
-def error_at(source: TableFile, line: int, column: int, message: str) -> ScenarioError:
-    """Return an error at a cell of a table, or in the whole file if `line` is 0."""
-    file = str(source.file)
-    return ScenarioError(file, line, column, message if line else f"{file}: {message}")
-
-
 @contextmanager
 def text_errors(source: TableFile) -> Iterator[None]:
     """Turn a TextError into the TableErrors of a file."""
@@ -68,8 +56,3 @@ def text_errors(source: TableFile) -> Iterator[None]:
     except TextError as error:
         flaws = [error_at(source, flaw.line, flaw.column, flaw.message) for flaw in error.flaws]
         raise TableErrors(flaws) from None
-
-
-def some(texts: Sequence[str]) -> str:
-    """Return the first three of some texts, and how many more there are."""
-    return ", ".join(texts[:3]) + (f" and {len(texts) - 3:,} more" if len(texts) > 3 else "")

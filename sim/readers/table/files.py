@@ -6,46 +6,27 @@ quantities. Bad cells are collected, so that `CellTable.check` reports all of th
 `CellTable.account` says what was read. Polars is imported only when a table is read.
 
 A `CellTable` is built in three steps: `cells` holds the text, `columns` finds the roles, and
-`amounts` reads the numbers. Readers of tables import all that they need from this module.
+`amounts` reads the numbers.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Collection, Iterator, Sequence
-from dataclasses import fields, is_dataclass
-from functools import partial, wraps
+from collections.abc import Collection, Sequence
+from functools import partial
 from pathlib import PurePath
-from typing import Any, TypeVar
 
+from sim.inputs.errors import TableErrors, error_at
+from sim.inputs.source import TableFile
 from sim.readers.table.amounts import CellTable
-from sim.readers.table.errors import MAX_ERRORS, TableErrors, error_at, some, text_errors
+from sim.readers.table.errors import text_errors
 from sim.readers.table.formats import grid_of
-from sim.readers.table.headers import Roles, choose, folded, name_counter
+from sim.readers.table.headers import Roles, choose, name_counter
 from sim.readers.table.json import Recogniser
-from sim.readers.table.source import TableFile
-from sim.settings.errors import Finding, Path
 from sim.settings.input_files import as_input
 from sim.settings.spellings import hint
 
-__all__ = [
-    "MAX_ERRORS",
-    "CellTable",
-    "Roles",
-    "TableErrors",
-    "TableFile",
-    "choose",
-    "content_of",
-    "folded",
-    "read_table",
-    "remembered",
-    "some",
-    "table_findings",
-]
-
-Source = TypeVar("Source")
-Result = TypeVar("Result")
-_REMEMBERED = 8
+__all__ = ["CellTable", "Roles", "choose", "content_of", "read_table"]
 
 
 def read_table(
@@ -93,44 +74,3 @@ def content_of(source: TableFile, roles: Collection[str]) -> bytes:
         problems += [path.problem or "is a folder, not a file"] if path.content is None else []
         raise TableErrors([error_at(source, 0, 0, problem) for problem in problems])
     return path.content
-
-
-def remembered(read: Callable[[Source], Result]) -> Callable[[Source], Result]:
-    """Cache the last results and errors of a reader, by its settings and the content of its files.
-
-    Rules, estimates and every replicate ask for the same table. They must not change the result.
-    """
-    known: dict[object, Result | TableErrors] = {}
-
-    @wraps(read)
-    def read_cached(source: Source) -> Result:
-        key = (repr(source), *_contents(source))
-        if key not in known:
-            if len(known) == _REMEMBERED:
-                del known[next(iter(known))]
-            try:
-                known[key] = read(source)
-            except TableErrors as errors:
-                known[key] = TableErrors(list(errors.errors))
-        found = known[key]
-        if isinstance(found, TableErrors):
-            raise TableErrors(list(found.errors))
-        return found
-
-    return read_cached
-
-
-def table_findings(path: Path, read: Callable[[Any], object], source: object) -> Iterator[Finding]:
-    """Yield the errors of a table, placed at the key `file` of the settings at `path`."""
-    try:
-        read(source)
-    except TableErrors as errors:
-        yield from (((*path, "file"), str(error)) for error in errors.errors)
-
-
-def _contents(source: Any) -> Iterator[bytes | None]:
-    if getattr(source, "file", None):
-        yield as_input(source.file).content
-    if is_dataclass(source):
-        for item in fields(source):
-            yield from _contents(getattr(source, item.name))

@@ -8,13 +8,14 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import lru_cache
 from typing import Literal, TypeAlias
 
+from sim.inputs.source import TableFile
+from sim.inputs.units import BRACKETS, notation
 from sim.readers.table import numbers
 from sim.readers.table.formats import FIRST_ROWS
 from sim.readers.table.grid import Row
 from sim.readers.table.json_lists import PLUS
 from sim.readers.table.rows import flow_text
-from sim.readers.table.source import TableFile
-from sim.readers.table.units import BRACKETS, notation
+from sim.settings.spellings import folded
 
 Roles: TypeAlias = Mapping[str, Sequence[str]]
 """The usual names of the column of each role, best first."""
@@ -25,11 +26,6 @@ _TIME = re.compile(
 )
 """A date or a time of day."""
 UNIX_TIME = re.compile(r"1\d{9}(?:\d{3})?(?:\.\d+)?")
-
-
-def folded(name: str) -> str:
-    """Return the letters and digits of a name in lower case, without accents."""
-    return "".join(filter(str.isalnum, unicodedata.normalize("NFKD", name).casefold()))
 
 
 def choose(role: str, header: str = "HEADER") -> str:

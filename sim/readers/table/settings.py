@@ -5,9 +5,10 @@ from __future__ import annotations
 import re
 from collections.abc import Hashable, Sequence
 
-from sim.readers.table.files import CellTable, folded
+from sim.inputs.units import notation
+from sim.readers.table.files import CellTable
 from sim.readers.table.rows import flow_text
-from sim.readers.table.units import notation
+from sim.settings.spellings import folded
 
 STATISTIC_COLUMNS = ("statistic", "stat", "percentile", "quantile", "metric")
 _REPETITION = re.compile(

@@ -9,15 +9,16 @@ from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from fractions import Fraction
 from itertools import pairwise, takewhile
-from typing import Annotated, Literal
 
+from sim.inputs.errors import TableErrors
+from sim.inputs.source import DatedFile
+from sim.inputs.units import BRACKETS, notation
 from sim.readers.table.dates import DAY_AND_MONTH, expanded, is_date, moment_of
-from sim.readers.table.files import CellTable, TableErrors, TableFile, choose, folded
+from sim.readers.table.files import CellTable, choose
 from sim.readers.table.rows import flow_text
-from sim.readers.table.units import BRACKETS, notation
 from sim.readers.table.zones import localise, passes, second_pass, zone_in, zone_named
-from sim.settings.fields import Text, decimal, settings
 from sim.settings.quantities import DURATION
+from sim.settings.spellings import folded
 
 DAY_NS = 86_400 * 10**9
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
@@ -36,26 +37,6 @@ _FIRST_UNIX_TIME = 10**8
 """Smaller numbers (before 1973) are not taken for Unix times."""
 _LAST_NS = 2**62
 _ZONE_ADVICE = "set the zone, as in `time_zone: Europe/Berlin` or `time_zone: UTC+1`"
-
-
-@settings
-class DatedFile(TableFile):
-    """A table with time stamps, of which a run replays a window."""
-
-    start: Annotated[str, Text(60, what="a time")] | None = None
-    """Timestamp in the table at which the run starts, such as `2024-11-21 09:15`. Default: the
-    first timestamp."""
-    speed_micro: Annotated[int, decimal("0.001", "1000000")] | None = None
-    """Seconds of table time per simulated second. Default: 1."""
-    time_zone: Annotated[str, Text(60, what="a time zone")] | None = None
-    """Time zone of timestamps that have none, such as `Europe/Berlin` or `UTC+1`. Default: the zone
-    in the header, or else UTC."""
-    dates: Literal["day_first", "month_first"] | None = None
-    """How to read a date like `01/02/2024`. Default: inferred from the table's other dates."""
-
-    def simulated_ns(self, elapsed_ns: int) -> int:
-        """Return the simulated time for a time in the table that is counted from `start`."""
-        return elapsed_ns * 10**6 // (self.speed_micro or 10**6)
 
 
 class TimeReader:

@@ -10,10 +10,10 @@ from functools import cache, lru_cache
 from pathlib import Path
 from typing import Any
 
-from sim.readers.table.headers import folded
 from sim.readers.table.json import Recognised, json_cell
 from sim.readers.table.json_lists import PLUS, Objects, join_lists, under, unwrap_response
 from sim.readers.validators.genesis import CHANGES, DECODERS
+from sim.settings.spellings import folded
 
 _EXAMINED = 20_000
 """The format is judged by so many rows, which is more than any chain lists."""

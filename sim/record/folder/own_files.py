@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-from sim.readers.table.extracts import is_extract, source_digest
+from sim.inputs.extracts import is_extract, source_digest
 from sim.record.folder.store import whole_file, write_text
 from sim.scenario.loading.received import signed_part_of_run
 from sim.settings.input_files import has_digest

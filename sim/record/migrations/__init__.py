@@ -7,6 +7,5 @@ Every step works in memory, because a folder may be read-only and digests cover 
 - `shares`: the ranges of shares, which have to be recomputed from tables.
 - `tables`: the types of columns, and estimates of tables that were never recorded.
 - `scenarios`: the scenario in a run's or a search's folder.
-- `inputs`, `workbooks`: the copies of the files that such a scenario names.
 - `searches`: the folders and answers of searches and experiments.
 """

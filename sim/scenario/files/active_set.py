@@ -11,12 +11,14 @@ from collections.abc import Iterator, Sequence
 from decimal import Decimal
 from typing import TypeAlias
 
-from sim.readers.table.files import CellTable, folded, some
+from sim.inputs.errors import some
+from sim.inputs.units import BRACKETS
+from sim.readers.table.files import CellTable
 from sim.readers.table.rows import flow_text
-from sim.readers.table.units import BRACKETS
 from sim.readers.validators.exports import ChainExport
 from sim.scenario.files.stake_amounts import rows_text
 from sim.settings.quantities import plural
+from sim.settings.spellings import folded
 
 Stakes: TypeAlias = Sequence[Decimal] | None
 """The stake of each row, or None if the file has no stakes."""

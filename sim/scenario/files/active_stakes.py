@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from decimal import Decimal
 from typing import NamedTuple
 
-from sim.readers.table.files import CellTable, folded
+from sim.readers.table.files import CellTable
 from sim.readers.table.numbers import NO_VALUE
 from sim.readers.table.rows import TOTAL_WORDS, flow_text
 from sim.readers.table.totals import total_rows
@@ -34,6 +34,7 @@ from sim.scenario.files.stake_amounts import amount_text, exact_sum, stakes_if_a
 from sim.scenario.files.stake_columns import check_one_stake
 from sim.scenario.files.stated_totals import compare_totals, totals_around
 from sim.settings.selection import MAX_VALIDATORS
+from sim.settings.spellings import folded
 
 _IDENTITY = re.compile(
     r".*(?:addr|address|pubkey|publickey|account|accountid|nodeid)|id|identity|index"

@@ -7,8 +7,10 @@ from collections import deque
 from collections.abc import Hashable, Mapping, Sequence
 from typing import TypeAlias
 
-from sim.readers.table.files import CellTable, choose, folded, some
+from sim.inputs.errors import some
+from sim.readers.table.files import CellTable, choose
 from sim.readers.table.rows import flow_text
+from sim.settings.spellings import folded
 
 Span: TypeAlias = tuple[int, int, int | None]
 """The row, the start and the end of an incident."""

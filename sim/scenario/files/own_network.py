@@ -11,8 +11,9 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from sim.readers.table.files import TableErrors, TableFile
-from sim.scenario.files.validator_file import read_roster
+from sim.inputs.errors import TableErrors
+from sim.inputs.source import TableFile
+from sim.scenario.files.roster import read_roster
 from sim.settings.spellings import flag
 from sim.world.network.latency_tables import LatencyTable, read_latencies
 

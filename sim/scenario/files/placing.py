@@ -9,9 +9,11 @@ from decimal import Decimal
 from functools import cache, partial
 from typing import Any
 
-from sim.readers.table.files import MAX_ERRORS, TableErrors, TableFile, table_findings
-from sim.scenario.files.roster import Roster, RosterEntry, RosterPlacement
-from sim.scenario.files.validator_file import read_roster, whole_units
+from sim.inputs.cache import table_findings
+from sim.inputs.errors import MAX_ERRORS, TableErrors
+from sim.inputs.source import TableFile
+from sim.scenario.files.roster import Roster, RosterEntry, RosterPlacement, read_roster
+from sim.scenario.files.stake_units import whole_units
 from sim.scenario.geography import region_named
 from sim.scenario.sections.chain import NetworkSettings
 from sim.scenario.sections.validators import (

@@ -4,16 +4,18 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Sequence
-from decimal import Context, Decimal
+from decimal import Decimal
 from functools import reduce
 from itertools import permutations
 
-from sim.readers.table.files import CellTable, TableErrors, choose, folded
+from sim.inputs.errors import TableErrors
+from sim.inputs.units import BRACKETS
+from sim.readers.table.files import CellTable, choose
 from sim.readers.table.rows import flow_text
-from sim.readers.table.units import BRACKETS
+from sim.scenario.files.stake_units import EXACT
 from sim.settings.quantities import plural
+from sim.settings.spellings import folded
 
-EXACT = Context(prec=100)
 _BILLIONS = (("B", "billion"),)
 _FRACTIONS = {"u": "1e-6", **dict.fromkeys(("n", "lamports", "gwei", "mist"), "1e-9")}
 """The parts of a coin, by their name or their prefix."""

@@ -7,13 +7,13 @@ from collections.abc import Mapping, Sequence
 from decimal import Decimal
 from itertools import combinations
 
-from sim.readers.table.files import CellTable, choose, folded
+from sim.readers.table.files import CellTable, choose
 from sim.readers.table.json_lists import PLUS
 from sim.readers.table.rows import flow_text
 from sim.readers.validators.exports import ChainExport
 from sim.scenario.files.stake_amounts import exact_sum, holds_lists, rows_text, stakes_if_any
 from sim.settings.quantities import plural
-from sim.settings.spellings import hint
+from sim.settings.spellings import folded, hint
 
 _MAY_BE_STAKE = "stake|amount|balance|delegat|bond|power|share|weight|token"
 _NAMES_STAKE = (

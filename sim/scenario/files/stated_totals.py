@@ -6,10 +6,12 @@ import re
 from collections.abc import Mapping, Sequence
 from decimal import Decimal
 
-from sim.readers.table.files import CellTable, folded
+from sim.inputs.units import notation
+from sim.readers.table.files import CellTable
 from sim.readers.table.numbers import NO_VALUE
-from sim.readers.table.units import notation
-from sim.scenario.files.stake_amounts import EXACT, HEXADECIMAL, amount_text
+from sim.scenario.files.stake_amounts import HEXADECIMAL, amount_text
+from sim.scenario.files.stake_units import EXACT
+from sim.settings.spellings import folded
 
 _TOTAL_KEY = re.compile(
     r"(?:last)?total(?:active|activated|bonded|voting|validator)?(?:staked?|power|weight|tokens)"

@@ -6,12 +6,11 @@ The result keeps what the file says. `placing.py` turns its places into regions 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence, Set
-from dataclasses import replace
+from collections.abc import Iterator, Sequence
 from decimal import Decimal
 
-from sim.readers.table.extracts import ExtractForm, Reading, extract_account, is_extract
-from sim.readers.table.files import CellTable, TableFile, folded, read_table, remembered
+from sim.inputs.source import TableFile
+from sim.readers.table.files import CellTable, read_table
 from sim.readers.table.json_lists import PLUS
 from sim.readers.table.numbers import NO_VALUE
 from sim.readers.table.rows import flow_text
@@ -19,13 +18,12 @@ from sim.readers.validators.exports import ChainExport, chain_exports, recognise
 from sim.scenario.files.active_set import penalty_remarks, status_columns
 from sim.scenario.files.active_stakes import active_stakes
 from sim.scenario.files.roster import Roster, RosterEntry
-from sim.scenario.files.stake_amounts import EXACT
 from sim.scenario.files.stake_columns import stake_columns
-from sim.settings.input_files import as_input
+from sim.scenario.files.stake_units import whole_units
 from sim.settings.quantities import BANDWIDTH
 from sim.settings.selection import MAX_VALIDATORS
-from sim.settings.spellings import YES
-from sim.world.cloud.machines import processors
+from sim.settings.spellings import YES, folded
+from sim.world.cloud.machine_reading import processors
 
 ROLES = {
     "stake": (
@@ -49,24 +47,15 @@ ROLES = {
 }
 """The usual names of the column of each role, best first."""
 _ALSO_LABELS = ("name", "region", "city", "machine")
-MAX_TOTAL_STAKE = 10**18
-"""The most stake units of all validators together, so that their sum fits the 64-bit tables."""
-_MOST_DECIMALS = 9
-"""Digits beyond this are the noise of floating point, as in 106.67999999999999."""
 _DEGREES = r"([-+]?[0-9]+(?:[.,][0-9]+)?)°?"
 _PAIR = re.compile(rf"\(? ?{_DEGREES}(?: ?[,;/] ?| ){_DEGREES} ?\)?")
 _MAX_CORES = 2_048
 _SLOWEST = BANDWIDTH.parse("1 Mbit/s")
 _FASTEST = BANDWIDTH.parse("1 Tbit/s")
-_EXTRACT = ExtractForm("validators", Roster)
 
 
-@remembered
-def read_roster(source: TableFile) -> Roster:
+def parse_roster(source: TableFile) -> Roster:
     """Return the active validators of a file that have stake. Raises TableErrors."""
-    if (stored := _EXTRACT.stored(source)) is not None:
-        labels = {label: tuple(cells) for label, cells in stored.labels.items()}
-        return replace(stored, labels=labels, account=extract_account(source))
     table = read_table(source, ROLES, within=("validators",), recognise=recognise, with_totals=True)
     export = chain_exports().get(table.format)
     parts = stake_columns(table, export)
@@ -121,23 +110,6 @@ def read_roster(source: TableFile) -> Roster:
     )
 
 
-def roster_reading(source: TableFile, used: Set[str]) -> Reading:
-    """Return what a result keeps of a file of validators, of whose labels only some are used."""
-    roster = read_roster(source)
-    path = as_input(source.file)
-    if path.is_copy and not is_extract(path.content or b""):
-        # A run that keeps a whole file has recorded all its labels, and so must a repetition.
-        roster = replace(roster, used_labels=tuple(roster.labels))
-        used = roster.labels.keys()
-
-    def with_only(kept: Set[str]) -> Roster:
-        labels = {label: cells for label, cells in roster.labels.items() if label in kept}
-        return replace(roster, labels=labels, account=(), is_whole=False)
-
-    is_whole = roster.is_whole and used >= roster.labels.keys()
-    return _EXTRACT.reading(source, with_only, is_whole=is_whole, items=used)
-
-
 def _format_notes(
     table: CellTable, export: ChainExport | None, parts: Sequence[str]
 ) -> Iterator[str]:
@@ -158,24 +130,6 @@ def _delinquent(table: CellTable, free: Sequence[str]) -> Iterator[str]:
                 "towards the quorum (exclude them with "
                 f"`where: {{{flow_text(column)}: not {cells[0]}}}`)"
             )
-
-
-def whole_units(amounts: Sequence[Decimal]) -> tuple[list[int], int]:
-    """Scale amounts by a power of ten to whole numbers, and return them with that exponent.
-
-    The exponent is the smallest that keeps nine decimals, or lower if the sum would then exceed
-    `MAX_TOTAL_STAKE`. An amount above 0 stays above 0.
-    """
-    largest = max(amounts)
-    total = sum(amounts, Decimal(0))
-    exponent = _MOST_DECIMALS + max(0, -largest.adjusted() - 1) if largest else 0
-    while total.scaleb(exponent) > MAX_TOTAL_STAKE:
-        exponent -= 1
-    units = [max(round(each.scaleb(exponent, EXACT)), int(each > 0)) for each in amounts]
-    while exponent > 0 and not any(each % 10 for each in units):
-        units = [each // 10 for each in units]
-        exponent = exponent - 1
-    return units, exponent
 
 
 def _points(

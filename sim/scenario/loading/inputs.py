@@ -13,11 +13,9 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path, PurePosixPath
 from typing import Any
 
-from sim.record.migrations.inputs import migrate_input
 from sim.scenario.loading.own import may_hold_class, own_parts
 from sim.scenario.loading.received import admit
 from sim.scenario.loading.run_folders import manifest_of, resolve_latest
-from sim.scenario.loading.settle import node_at
 from sim.scenario.loading.used_data import extracts
 from sim.scenario.model import Scenario
 from sim.settings.document import YamlNode
@@ -84,18 +82,9 @@ def read_files(root: YamlNode, scenario: str) -> None:
             # A scenario that comes through a pipe has no folder of its own.
             folder = Path() if file.is_relative_to("/dev") and not file.is_file() else file.parent
             node.content = _data(str(text), folder, typed=typed)
-        if isinstance(node.content, InputPath) and _key(path)[-1] == "file":
-            migrate_input(node.content, _key(path), _section_of(root, path), file.parent)
     _keep_apart(
         [node for _, node in _leaves(root) if isinstance(node.content, OwnKind | InputPath)]
     )
-
-
-def _section_of(root: YamlNode, path: Place) -> YamlNode:
-    """Return the map with the `file` at `path`. For a swept file, that is the map it goes into."""
-    if path[-1] == "file":
-        return node_at(root, map(str, path[:-1])) or root
-    return node_at(root, str(path[2]).split(".")[:-1]) or YamlNode(root.place, {})
 
 
 def code_nodes(root: YamlNode) -> Iterator[YamlNode]:

@@ -7,13 +7,11 @@ from dataclasses import fields, replace
 from typing import Any
 
 from sim.faults.kinds import Incidents
-from sim.readers.load.tables import LoadTable, load_reading
-from sim.readers.table.extracts import Reading, kept_file
-from sim.readers.table.files import TableFile
+from sim.inputs.extracts import Reading, kept_file
+from sim.inputs.source import TableFile
 from sim.scenario.files.incidents import IncidentSetting, incidents_reading, read_incidents
 from sim.scenario.files.placing import table_of_validators
-from sim.scenario.files.roster import RosterPlacement
-from sim.scenario.files.validator_file import read_roster, roster_reading
+from sim.scenario.files.roster import RosterPlacement, read_roster, roster_reading
 from sim.scenario.model import Scenario
 from sim.scenario.sections.validators import Validators
 from sim.settings.fields import is_settings
@@ -21,7 +19,8 @@ from sim.settings.input_files import InputPath, as_input
 from sim.settings.labels import label_named
 from sim.settings.walk import inside
 from sim.world.cloud.machines import MachineTable, types_reading
-from sim.world.network.graph_reading import graph_reading
+from sim.world.load_tables import LoadTable, load_reading
+from sim.world.network.graph_content import graph_reading
 from sim.world.network.graph_settings import GraphFile
 from sim.world.network.latency_tables import LatencyTable, latency_readings
 

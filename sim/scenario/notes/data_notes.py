@@ -10,7 +10,6 @@ from collections.abc import Iterator
 import numpy as np
 
 from sim.faults.kinds import Incidents
-from sim.readers.load.tables import load_text, read_load
 from sim.scenario.files.incidents import IncidentSetting, read_incidents
 from sim.scenario.geography import (
     links_by_kind,
@@ -26,6 +25,7 @@ from sim.scenario.selections import load_tables
 from sim.scenario.sybils import groups_of
 from sim.settings.quantities import plural
 from sim.world.cloud.machines import read_types
+from sim.world.load_tables import load_text, read_load
 from sim.world.network.graphs import GraphFile, LinkGraph, Underlay, read_graph
 from sim.world.network.latency_tables import LatencyTable, read_latencies
 from sim.world.network.paths import KINDS, NEARBY_KM, PlaceMatrix

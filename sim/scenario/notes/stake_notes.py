@@ -10,8 +10,8 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from itertools import accumulate
 
+from sim.inputs.errors import some
 from sim.protocol.units import PPM
-from sim.readers.table.files import some
 from sim.scenario.files.roster import Roster, RosterPlacement
 from sim.scenario.model import Scenario
 from sim.scenario.notes.exposure import WeightRules, genesis_stakes, genesis_weights

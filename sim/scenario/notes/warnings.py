@@ -11,7 +11,6 @@ from dataclasses import replace
 from sim.faults.effects import with_own_classes
 from sim.protocol.units import PPM
 from sim.protocol.weighted_voting import WeightParameters, effective_cap_ppm
-from sim.readers.load.tables import NS_NHZ
 from sim.scenario.geography import longest_round_trip_ns, mean_round_trip_ns
 from sim.scenario.model import Scenario
 from sim.scenario.notes.attacker_notes import attacker_warnings
@@ -27,6 +26,7 @@ from sim.scenario.sizing import machine_warnings
 from sim.settings.quantities import DURATION, SHARE
 from sim.settings.user_code.trust import received_from
 from sim.world.agents.directory_settings import AgentNodes, OneHop
+from sim.world.load_tables import NS_NHZ
 
 SIGMAS = 6
 """A count that is more standard deviations than this above the mean of Poisson arrivals is reached

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from sim.readers.table.files import table_findings
+from sim.inputs.cache import table_findings
 from sim.scenario.rules.rulebook import Finding, hint, needs
 from sim.scenario.sections.validators import Validators
 from sim.settings.errors import Key, Path

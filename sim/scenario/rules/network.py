@@ -7,7 +7,7 @@ from typing import Any
 
 import numpy as np
 
-from sim.readers.table.files import folded, table_findings
+from sim.inputs.cache import table_findings
 from sim.scenario.geography import (
     is_stray,
     paths_between,
@@ -21,6 +21,7 @@ from sim.scenario.sections.chain import Consensus, NetworkSettings
 from sim.scenario.sections.dissemination import Mesh
 from sim.scenario.sections.validators import Validators
 from sim.settings.quantities import plural
+from sim.settings.spellings import folded
 from sim.settings.walk import inside
 from sim.world.agents.settings import Diurnal
 from sim.world.network.graphs import (

@@ -6,8 +6,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from sim.faults.kinds import Incidents
-from sim.readers.load.tables import read_load
-from sim.readers.table.files import table_findings
+from sim.inputs.cache import table_findings
 from sim.scenario.files.incidents import IncidentSetting, read_incidents
 from sim.scenario.rules.faults import MOST_OCCURRENCES
 from sim.scenario.rules.rulebook import Finding, each, needs
@@ -15,6 +14,7 @@ from sim.scenario.sections.chain import NetworkSettings
 from sim.scenario.sections.validators import Validators
 from sim.scenario.selections import load_tables
 from sim.settings.quantities import DURATION, plural
+from sim.world.load_tables import read_load
 
 _MOST_PER_AGENT_NHZ = 1000 * 10**9
 

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import field
 from typing import Annotated, Literal, TypeAlias
 
-from sim.readers.table.files import TableFile
+from sim.inputs.source import TableFile
 from sim.scenario.files.roster import Roster, RosterPlacement
 from sim.settings.fields import (
     ByKind,

@@ -22,7 +22,6 @@ from sim.answers.errors import Unworkable
 from sim.answers.work import Work
 from sim.plots.curve import Line, Mark, plot_curves
 from sim.plots.style import COLOURS
-from sim.readers.table.files import folded
 from sim.record.folder.store import write_text
 from sim.scenario.demand import execution_text
 from sim.scenario.model import Scenario
@@ -32,6 +31,7 @@ from sim.search.curve.measured import MeasuredCurve
 from sim.search.curve.runs import CurveRuns, Trace
 from sim.search.curve.samples import STATISTICS, WARM_UP_PARTS, Statistic, own_load, significant
 from sim.settings.fields import to_plain
+from sim.settings.spellings import folded
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes

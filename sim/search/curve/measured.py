@@ -15,11 +15,12 @@ import numpy as np
 from sim.analysis.formatting import join, percent
 from sim.analysis.stats.intervals import F64
 from sim.answers.errors import Unworkable
-from sim.readers.table.extracts import ExtractForm, extract_account, kept_file
-from sim.readers.table.files import CellTable, Roles, TableFile, read_table
+from sim.inputs.extracts import ExtractForm, extract_account, kept_file
+from sim.inputs.source import TableFile
+from sim.inputs.units import header_unit, notation, title_notation
+from sim.readers.table.files import CellTable, Roles, read_table
 from sim.readers.table.rows import flow_text
 from sim.readers.table.settings import check_one_setting, statistic_in
-from sim.readers.table.units import header_unit, notation, title_notation
 from sim.scenario.loading.library import shipped
 from sim.search.curve.knee import knee_of
 from sim.search.curve.samples import MOST_PER_S, Statistic

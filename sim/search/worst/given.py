@@ -18,7 +18,6 @@ from sim.engine.attacks.sybils import with_numbered_attackers
 from sim.engine.faults.resolve import members_of
 from sim.engine.genesis import census_of
 from sim.protocol.units import PPM
-from sim.readers.load.tables import read_load
 from sim.scenario.geography import peers_of
 from sim.scenario.model import Scenario, validate
 from sim.scenario.notes.fault_model import fault_model_of
@@ -31,6 +30,7 @@ from sim.settings.fields import to_plain
 from sim.settings.quantities import DURATION
 from sim.settings.selection import RunningVersion
 from sim.world.chance import Chance
+from sim.world.load_tables import read_load
 
 Conditions = dict[str, list[dict[str, Any]]]
 """What happens in a scenario besides the attacks by validators, by the key that lists it."""

@@ -18,7 +18,6 @@ import numpy as np
 from numpy.typing import NDArray
 
 from sim.protocol.units import PPM
-from sim.readers.load.tables import LoadTable, read_load
 from sim.world.agents import kinds
 from sim.world.agents.changes import Surge
 from sim.world.agents.kernels import offered
@@ -36,6 +35,7 @@ from sim.world.agents.settings import Bursts, ClosedLoop, Community, Diurnal, Un
 from sim.world.chance import I64, Chance
 from sim.world.kernels.precompile import KernelCall
 from sim.world.kernels.shared import BLOCK, zeros
+from sim.world.load_tables import LoadTable, read_load
 from sim.world.registry.placement import shards_of
 
 _NHZ_NS = 1e18

@@ -9,15 +9,16 @@ from typing import NamedTuple, TypeAlias
 
 import numpy as np
 
+from sim.inputs.errors import some
+from sim.inputs.units import Notation
 from sim.readers.graph.files import GraphTables
-from sim.readers.table.files import CellTable, choose, some
+from sim.readers.table.files import CellTable, choose
 from sim.readers.table.rows import flow_text
-from sim.readers.table.units import Notation
 from sim.settings.quantities import plural
 from sim.world.network.graph_names import Ends
 from sim.world.network.graph_settings import GraphFile, Underlay
 from sim.world.network.graph_values import LONGEST_DELAY_NS, Values
-from sim.world.network.latency_tables import coordinates
+from sim.world.network.latency_reading import coordinates
 from sim.world.network.regions import FIBRE_KM_PER_MS, great_circle_km
 
 Point: TypeAlias = tuple[int, int]

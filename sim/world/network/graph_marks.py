@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 
 from sim.readers.graph.files import GraphTables
-from sim.readers.table.files import CellTable, folded
+from sim.readers.table.files import CellTable
 from sim.readers.table.rows import flow_text
-from sim.settings.spellings import NO, YES
+from sim.settings.spellings import NO, YES, folded
 from sim.world.network.graph_settings import GraphFile, Underlay
 
 _FLAGS = {

@@ -10,9 +10,10 @@ from typing import NamedTuple, TypeAlias
 
 import numpy as np
 
+from sim.inputs.errors import some
 from sim.readers.graph.files import GraphTables
 from sim.readers.graph.records import MAX_NODES, TOO_LARGE
-from sim.readers.table.files import CellTable, some
+from sim.readers.table.files import CellTable
 from sim.world.network.graph_settings import GraphFile, Underlay
 from sim.world.network.latency_tables import place_name
 

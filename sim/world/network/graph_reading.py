@@ -4,45 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from math import inf
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from sim.readers.graph.files import GraphTables, read_tables
-from sim.readers.table.extracts import ExtractForm, Reading, extract_account
-from sim.readers.table.files import CellTable, remembered
+from sim.readers.table.files import CellTable
 from sim.settings.quantities import plural
+from sim.world.network.graph_content import Attributes, GraphContent, Links
 from sim.world.network.graph_distances import derive_delays
 from sim.world.network.graph_marks import directions, leave_out_inactive
 from sim.world.network.graph_names import named_nodes
 from sim.world.network.graph_settings import GraphFile, Underlay
 from sim.world.network.graph_values import GraphValues, Values, roles_of
-
-Attributes: TypeAlias = dict[str, int]
-Links: TypeAlias = dict[tuple[str, str], Attributes]
-
-
-class GraphContent(NamedTuple):
-    """The nodes in their order, their names by id, the directed links, and how they were read."""
-
-    nodes: dict[str, Attributes]
-    ids: dict[str, str]
-    links: Links
-    has_direct_paths: bool
-    account: tuple[str, ...]
-    is_whole: bool = False
-    """Whether the file is an edge list that holds nothing else."""
-
-
-class _StoredGraph(NamedTuple):
-    nodes: dict[str, Attributes]
-    ids: dict[str, str]
-    links: list[tuple[str, str, Attributes]]
-    has_direct_paths: bool
-
-
-_KEYS = ("unit", "bandwidth_unit", "measures", "directed", "snapshot", "spellings", "derive")
-_EXTRACT = ExtractForm(
-    "graph", _StoredGraph, ("kind", *_KEYS, "detour_micro", "unlocated", "paths")
-)
 
 
 class _Edge(NamedTuple):
@@ -54,24 +26,8 @@ class _Edge(NamedTuple):
     own: Attributes
 
 
-def graph_reading(source: GraphFile) -> Reading:
-    """Return the record of a graph file that is stored with a run's result."""
-    found = read_content(source)
-
-    def stored(_: object) -> _StoredGraph:
-        links = [(*pair, {k: int(v) for k, v in own.items()}) for pair, own in found.links.items()]
-        return _StoredGraph(found.nodes, found.ids, links, found.has_direct_paths)
-
-    return _EXTRACT.reading(source, stored, is_whole=found.is_whole)
-
-
-@remembered
-def read_content(source: GraphFile) -> GraphContent:
-    """Read a graph file into nodes and directed links with their attributes. Raises TableErrors."""
-    if (stored := _EXTRACT.stored(source)) is not None:
-        pairs = {(first, second): own for first, second, own in stored.links}
-        account = extract_account(source)
-        return GraphContent(stored.nodes, stored.ids, pairs, stored.has_direct_paths, account)
+def parse_graph(source: GraphFile) -> GraphContent:
+    """Return the nodes and the links in a file. Raises TableErrors."""
     tables = read_tables(source, *roles_of(source), source.snapshot)
     leave_out_inactive(tables)
     remarks = list(tables.properties.remarks)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from decimal import Decimal
 from typing import Annotated, Any, Literal, TypeAlias
 
-from sim.readers.table.source import TableFile
+from sim.inputs.source import TableFile
 from sim.settings.fields import ByKey, Count, Flag, Text, decimal, settings, share
 from sim.world.network.latency_tables import BANDWIDTH_UNIT, Measures
 

@@ -10,24 +10,25 @@ from typing import TypeAlias
 
 import numpy as np
 
+from sim.inputs.glued_words import separate_words
+from sim.inputs.units import notation, size_of, title_notation
 from sim.readers.graph.files import GraphTables
 from sim.readers.graph.records import DRAWN_LABEL
 from sim.readers.table import numbers
-from sim.readers.table.files import CellTable, Roles, choose, folded
-from sim.readers.table.glued_words import separate_words
+from sim.readers.table.files import CellTable, Roles, choose
 from sim.readers.table.headers import spellings_of
 from sim.readers.table.rows import flow_text
-from sim.readers.table.units import notation, size_of, title_notation
 from sim.settings.quantities import BANDWIDTH, DURATION, Dimension
+from sim.settings.spellings import folded
+from sim.world.network.graph_content import STAKE_UNITS
 from sim.world.network.graph_marks import holds_flags
 from sim.world.network.graph_settings import GraphFile, Underlay
-from sim.world.network.latency_tables import LOSS, PLACE_ROLES, ROLES, measures_in
+from sim.world.network.latency_reading import PLACE_ROLES, ROLES, measures_in
+from sim.world.network.latency_tables import LOSS
 
 Values: TypeAlias = list[int | None]
 """A value for each row of a table, or None where it has none."""
 
-STAKE_UNITS = 10**9
-"""Stakes are read in billionths."""
 LONGEST_DELAY_NS = 300 * 10**9
 _MOST_STAKE = 10**15
 _RANGES = {

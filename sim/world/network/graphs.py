@@ -14,11 +14,10 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias
 
 import numpy as np
 
-from sim.readers.table.files import remembered
+from sim.inputs.cache import remembered
 from sim.world.network.dissemination import star_order
-from sim.world.network.graph_reading import read_content
+from sim.world.network.graph_content import STAKE_UNITS, read_content
 from sim.world.network.graph_settings import GeneratedGraph, GraphFile, PeerSource, Underlay
-from sim.world.network.graph_values import STAKE_UNITS
 from sim.world.network.paths import KINDS, PlaceMatrix
 from sim.world.network.regions import within_region
 

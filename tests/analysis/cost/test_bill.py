@@ -20,7 +20,7 @@ from sim.analysis.cost.bill import MonthlyCosts, price_usage
 from sim.analysis.cost.prices import candidates, mean_usd, price_table
 from sim.analysis.cost.usage import Usage
 from sim.cli.main import app
-from sim.readers.table.files import TableErrors
+from sim.inputs.errors import TableErrors
 from sim.scenario.sizing import Growth
 from sim.world.cloud.machines import machine_types
 from sim.world.network.regions import known_regions

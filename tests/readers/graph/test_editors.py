@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from sim.readers.table.files import TableErrors
-from sim.readers.table.glued_words import separate_words
+from sim.inputs.errors import TableErrors
+from sim.inputs.glued_words import separate_words
 from tests.readers.graph.test_meaning import MS, account, gml, peers, underlay
 
 IGRAPH = Path(__file__).with_name("igraph")

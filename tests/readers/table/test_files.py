@@ -15,10 +15,13 @@ import polars as pl
 import pytest
 import xlsxwriter
 
+from sim.inputs.cache import remembered
+from sim.inputs.errors import TableErrors
+from sim.inputs.source import TableFile
+from sim.inputs.units import header_unit
 from sim.readers.table import formats as table_formats
 from sim.readers.table import grid as table_grid
-from sim.readers.table.files import CellTable, TableErrors, TableFile, read_table, remembered
-from sim.readers.table.units import header_unit
+from sim.readers.table.files import CellTable, read_table
 from sim.settings.input_files import frame_input
 from sim.settings.quantities import BANDWIDTH, DURATION, RATE
 

@@ -16,8 +16,10 @@ import yaml
 
 from sim.analysis.cost.prices import price_table
 from sim.cli.table_keys import advice_as_options, table_keys
-from sim.readers.table.files import TableErrors, TableFile, read_table
-from sim.scenario.files.validator_file import read_roster
+from sim.inputs.errors import TableErrors
+from sim.inputs.source import TableFile
+from sim.readers.table.files import read_table
+from sim.scenario.files.roster import read_roster
 from sim.search.curve.measured import read_points
 from sim.settings.quantities import BANDWIDTH, DURATION, RATE, SIZE
 from sim.settings.reading import read_fields

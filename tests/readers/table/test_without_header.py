@@ -5,9 +5,11 @@ from __future__ import annotations
 import pytest
 
 import sim
-from sim.readers.table.files import TableErrors, TableFile, read_table
+from sim.inputs.errors import TableErrors
+from sim.inputs.source import TableFile
+from sim.readers.table.files import read_table
 from sim.settings.input_files import InputPath
-from sim.world.network.latency_tables import ROLES
+from sim.world.network.latency_reading import ROLES
 from tests.readers.load.test_tables import in_empty_folder, steps  # noqa: F401
 from tests.readers.validators.test_exports import read, refusal, stakes
 

@@ -7,7 +7,9 @@ import openpyxl
 import pytest
 import xlsxwriter
 
-from sim.readers.table.files import TableErrors, TableFile, read_table
+from sim.inputs.errors import TableErrors
+from sim.inputs.source import TableFile
+from sim.readers.table.files import read_table
 from sim.readers.table.grid import UNCALCULATED
 from sim.readers.table.workbooks import workbook_grid
 from sim.settings.input_files import InputPath

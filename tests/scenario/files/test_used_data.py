@@ -11,7 +11,7 @@ import pytest
 import xlsxwriter
 
 import sim
-from sim.readers.table import extracts
+from sim.inputs import extracts
 from sim.scenario.loading import inputs
 from sim.settings.errors import ScenarioErrors
 

@@ -13,7 +13,7 @@ import pytest
 
 import sim
 from sim.engine.probe import Probe
-from sim.scenario.files.validator_file import whole_units
+from sim.scenario.files.stake_units import whole_units
 from sim.scenario.hardware import hardware_of
 from sim.scenario.notes.stake_notes import file_notes, over_a_third
 from sim.scenario.notes.warnings import warnings_of

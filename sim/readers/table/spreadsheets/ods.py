@@ -10,9 +10,9 @@ from datetime import timedelta
 from itertools import product
 from xml.etree.ElementTree import Element, fromstring
 
+from sim.inputs.units import compound_ns
 from sim.readers.table.grid import UNCALCULATED, check_size
 from sim.readers.table.spreadsheets.sheets import ERROR, Sheet, duration_text, number_text
-from sim.readers.table.units import compound_ns
 
 
 def ods_sheets(content: bytes, wanted: str | None) -> dict[str, Sheet | None]:

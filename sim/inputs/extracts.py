@@ -22,8 +22,8 @@ from dataclasses import dataclass, fields
 from functools import cached_property
 from typing import Any, Generic, NamedTuple, TypeVar
 
-from sim.readers.table.errors import TableErrors, error_at
-from sim.readers.table.source import TableFile
+from sim.inputs.errors import TableErrors, error_at
+from sim.inputs.source import TableFile
 from sim.settings.fields import members_of, to_plain, yaml_key
 from sim.settings.input_files import MAX_BYTES, InputPath, as_input
 

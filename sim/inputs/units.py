@@ -15,7 +15,7 @@ from functools import lru_cache
 from math import prod
 from typing import TypeAlias
 
-from sim.readers.table.glued_words import separate_words
+from sim.inputs.glued_words import separate_words
 from sim.settings.quantities import BANDWIDTH, DURATION, RATE, SIZE, Dimension
 
 Term: TypeAlias = tuple[str, Fraction]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import PurePath
 from typing import Annotated, Literal
 
-from sim.settings.fields import Flag, OneOf, Text, settings
+from sim.settings.fields import Flag, OneOf, Text, decimal, duration, settings
 from sim.settings.input_files import InputPath
 from sim.settings.labels import Labels
 from sim.text import ENCODINGS
@@ -50,3 +50,44 @@ class TableFile:
     def is_stored(self) -> bool:
         """Whether the file is a result's copy, which a stricter release must still read."""
         return isinstance(self.file, InputPath) and self.file.is_stored
+
+
+@settings
+class DatedFile(TableFile):
+    """A table with time stamps, of which a run replays a window."""
+
+    start: Annotated[str, Text(60, what="a time")] | None = None
+    """Timestamp in the table at which the run starts, such as `2024-11-21 09:15`. Default: the
+    first timestamp."""
+    speed_micro: Annotated[int, decimal("0.001", "1000000")] | None = None
+    """Seconds of table time per simulated second. Default: 1."""
+    time_zone: Annotated[str, Text(60, what="a time zone")] | None = None
+    """Time zone of timestamps that have none, such as `Europe/Berlin` or `UTC+1`. Default: the zone
+    in the header, or else UTC."""
+    dates: Literal["day_first", "month_first"] | None = None
+    """How to read a date like `01/02/2024`. Default: inferred from the table's other dates."""
+
+    def simulated_ns(self, elapsed_ns: int) -> int:
+        """Return the simulated time for a time in the table that is counted from `start`."""
+        return elapsed_ns * 10**6 // (self.speed_micro or 10**6)
+
+
+@settings
+class LoadFile(DatedFile):
+    """The keys that say what the rows of a table of load mean."""
+
+    unit: Literal["/s", "/min", "/h", "/d", "count", "counter", "request"] | None = None
+    """What each value represents: a rate, the `count` of arrivals in its interval, or the reading
+    of a monotonic `counter`. With `request`, each row is one arrival. Default: taken from the
+    cells, header or format, and never guessed."""
+    repeated: Literal["sum", "mean"] | None = None
+    """How rows with the same timestamp are combined. Default: they are rejected."""
+    interval_ns: Annotated[int, duration("1 ms", "366 d")] | None = None
+    """The interval that each row covers, or the bin width for individual requests. Default: the
+    typical spacing of the rows, or 1 s for requests."""
+    gaps: Literal["hold", "zero", "spread"] | None = None
+    """How to fill missing rows: hold the previous rate, assume no load, or spread the previous
+    count over the gap. Default: `zero` for CloudWatch and wherever other series have rows,
+    otherwise `hold`."""
+    interpolation: Literal["step", "linear"] | None = None
+    """Whether a rate holds until the next row, or ramps to that row's rate. Default: `step`."""

@@ -15,7 +15,7 @@ from sim.answers.stored import read_search
 from sim.record.folder.own_files import keep
 from sim.record.folder.runs import RunError
 from sim.record.folder.store import write_text
-from sim.scenario.loading.inputs import input_files
+from sim.scenario.loading.inputs import result_files
 from sim.scenario.loading.load import load_stored
 from sim.scenario.loading.received import code_actions, is_own_search, signed_part_of_search
 from sim.scenario.model import Scenario
@@ -55,7 +55,7 @@ def write_request(folder: Path, given: Sequence[Any], named: Mapping[str, Any]) 
             text = value.to_yaml()
             place = "" if scenarios == 1 and _is_free(folder, text) else f"scenario-{scenarios}"
             (folder / place).mkdir(exist_ok=True)
-            copy_inputs(place, input_files(value))
+            copy_inputs(place, result_files(value))
             name = Path(place, "scenario.yaml").as_posix()
             write_text(folder / name, text)
             files[name] = hashlib.sha256(text.encode()).hexdigest()

@@ -31,6 +31,7 @@ from sim.compiled.finder import core
 from sim.engine.run import Progress
 from sim.paths import relative_paths, user_path
 from sim.record.folder.naming import folder_name, point_latest
+from sim.record.folder.own_files import copies_in
 from sim.record.folder.runs import Run, RunError, open_run
 from sim.record.folder.store import write_frame, write_json
 from sim.record.folder.stored_scenario import code_of
@@ -515,5 +516,5 @@ def stored_study(
 def _digests(holder: Run | Scenario) -> set[str]:
     """Return the digests of the input files of a run or a scenario."""
     if isinstance(holder, Run):
-        return {each["sha256"] for each in holder.manifest.get("own", {}).values()}
+        return {each["sha256"] for each in copies_in(holder.manifest).values()}
     return {hashlib.sha256(content).hexdigest() for _, content in input_files(holder).values()}

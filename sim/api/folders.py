@@ -6,6 +6,7 @@ import inspect
 import logging
 import os
 import sys
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -25,6 +26,7 @@ from sim.api.results import Result, open_run
 from sim.api.running import resume_study
 from sim.paths import user_path
 from sim.plots.style import save_figure
+from sim.record.folder.errors import NotRecorded
 from sim.record.folder.runs import Run, RunError
 from sim.record.folder.store import write_text
 from sim.scenario.loading.received import admit
@@ -62,10 +64,11 @@ def open(path: Answer | Run | str | os.PathLike[str]) -> Answer:
     stored = read_search(folder)
     check_frames(folder, stored or {})
     if stored is None or stored["state"] == "complete":
-        if is_plan(folder):
-            return open_plan(folder)
-        if is_capacity(folder):
-            return open_capacity(folder)
+        with suppress(NotRecorded):  # Its stored answer and frames need no scenario.
+            if is_plan(folder):
+                return open_plan(folder)
+            if is_capacity(folder):
+                return open_capacity(folder)
     return open_stored(folder) or open_run(folder)
 
 

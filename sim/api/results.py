@@ -21,7 +21,7 @@ from sim.analysis.diagnosis import Diagnosis, diagnose
 from sim.analysis.hunt.findings import DETECTORS, Detector, Hunt, hunt_in
 from sim.analysis.markup.tables import latex_table, markdown_table
 from sim.analysis.result_frame import ResultFrame
-from sim.analysis.results import stored_results, stored_scenario
+from sim.analysis.results import readable_scenario, stored_results, stored_scenario
 from sim.analysis.story.means_table import means_table
 from sim.analysis.story.overview import default_metrics, result_card
 from sim.analysis.sweep_axes import point_names
@@ -335,7 +335,13 @@ class Result(Answer, Run):
         """Write the HTML report to `file`, by default into the run's folder; return its path."""
         from sim.export.report.page import write_report
 
+        if readable_scenario(self) is None:
+            return Answer.report(self, file)
         return write_report(self, None if file is None else user_path(file))
+
+    def _figure_html(self) -> str:
+        """Return no figure for the short report of a run whose scenario cannot be read."""
+        return ""
 
     def view(
         self,

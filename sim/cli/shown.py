@@ -73,7 +73,8 @@ def run_parts(
     yield _verdict_part(screen, run) if is_single(run) else _study_verdict_part(screen, run)
     indices = sobol_table(run, metrics, confidence)
     # The table of a single run would only repeat the values of its expectations.
-    if metrics or not is_single(run) or run.state != "complete" or left_out(run):
+    is_explained = is_single(run) and readable_scenario(run) is not None
+    if metrics or not is_explained or run.state != "complete" or left_out(run):
         points = point_table(run, metrics, confidence, len(run.settings))
 
         def show(count: int) -> None:

@@ -51,7 +51,8 @@ def table_findings(path: Path, read: Callable[[Any], object], source: object) ->
 
 def _contents(source: Any) -> Iterator[bytes | None]:
     if getattr(source, "file", None):
-        yield as_input(source.file).content
+        path = as_input(source.file)
+        yield from (path.content, path.extract)
     if is_dataclass(source):
         for item in fields(source):
             yield from _contents(getattr(source, item.name))

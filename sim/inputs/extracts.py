@@ -1,8 +1,10 @@
-"""Extracts: what a result keeps in place of a table of which its scenario uses only a part.
+"""Extracts: the values that a result has read from a table, so that it opens without a parser.
 
 An extract holds what each reader took from the file, so it has no excluded row, unused column or
 further sheet, whatever the format was. Cutting these out of the file itself could change how the
-rest is read, since totals, units and decimal marks are inferred from all cells.
+rest is read, since totals, units and decimal marks are inferred from all cells. An extract takes
+the place of its table in `own/inputs/`. A table that is used in full stays there, and its extract
+is in `own/extracts/`.
 
 An extract is JSON, and is gzipped if it is large. It has the name of its table:
 
@@ -17,7 +19,7 @@ import hashlib
 import io
 import json
 import zlib
-from collections.abc import Callable, Iterable, Set
+from collections.abc import Callable, Sequence, Set
 from dataclasses import dataclass, fields
 from functools import cached_property
 from typing import Any, Generic, NamedTuple, TypeVar
@@ -29,6 +31,8 @@ from sim.settings.input_files import MAX_BYTES, InputPath, as_input
 
 Data = TypeVar("Data")
 
+EXTRACTS = "extracts"
+"""The folder in `own/` for the extracts of the tables that a result keeps whole."""
 _START = b'{"format":"creto-sim-extract/1","source":"'
 _DIGEST_DIGITS = 64
 _LARGEST_PLAIN_BYTES = 64 << 10
@@ -61,8 +65,9 @@ class ExtractForm(Generic[Data]):
     keys: tuple[str, ...] = ()
 
     def stored(self, source: TableFile, keyed: object = None) -> Data | None:
-        """Return the data in an extract, or None for any other file. Raises TableErrors."""
-        content = as_input(source.file).content
+        """Return the data in a file's extract, or None if it must be parsed. Raises TableErrors."""
+        path = as_input(source.file)
+        content = path.extract or path.content
         if content is None or not is_extract(content):
             return None
         wanted = json.loads(self._keys(source, keyed))
@@ -71,6 +76,8 @@ class ExtractForm(Generic[Data]):
                 if {key: each[key] for key in wanted} == wanted:
                     data: Data = self._adapter.validate_python(each["data"])
                     return data
+            if path.extract:
+                return None
             problem = (
                 "this copy holds only the data that its run used, so it cannot be read with other "
                 "keys; set `file` to the original"
@@ -93,6 +100,8 @@ class ExtractForm(Generic[Data]):
         def plain(needed: Set[Any]) -> Any:
             return self._adapter.dump_python(data(needed))
 
+        if as_input(source.file).extract and self.stored(source, keyed) is not None:
+            is_whole = True  # Only then has a result kept both the table and its extract.
         return Reading(source.file, self._keys(source, keyed), is_whole, plain, items)
 
     @cached_property
@@ -138,22 +147,28 @@ def extract_account(source: TableFile) -> tuple[str, ...]:
     return (f"{source.short_name}: a stored extract of the rows and columns that were used",)
 
 
-def kept_file(readings: Iterable[Reading]) -> InputPath:
+def kept_file(readings: Sequence[Reading]) -> InputPath:
     """Return a file as a result keeps it, given all its readings: as it is, or as an extract."""
+    path = as_input(readings[0].file)
+    if all(each.is_whole for each in readings):
+        return path
+    kept = InputPath(path)
+    kept.origin = path.origin
+    kept.content = extract_of(readings)
+    return kept
+
+
+def extract_of(readings: Sequence[Reading]) -> bytes:
+    """Return the extract of a file, given all its readings."""
     alike: dict[str, list[Reading]] = {}
     for reading in readings:
         alike.setdefault(reading.keys, []).append(reading)
-    path = as_input(reading.file)
-    if all(each.is_whole for group in alike.values() for each in group):
-        return path
     entries = [
         json.loads(keys) | {"data": group[0].data(set().union(*(each.items for each in group)))}
         for keys, group in alike.items()
     ]
     text = json.dumps(entries, separators=(",", ":"), ensure_ascii=False)
-    content = _START + f'{source_digest(path.content or b"")}","readings":{text}}}\n'.encode()
-    kept = InputPath(path)
-    kept.origin = path.origin
+    source = source_digest(as_input(readings[0].file).content or b"")
+    content = _START + f'{source}","readings":{text}}}\n'.encode()
     is_large = len(content) > _LARGEST_PLAIN_BYTES
-    kept.content = gzip.compress(content, compresslevel=6, mtime=0) if is_large else content
-    return kept
+    return gzip.compress(content, compresslevel=6, mtime=0) if is_large else content

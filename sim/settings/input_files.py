@@ -33,6 +33,8 @@ class InputPath(str):
     """The absolute path, with links resolved."""
     content: bytes | None = None
     """None for a folder, and for a file that could not be read."""
+    extract: bytes | None = None
+    """The values that a result read from this table, if it has kept them beside the table."""
     problem: str | None = None
     """Why the file cannot be used."""
     is_copy: bool = False

@@ -26,13 +26,14 @@ RUNS = {
         for commit in ("fcdf6e9e", "96e2b87a", "c250e0f8")
     },
     **{f"{name}_d34be446": "d34be446" for name in ("stall", "second_format", "study", "table")},
+    **{f"{name}_8924deea": None for name in ("stall", "study", "phase7", "workbook")},
 }
-"""The complete runs, each with the release that made it."""
+"""The complete runs, each with the release that made it if its manifest has to be migrated."""
 
 
 @pytest.fixture(scope="module")
 def runs(tmp_path_factory):
-    folder = unpacked("runs", tmp_path_factory.mktemp("runs"))
+    folder = unpacked("runs_8924deea", unpacked("runs", tmp_path_factory.mktemp("runs")))
     return shutil.copytree(STORED, folder, dirs_exist_ok=True)
 
 
@@ -65,7 +66,7 @@ def test_the_runs_beside_the_notebooks_open(notebooks, release, count):
 def test_a_complete_run_opens_whole(runs, name, tmp_path):
     before = {file: file.read_bytes() for file in (runs / name).rglob("*.*") if file.is_file()}
     run = sim.open_run(runs / name)
-    assert run.manifest["release"] == RUNS[name]
+    assert run.manifest.get("release") == RUNS[name]
     assert_files_are_read(run)
     for (point, replicate, table), digest in run.digests().items():
         assert run.table(table, point=point, replicate=replicate).collect().height == digest.rows

@@ -12,12 +12,19 @@ from tests.compatibility.samples import assert_files_are_read, printed, unpacked
 
 pytestmark = pytest.mark.integration
 
-RUNS_INSIDE = {"fcdf6e9e": 15, "96e2b87a": 13, "c250e0f8": 12, "d34be446": 13}
+RUNS_INSIDE = {"fcdf6e9e": 15, "96e2b87a": 13, "c250e0f8": 12, "d34be446": 13, "8924deea": 15}
 """The number of runs in the archive of each release."""
 SEARCHES = ("capacity", "curve", "explore", "fit", "fuzz", "plan", "worst", "unfinished")
 EXPERIMENTS = ("baselines", "dht", "phase", "published", "recovery", "resilience")
 FOLDERS = [(commit, name) for commit in RUNS_INSIDE for name in (*SEARCHES, *EXPERIMENTS)]
-FOLDERS += [("d34be446", "flaws"), ("d34be446", "targets")]
+FOLDERS += [(commit, name) for commit in ("d34be446", "8924deea") for name in ("flaws", "targets")]
+FOLDERS += [
+    ("8924deea", name)
+    for name in (
+        *("dht_attack", "dht_churn", "dht_cost", "dht_hierarchy", "live", "mutants"),
+        *("published_causes", "published_quirks", "resilience_simulated"),
+    )
+]
 
 
 @pytest.fixture(params=RUNS_INSIDE)
@@ -85,10 +92,21 @@ def test_the_scenario_of_a_finding_runs(answers, pattern, verdict):
     assert sim.run(file, progress=False).verdict == verdict
 
 
+@pytest.mark.parametrize("commit", ["fcdf6e9e", "96e2b87a", "c250e0f8", "d34be446"])
 @pytest.mark.parametrize("name", ["attack.yaml", "fitted.yaml", "best.yaml"])
 def test_a_found_scenario_keeps_its_defaults_in_the_folder_of_its_search(answers, name):
     (file,) = Path("results").glob(f"*/*/{name}")
     assert sim.load_scenario(file, run_code=False).validators.fsync_ns == 0
+    # The first three releases stored neither of these files for `worst` and `fit`.
+    for later in ("search.json", "scenario.yaml"):
+        file.with_name(later).unlink()
+        assert sim.load_scenario(file, run_code=False).validators.fsync_ns == 0
     copy = file.with_name("mine.yaml")
     copy.write_bytes(file.read_bytes())
     assert sim.load_scenario(copy, run_code=False).validators.fsync_ns > 0
+
+
+def test_a_counterexample_keeps_the_defaults_of_its_release(answers, commit):
+    (file,) = Path("results").glob("explore/*_conflict.yaml")
+    lanes = sim.load_scenario(file, run_code=False).network.lanes
+    assert lanes == ("shared" if commit == "8924deea" else "isolated")

@@ -12,7 +12,7 @@ from sim.analysis.diagnosis.account_text import views_text
 from sim.analysis.diagnosis.causes import fault_text
 from sim.analysis.diagnosis.wording import INHERENT, Incident, instant_text
 from sim.analysis.formatting import capitalise, deadline_text, in_words, join, plural, time_text
-from sim.analysis.results import point_label, readable_scenario, shown_replicate, stored_results
+from sim.analysis.results import point_label, shown_replicate, stored_results, stored_scenario
 from sim.analysis.story.agent_outages import limit_on_failover
 from sim.analysis.story.headlines import Headlines
 from sim.analysis.story.peaks import missed_peak
@@ -27,6 +27,7 @@ from sim.analysis.story.requests import (
 from sim.analysis.story.reservations import poorly_served, reservation_of
 from sim.analysis.story.victims import targeted_agents, targeted_validators
 from sim.monitor.verdict import OUTCOMES
+from sim.record.folder.errors import NotRecorded
 from sim.record.folder.runs import Run, StoredResult
 from sim.scenario.model import Scenario
 from sim.scenario.names import Names
@@ -55,10 +56,12 @@ def marked_answer(run: Run, lines: Headlines | None = None) -> list[str]:
 
     A caller that has the headlines of the shown replicate passes them, to save diagnosing it again.
     """
-    stored = shown_replicate(run)
-    scenario = readable_scenario(run)
-    if stored is None or scenario is None:
+    if (stored := shown_replicate(run)) is None:
         return []
+    try:
+        scenario = stored_scenario(run)
+    except NotRecorded as error:
+        return [str(error)]
     if lines is None or lines.result != stored.result:
         lines = Headlines(run, scenario.points()[stored.result.point].scenario, stored.result)
     found = dict(lines.troubles)

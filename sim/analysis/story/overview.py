@@ -228,11 +228,11 @@ def result_card(run: Run, verdict: str) -> Card:
         warnings.append(("error", str(run.manifest["error"])))
     warnings += [("warning", each) for each in (warnings_of(scenario) if scenario else ())]
     lines = []
-    table = None
     if is_single(run):
         lines = first_headlines(run)
         warnings += [line for line in lines if line[0] in TROUBLES]
         lines = [line for line in lines if line[0] not in TROUBLES] + _evidence(run)
+        table = None if scenario else point_table(run, (), 0.95, 1)
         size = [time_text(each["simulated_ns"]) + " simulated" for each in _first_row_of_runs(run)]
     else:
         with suppress(NotRecorded):

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-from sim.inputs.extracts import is_extract, source_digest
+from sim.inputs.extracts import EXTRACTS, is_extract, source_digest
 from sim.record.folder.store import whole_file, write_text
 from sim.scenario.loading.received import signed_part_of_run
 from sim.settings.input_files import has_digest
@@ -37,9 +37,15 @@ def keep(folder: Path, files: Mapping[str, tuple[Path, bytes]]) -> dict[str, dic
     return entry
 
 
+def copies_in(manifest: Mapping[str, Any]) -> dict[str, dict[str, str]]:
+    """Return the entry of each input that a run keeps, without the extracts beside whole tables."""
+    entries = manifest.get("own", {}).items()
+    return {name: entry for name, entry in entries if not name.startswith(f"{EXTRACTS}/")}
+
+
 def source_digests(manifest: Mapping[str, Any]) -> dict[str, str]:
     """Return the digest of the original of each file that a run keeps, by the name of its copy."""
-    entries = manifest.get("own", {}).items()
+    entries = copies_in(manifest).items()
     return {name: entry.get("source_sha256", entry["sha256"]) for name, entry in entries}
 
 

@@ -8,12 +8,13 @@ from functools import lru_cache
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from sim.record.folder.errors import DamagedRun, RunError
+from sim.record.folder.errors import DamagedRun, NotRecorded, RunError
 from sim.record.folder.own_files import damaged_copies
 from sim.record.migrations.scenarios import digest_as_written
 from sim.scenario.loading.inputs import code_files
-from sim.scenario.loading.load import load_scenario
+from sim.scenario.loading.load import stored_values
 from sim.scenario.loading.received import code_actions, is_own_run, mark
+from sim.scenario.loading.used_data import readings_by_file
 from sim.scenario.model import Scenario
 from sim.settings.errors import ScenarioErrors
 from sim.settings.input_files import has_digest
@@ -39,7 +40,7 @@ def recorded_scenario(run: Run) -> Scenario:
 
 
 def checked_scenario(run: Run, *, cached: bool = False) -> Scenario:
-    """Return the scenario in a run's folder. Raises DamagedRun if its file has been changed.
+    """Return the scenario in a run's folder. Raises NotRecorded, or DamagedRun if it has changed.
 
     With `cached`, a file that has been loaded lately is not loaded again, and neither are the
     inputs that it names.
@@ -50,7 +51,7 @@ def checked_scenario(run: Run, *, cached: bool = False) -> Scenario:
     is_intact = has_digest(file, run.manifest.get("scenario_sha256", ""))
     try:
         scenario = load(file, run.path.resolve(), file.read_bytes())
-    except ScenarioErrors:
+    except NotRecorded:
         if not is_intact:
             _check_digest(run, None)
         raise
@@ -62,7 +63,26 @@ def checked_scenario(run: Run, *, cached: bool = False) -> Scenario:
 @lru_cache(maxsize=4)
 def _load(file: Path, _folder: Path, _content: bytes) -> Scenario:
     """Load a stored scenario. It is cached until the file's real folder or its content changes."""
-    return load_scenario(file, run_code=False)
+    return open_scenario(file)
+
+
+def open_scenario(file: Path) -> Scenario:
+    """Return the scenario of a run or a search from its stored values. Raises NotRecorded.
+
+    Up to 0.8, a result could keep a table without an extract. That table is parsed now, and
+    whatever goes wrong with it must not keep the result's own tables from opening.
+    """
+    try:
+        scenario = stored_values(file)
+        points = [point.scenario for point in scenario.points()]
+        readings_by_file(points if (file.parent / COPIES).is_dir() else ())
+    except Exception as error:
+        cause = error.errors[0].message if isinstance(error, ScenarioErrors) else str(error)
+        raise NotRecorded(
+            "Only this result's verdict, metrics and tables are available, because its scenario "
+            f"cannot be read by this version: {cause.rstrip('.')}."
+        ) from error
+    return scenario
 
 
 def _check_digest(run: Run, scenario: Scenario | None) -> None:

@@ -15,10 +15,10 @@ import numpy as np
 import polars as pl
 from numpy.typing import NDArray
 
-from sim.record.folder.stored_scenario import recorded_scenario
 from sim.record.metrics.measures import SharedMetricData
 from sim.record.metrics.outcomes import few
 from sim.record.metrics.service import RegionService
+from sim.record.migrations.scenarios import stored_deadline_ns
 from sim.record.tables.definitions import table_of
 from sim.record.tables.digests import canonical
 from sim.world.chance import I64
@@ -75,7 +75,7 @@ def stored_service_table(run: Run, name: str, point: int, replicate: int) -> pl.
     shared = SharedMetricData(
         partial(run.table, point=point, replicate=replicate),
         None if stored is None else stored.result.metrics.get("halted_since_ns"),
-        recorded_scenario(run).points()[point].scenario.deadline_ns,
+        stored_deadline_ns(run.path, dict(run.settings[point])),
     )
     return service_tables(shared)[name]
 

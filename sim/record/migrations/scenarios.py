@@ -6,13 +6,17 @@ import hashlib
 import json
 import re
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, TypeAlias
 
 from sim.record.migrations.defaults import earlier_defaults, earlier_rotation, with_value
 from sim.scenario.loading.run_folders import manifest_of
+from sim.scenario.sections.checks import DEADLINE_NS
+from sim.scenario.sections.sweep import LEFT_OUT
 from sim.settings.document import NullValue, YamlNode, read_document
 from sim.settings.input_files import copy_name, has_digest
+from sim.settings.quantities import DURATION
 from sim.settings.user_code.own import COPIES
 from sim.settings.values import tree_of
 
@@ -30,42 +34,97 @@ _ALWAYS_WRITTEN = {"schema", "name", "title", "question", "seed", "replicates", 
 }
 """The keys of every stored scenario. They tell it from a user's file of the same name."""
 _FOUND = re.compile(r"(attack|rules-\d+|fitted|best(-\w+)?)\.yaml")
+_WITHOUT_SEARCH_FILE = ("answer.txt", "answer.json", "fit.csv")
+"""The answers of `worst`, `plan` and `fit` in the releases that wrote no `search.json`."""
+_COUNTEREXAMPLE = re.compile("# creto-sim (fuzz|explore)")
+_REPEAT_SINCE = (0, 9)
+"""The first version in which a trace repeats only if the scenario says so."""
 _OFF_IF_NULL = ("network.connections", "clients.costs")
 _OPENING = ("agents.directory.routing.kind", "clients.rate")
 """Swept keys that can bring other keys into a point. The scenario then takes such a value itself,
 so that it has a place for their earlier defaults."""
 
 
-def migrate_scenario(root: YamlNode) -> None:
-    """Give a scenario that an earlier release stored today's keys, and the defaults it ran with."""
+def migrate(root: YamlNode, file: Path, text: str) -> None:
+    """Give a file that an earlier release stored today's keys, and the defaults of its time.
+
+    Such a file is the scenario of a run or a search, or a scenario that a search has found. `text`
+    is its content. Any other file is a user's, and is left as it is.
+    """
     assert isinstance(root.content, dict)
-    if not root.content.keys() >= _ALWAYS_WRITTEN:
+    stated = str(root.content["schema"].content) if "schema" in root.content else None
+    if file.name == "scenario.yaml" and root.content.keys() >= _ALWAYS_WRITTEN:
+        _rename_keys(root)
+        written_in = stated
+    elif _is_finding(file):
+        written_in = stated or _format_of_search(file.parent)
+        if written_in in _EARLIER_FORMATS and (searched := _tree_in(file.parent)) is not None:
+            _name_copies(root, searched, file.parent / COPIES)
+    elif _COUNTEREXAMPLE.match(text):
+        written_in = stated
+    else:
         return
-    for node in _maps(root):
+    if written_in in _EARLIER_FORMATS:
+        _write_earlier_values(root, _EARLIER_FORMATS[written_in])
+    if written_in in _EARLIER_FORMATS or _is_before_repeat(file.parent):
+        _repeat_traces(root)
+
+
+def _is_finding(file: Path) -> bool:
+    """Return whether a file is a finding in its search's folder. A copy elsewhere is a user's."""
+    answers = ("search.json", *_WITHOUT_SEARCH_FILE)
+    return bool(_FOUND.fullmatch(file.name)) and any(file.with_name(e).exists() for e in answers)
+
+
+def _format_of_search(folder: Path) -> str | None:
+    """Return the format that a search's scenario has. The first releases did not store that."""
+    if (searched := _tree_in(folder)) is not None:
+        return str(plain_values(searched).get("schema"))
+    return None if (folder / "search.json").exists() else "creto-sim/1"
+
+
+def _tree_in(folder: Path) -> YamlNode | None:
+    """Return the values of `scenario.yaml` in a folder as they are written, if it has settings."""
+    file = folder / "scenario.yaml"
+    text = file.read_text(encoding="utf-8", errors="replace") if file.is_file() else ""
+    root = read_document(text, str(file), [])
+    return root if root is not None and isinstance(root.content, dict) else None
+
+
+def _rename_keys(root: YamlNode) -> None:
+    for _, node in _maps(root):
         assert isinstance(node.content, dict)
         for key in [key for key in node.content if key.rpartition(".")[2] == _OLD_KEY]:
             name = key.removesuffix(_OLD_KEY) + _NEW_KEY
             node.content[name] = node.content.pop(key)
             node.keys[name] = node.keys.pop(key)
-    if restore := _EARLIER_FORMATS.get(str(root.content["schema"].content)):
-        _write_earlier_values(root, restore)
 
 
-def migrate_finding(root: YamlNode, file: Path) -> None:
-    """Give a scenario that a search of an earlier release found its defaults and input files.
+def _is_before_repeat(folder: Path) -> bool:
+    """Return whether a result was made by a version that repeated every trace."""
+    # A search keeps its second and later scenarios in subfolders.
+    for record in (folder / "manifest.json", folder / "search.json", folder / "../search.json"):
+        with suppress(OSError, ValueError, LookupError, TypeError):
+            version = json.loads(record.read_bytes())["versions"]["creto-sim"]
+            return tuple(map(int, version.split(".")[:2])) < _REPEAT_SINCE
+    return False
 
-    Only a file in the search's folder counts. A copy elsewhere is a user's file.
+
+def stored_deadline_ns(folder: Path, settings: Mapping[str, str]) -> int:
+    """Return the deadline of requests at the point of a run that has some swept `settings`.
+
+    Tables and shares that a release did not store are derived with it, even if the rest of the
+    scenario cannot be read.
     """
-    assert isinstance(root.content, dict)
-    if not (_FOUND.fullmatch(file.name) and file.with_name("search.json").exists()):
-        return
-    stated = root.content.get("schema")
-    is_current = stated is not None and str(stated.content) not in _EARLIER_FORMATS
-    if not is_current and (name := earlier_format_in(file.parent)):
-        _write_earlier_values(root, _EARLIER_FORMATS[name])
-        text = file.with_name("scenario.yaml").read_text(encoding="utf-8", errors="replace")
-        if (searched := read_document(text, str(file), [])) is not None:
-            _name_copies(root, searched, file.parent / COPIES)
+    root = _tree_in(folder)
+    stated = settings.get("request_deadline", root and plain_values(root).get("request_deadline"))
+    return DEADLINE_NS if stated in (None, LEFT_OUT) else DURATION.parse(stated)
+
+
+def _repeat_traces(root: YamlNode) -> None:
+    for key, node in _maps(root):
+        if key.rpartition(".")[2] == "arrivals" and plain_values(node).get("kind") == "table":
+            _write(node, "repeat", True)
 
 
 def _name_copies(found: YamlNode, searched: YamlNode, copies: Path, key: str = "") -> None:
@@ -84,13 +143,6 @@ def _name_copies(found: YamlNode, searched: YamlNode, copies: Path, key: str = "
         is_same = Path(mine).name == Path(theirs).name
         if is_same and (copies / copy_name(theirs)).exists():
             found.content = theirs
-
-
-def earlier_format_in(folder: Path) -> str | None:
-    """Return the format of the scenario in the folder of a result, unless it is today's."""
-    file = folder / "scenario.yaml"
-    text = file.read_text(encoding="utf-8", errors="replace") if file.is_file() else ""
-    return next((name for name in _EARLIER_FORMATS if f"schema: {name}" in text.splitlines()), None)
 
 
 def _write_earlier_values(root: YamlNode, restore: _Restore) -> None:
@@ -155,19 +207,22 @@ def digest_as_written(file: Path) -> str | None:
     which of them counted, so the manifest vouches for it by the digest of its bytes.
     """
     manifest = manifest_of(file.parent) or {}
-    if earlier_format_in(file.parent) and has_digest(file, manifest.get("scenario_sha256")):
+    if _is_before_repeat(file.parent) and has_digest(file, manifest.get("scenario_sha256")):
         return str(manifest["scenario"]["digest"])
-    root = read_document(file.read_text(encoding="utf-8", errors="replace"), str(file), [])
-    if root is None or not isinstance(root.content, dict):
+    if (root := _tree_in(file.parent)) is None:
         return None
-    root.content.pop("defaulted", None)
-    text = json.dumps(plain_values(root), separators=(",", ":"), default=str)
+    plain = plain_values(root)
+    plain.pop("defaulted", None)
+    text = json.dumps(plain, separators=(",", ":"), default=str)
     return hashlib.sha256(text.encode()).hexdigest()
 
 
-def _maps(node: YamlNode) -> Iterator[YamlNode]:
+def _maps(node: YamlNode, key: str = "") -> Iterator[tuple[str, YamlNode]]:
+    """Yield each map in a tree, with the key that holds it or its list."""
     if isinstance(node.content, dict):
-        yield node
-    if isinstance(node.content, dict | list):
-        for inner in node.content.values() if isinstance(node.content, dict) else node.content:
-            yield from _maps(inner)
+        yield key, node
+        for name, inner in node.content.items():
+            yield from _maps(inner, name)
+    elif isinstance(node.content, list):
+        for inner in node.content:
+            yield from _maps(inner, key)

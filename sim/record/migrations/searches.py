@@ -18,6 +18,8 @@ _KIND_BY_FILE = {
     "flaws": "[fm]*ed.parquet",
     **{kind: f"{kind}*.parquet" for kind in ("baselines", "phase", "recovery", "targets")},
     **{kind: f"{kind}*.parquet" for kind in ("resilience", "published", "live")},
+    "capacity": "trials.parquet",
+    "plan": "plan.csv",
 }
 """The file by which a folder without `search.json` is recognised."""
 _SHOWN_ROWS = 40

@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING, Any
 
 from sim.protocol.units import PPM
 from sim.record.folder.errors import RunError
-from sim.record.folder.stored_scenario import checked_scenario
 from sim.record.metrics.measures import SharedMetricData, in_time
 from sim.record.migrations.runs import current_result
+from sim.record.migrations.scenarios import stored_deadline_ns
 from sim.settings.quantities import range_of
 from sim.world.agents.kinds import GROUPS
 
@@ -52,7 +52,7 @@ def _most_in_time_ppm(
     """Return the most that each share can be, or nothing if one of its tables is unreadable."""
     tables = partial(run.table, point=point, replicate=replicate)
     try:
-        deadline_ns = checked_scenario(run, cached=True).points()[point].scenario.deadline_ns
+        deadline_ns = stored_deadline_ns(run.path, dict(run.settings[point]))
         shared = SharedMetricData(tables, halted_since_ns, deadline_ns)
         shares = {name: figure.derive(shared) for name, figure in _SHARES.items()}
     except RunError:

@@ -13,10 +13,11 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path, PurePosixPath
 from typing import Any
 
+from sim.inputs.extracts import EXTRACTS, extract_of, is_extract
 from sim.scenario.loading.own import may_hold_class, own_parts
 from sim.scenario.loading.received import admit
 from sim.scenario.loading.run_folders import manifest_of, resolve_latest
-from sim.scenario.loading.used_data import extracts
+from sim.scenario.loading.used_data import extracts, readings_by_file
 from sim.scenario.model import Scenario
 from sim.settings.document import YamlNode
 from sim.settings.errors import Path as Place
@@ -25,6 +26,7 @@ from sim.settings.input_files import (
     InputPath,
     as_input,
     copy_name,
+    has_digest,
     rename_input,
     with_original_line_ends,
 )
@@ -227,6 +229,36 @@ def input_files(scenario: Scenario) -> dict[str, tuple[Path, bytes]]:
     return code_files(scenario) | data_files(scenario)
 
 
+def result_files(scenario: Scenario) -> dict[str, tuple[Path, bytes]]:
+    """Return the `input_files` of a scenario, and an extract of each table that stays whole."""
+    files = input_files(scenario)
+    for path, readings in readings_by_file(_with_points(scenario) if files else ()).items():
+        origin, content = files[copy_name(path)]
+        if not is_extract(content):
+            files[_extract_name(path)] = origin, extract_of(readings)
+    return files
+
+
+def attach_extracts(root: YamlNode, folder: Path) -> None:
+    """Give each table that the result in a folder keeps whole the extract that it keeps too."""
+    listed = (manifest_of(folder) or {}).get("own", {})
+    for _, node in _leaves(root):
+        if isinstance(path := node.content, InputPath) and path.is_stored and path.content:
+            name = _extract_name(path)
+            file = folder / COPIES / name
+            if has_digest(file, listed[name]["sha256"]) if name in listed else file.is_file():
+                path.extract = file.read_bytes()
+
+
+def _extract_name(path: str) -> str:
+    return f"{EXTRACTS}/{PurePosixPath(copy_name(path)).name}"
+
+
+def _with_points(scenario: Scenario) -> list[Scenario]:
+    # A data file that every point of a sweep replaces is still read when the scenario is loaded.
+    return [scenario, *(each.scenario for each in scenario.points())]
+
+
 def code_files(scenario: Scenario) -> dict[str, tuple[Path, bytes]]:
     """Return the files of a scenario's classes. This imports its modules, except received ones."""
     kinds = {
@@ -240,10 +272,9 @@ def code_files(scenario: Scenario) -> dict[str, tuple[Path, bytes]]:
 
 def data_files(scenario: Scenario) -> dict[str, tuple[Path, bytes]]:
     """Return the data files of a scenario as a run keeps them, without the data that is unused."""
-    # A data file that every point of a sweep replaces is still read when the scenario is loaded.
     plains = [to_plain(scenario), *scenario.plain_points()]
     paths = {part[key]: None for plain in plains for part, key in input_values(plain)}
-    kept = extracts([scenario, *(each.scenario for each in scenario.points())]) if paths else {}
+    kept = extracts(_with_points(scenario)) if paths else {}
     return dict(each for path in paths for each in _data_files(kept.get(path) or as_input(path)))
 
 

@@ -16,11 +16,11 @@ from typing import Any, TypeAlias
 
 from sim.faults.base import OwnFault
 from sim.record.migrations.defaults import OF_KINDS
-from sim.record.migrations.scenarios import migrate_finding, migrate_scenario, plain_values
+from sim.record.migrations.scenarios import migrate, plain_values
 from sim.scenario.files.placing import complete_validators
 from sim.scenario.formats.defaults import SWITCHES
 from sim.scenario.loading import library, own, received
-from sim.scenario.loading.inputs import code_nodes, read_files
+from sim.scenario.loading.inputs import attach_extracts, code_nodes, read_files
 from sim.scenario.loading.naming import own_name
 from sim.scenario.loading.pinning import enclosing_axes, pin_axes
 from sim.scenario.loading.run_folders import LATEST, manifest_of, resolve_latest
@@ -106,6 +106,17 @@ def load_stored(file: FilePath) -> Scenario:
     return scenario
 
 
+def stored_values(file: FilePath) -> Scenario:
+    """Return the scenario that a result has stored, without applying rules or executing code.
+
+    Its tables come from their extracts, where the result has them. Raises ScenarioErrors, OSError.
+    """
+    errors: list[ScenarioError] = []
+    if (root := _read(str(file), (), errors)) is None:
+        raise ScenarioErrors(errors)
+    return _resolve_tree(root, str(file), errors, (), None, None, False, is_opening=True)
+
+
 def from_values(
     values: Mapping[str, Any],
     overrides: Overrides = (),
@@ -132,6 +143,8 @@ def _resolve_tree(
     replicates: int | None,
     run_code: bool,
     is_received: Callable[[FilePath], bool] | None = None,
+    *,
+    is_opening: bool = False,
 ) -> Scenario:
     """Apply the overrides to a tree and return its scenario. Raises ScenarioErrors."""
     assert isinstance(root.content, dict)
@@ -150,9 +163,11 @@ def _resolve_tree(
     normalise_tree(root, errors, whole=True)
     refuse_unsettled(root, errors)
     read_files(root, path)
+    if is_opening:
+        attach_extracts(root, FilePath(path).parent)
     held = _mark_code(root, path, cache(is_received or _is_received), run_code=run_code)
     _own_keys(root, FilePath(path), errors)
-    scenario, found = _check_tree(root, errors)
+    scenario, found = _check_tree(root, errors, with_rules=not is_opening)
     is_set = root.content.get("duration", stated) is not stated
     if found and is_set and all(error.file != "--set" for error in found):
         root.content.setdefault("shortened_from", stated)
@@ -244,11 +259,11 @@ def _own_errors(root: YamlNode, scenario: Scenario | None) -> list[ScenarioError
 
 
 def _check_tree(
-    root: YamlNode, earlier: list[ScenarioError]
+    root: YamlNode, earlier: list[ScenarioError], *, with_rules: bool = True
 ) -> tuple[Scenario | None, list[ScenarioError]]:
     """Return the scenario of a tree, and all errors: the `earlier` ones and its own."""
     assert isinstance(root.content, dict)
-    scenario, findings = validate(root.plain())
+    scenario, findings = validate(root.plain(), with_rules=with_rules)
     if "extends" in root.content:
         # A key that is missing here may be in the parent that could not be read.
         findings = [
@@ -257,7 +272,7 @@ def _check_tree(
             if path != ("extends",) and not message.endswith(MISSING)
         ]
     errors = earlier + _locate(root, findings)
-    if scenario is not None and not errors and scenario.sweep is not None:
+    if with_rules and scenario is not None and not errors and scenario.sweep is not None:
         errors += _sweep_errors(root, scenario)
     return scenario, errors
 
@@ -282,10 +297,7 @@ def _read(file: str, children: tuple[str, ...], errors: list[ScenarioError]) -> 
     if not isinstance(root.content, dict):
         errors.append(root.place.error("expected a map of settings"))
         return None
-    if FilePath(file).name == "scenario.yaml":  # The name in the folders of runs and searches.
-        migrate_scenario(root)
-    else:
-        migrate_finding(root, FilePath(file))
+    migrate(root, FilePath(file), text)
     return _apply_extends(root, file, children, errors)
 
 

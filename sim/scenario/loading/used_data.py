@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import fields, replace
 from typing import Any
 
@@ -39,19 +39,23 @@ def used_labels(scenario: Scenario) -> set[str]:
     return set(filter(None, (label_named(name, validators.labels) for name in names)))
 
 
-def extracts(points: Iterable[Scenario]) -> dict[str, InputPath]:
+def readings_by_file(points: Iterable[Scenario]) -> dict[str, list[Reading]]:
+    """Read every table of some scenarios, and return the readings by path. Raises TableErrors."""
+    readings: dict[str, list[Reading]] = {}
+    for point in points:
+        for reading in _readings(point):
+            readings.setdefault(reading.file, []).append(reading)
+    return readings
+
+
+def extracts(points: Sequence[Scenario]) -> dict[str, InputPath]:
     """Return an extract for each table of which some scenarios use only a part, by its path.
 
     A file that an external program gets stays whole.
     """
-    readings: dict[str, list[Reading]] = {}
-    whole = set[str]()
-    for point in points:
-        whole.update(getattr(point.protocol, "files", None) or ())
-        for reading in _readings(point):
-            readings.setdefault(reading.file, []).append(reading)
+    whole = {name for point in points for name in getattr(point.protocol, "files", None) or ()}
     found = {}
-    for name, of_file in readings.items():
+    for name, of_file in readings_by_file(points).items():
         if name not in whole and (kept := kept_file(of_file)).content != as_input(name).content:
             found[name] = kept
     return found

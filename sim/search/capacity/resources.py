@@ -145,6 +145,12 @@ def without_late_events(scenario: Scenario, duration_ns: int) -> tuple[Scenario,
     return valid_scenario(plain, why), tuple(late[path] for path in sorted(late))
 
 
+def set_aside(scenario: Scenario, duration_ns: int) -> tuple[str, ...]:
+    """Name the events and the expectations that a trial of this length skips."""
+    scenario, late = without_late_events(scenario, duration_ns)
+    return (*late, *expectations(scenario, 1.0, duration_ns).set_aside)
+
+
 def has_passing_attack(scenario: Scenario) -> bool:
     """Return whether an attack ends or has a trigger, so that its effect may pass."""
     return any(each.end_ns is not None or each.when is not None for each in scenario.adversaries)

@@ -13,12 +13,7 @@ from typing import NamedTuple
 from sim.analysis.stats.intervals import Interval
 from sim.analysis.stats.lines import FittedLine, line_through
 from sim.engine.judging.load.trend import LIGHT_LOAD
-from sim.engine.judging.utilisation import (
-    MEMPOOL,
-    NEVER_IDLE_PPM,
-    ClassLoad,
-    bottleneck,
-)
+from sim.engine.judging.utilisation import MEMPOOL, NEVER_IDLE_PPM, ClassLoad, bottleneck
 from sim.engine.stations.servers import LEADER
 from sim.protocol.units import PPM
 from sim.scenario.model import Scenario
@@ -27,9 +22,7 @@ from sim.search.capacity import resources
 from sim.search.capacity.edge import Bracket
 from sim.search.capacity.recovery import RecoveryBracket
 from sim.search.capacity.resources import Resource, grows
-from sim.search.capacity.trials import (
-    Trial,
-)
+from sim.search.capacity.trials import Trial
 from sim.settings.quantities import Share
 
 AHEAD = (10_000_000, 100_000_000)
@@ -101,6 +94,8 @@ class SearchResult:
     """The busiest times at which the trials held a load that changes with time, in words."""
     recovery: RecoveryBracket | None = None
     """The search for the most from which the network recovers, if it was asked for."""
+    set_aside: tuple[str, ...] = ()
+    """The events and expectations skipped because the trials are too short."""
 
     @property
     def own(self) -> int:
@@ -187,12 +182,6 @@ class SearchResult:
         if spikes_of(self.scenario):
             return next(iter(self.suspects), None)
         return bottleneck(self.at_limit.loads)
-
-    @property
-    def set_aside(self) -> tuple[str, ...]:
-        """The events and expectations skipped because the trials are too short."""
-        scenario, late = resources.without_late_events(self.scenario, self.plan.duration_ns)
-        return (*late, *resources.expectations(scenario, 1.0, self.plan.duration_ns).set_aside)
 
     def trial(self, amount: int | None, setting: str = "") -> Trial | None:
         """Return the trial for an amount, or None if that amount was not tried."""

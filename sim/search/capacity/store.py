@@ -26,8 +26,8 @@ from sim.engine.judging.utilisation import ClassLoad
 from sim.paths import user_path
 from sim.record.folder.runs import RunError
 from sim.record.folder.store import write_frame, write_json, write_text
+from sim.record.folder.stored_scenario import open_scenario
 from sim.record.migrations.searches import current_capacity, current_trials
-from sim.scenario.loading.load import load_stored
 from sim.search.capacity import resources
 from sim.search.capacity.answer import Capacity
 from sim.search.capacity.bottleneck import joint_upgrade
@@ -77,13 +77,14 @@ def _read_capacity(where: Path) -> Capacity:
     asked = json.loads((where / "plan.json").read_text(encoding="utf-8"))
     stored = current_capacity(asked, summary)
     plan = CapacityRequest(**{name: stored[name] for name in CapacityRequest.__dataclass_fields__})
-    scenario = load_stored(where / "scenario.yaml")
+    scenario = open_scenario(where / "scenario.yaml")
     edge = Bracket(summary["held"], summary["failed"], summary["why"])
     found = Capacity(where, scenario, plan, edge, tuple(_read_trials(where)))
     return replace(
         found,
         reliefs=tuple(_read_upgrade(row, found) for row in stored["reliefs"]),
         peaks=tuple(stored["peaks"]),
+        set_aside=tuple(stored["set_aside"]),
         recovery=_read_recovery(where) if plan.recover_from and edge.held else None,
     )
 

@@ -16,12 +16,18 @@ from sim.record.folder.own_files import keep
 from sim.record.folder.runs import RunError
 from sim.record.folder.store import write_text
 from sim.scenario.loading.inputs import input_files
-from sim.scenario.loading.load import load_stored
-from sim.scenario.loading.received import code_actions, is_own_search, signed_part_of_search
+from sim.scenario.loading.load import load_scenario
+from sim.scenario.loading.received import code_actions
 from sim.scenario.model import Scenario
 from sim.settings.input_files import InputPath, frame_input, has_digest
 from sim.settings.quantities import Share
-from sim.settings.user_code.own import COPIES
+from sim.settings.user_code.origins import (
+    COPIES,
+    is_own_search,
+    origin_of,
+    signed_part_of_search,
+    signed_place,
+)
 from sim.settings.user_code.signatures import is_own_checkpoint, signature
 from sim.settings.user_code.trust import RunCode
 
@@ -43,6 +49,7 @@ def write_request(folder: Path, given: Sequence[Any], named: Mapping[str, Any]) 
     """Return the arguments of a call as JSON values, and copy the files that they stand for."""
     files = dict[str, str]()
     scenarios = 0
+    before = origin_of(folder)
 
     def copy_inputs(place: str, contents: Mapping[str, tuple[Path, bytes]]) -> None:
         for name, entry in keep(folder / place, contents).items():
@@ -77,7 +84,11 @@ def write_request(folder: Path, given: Sequence[Any], named: Mapping[str, Any]) 
 
     request = {"scenarios": plain(given), "arguments": plain(named), "files": files}
     stored: dict[str, Any] = json.loads(json.dumps(request, default=str))
-    return stored | {"signature": signature(signed_part_of_search(stored))}
+    stored["signature"] = signature(signed_part_of_search(stored))
+    # Repeating a search in a received folder does not make the other files there the user's own.
+    if before is None or before.is_in_place:
+        stored["place_signature"] = signature(signed_place(folder))
+    return stored
 
 
 def _is_free(folder: Path, text: str) -> bool:
@@ -103,7 +114,7 @@ def read_request(folder: Path, request: Mapping[str, Any]) -> tuple[list[Any], d
         if not isinstance(plain, dict):
             return plain
         if _SCENARIO in plain:
-            return load_stored(verified_file(plain[_SCENARIO]))
+            return load_scenario(verified_file(plain[_SCENARIO]), run_code=False)
         if _FILE in plain:
             return verified_file(plain[_FILE])
         return {key: value(each) for key, each in plain.items()}

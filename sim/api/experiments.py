@@ -46,6 +46,7 @@ from sim.record.folder.runs import Run, open_run
 from sim.record.folder.store import write_text
 from sim.record.folder.stored_scenario import allowed_scenario
 from sim.scenario.loading.own import seen_from
+from sim.scenario.loading.received import admit
 from sim.scenario.model import Scenario
 from sim.settings import spellings
 from sim.settings.document import yaml_text
@@ -312,7 +313,8 @@ def _scenario(source: ScenarioLike | None) -> Scenario:
     """Load a scenario. A stored request may name only those whose code its user has allowed."""
     if source is None or (RESUMED.get() and not isinstance(source, Scenario)):
         raise Unworkable(f"{source}: the stored request must refer to a run or a stored scenario")
-    return load_scenario(source)
+    admit(loaded := load_scenario(source))
+    return loaded
 
 
 def _run_or_scenario(source: Run | ScenarioLike | None) -> Run | Scenario | None:

@@ -121,7 +121,9 @@ class Scenario(model.Scenario, Displayed):
         """Write all settings, defaults included, to a YAML file, and return its path.
 
         An existing file is overwritten. Paths to other files are written relative to the new file,
-        which may change the scenario's digest.
+        which may change the scenario's digest. Saving does not make received code your own: a
+        Python file stays in its sender's folder, and a module or a command raises a RunError unless
+        the scenario was loaded with `trust=True`.
         """
         file = user_path(path)
         plain = seen_from(file.parent, to_plain(self))
@@ -206,7 +208,7 @@ def load_scenario(
     """
     if trust:
         loaded = deepcopy(load_scenario(path, overrides, seed, replicates, run_code=run_code))
-        received.mark(loaded, None)
+        received.release(loaded)
         return loaded
     if isinstance(path, model.Scenario):
         if not overrides and seed is None and replicates is None:

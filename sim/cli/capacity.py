@@ -10,6 +10,7 @@ import typer
 import sim
 from sim.cli import options
 from sim.cli.answers import answer
+from sim.cli.consent import with_trust_option
 from sim.cli.exit_codes import with_exit_code
 from sim.cli.scenarios import load
 
@@ -18,6 +19,7 @@ app = typer.Typer()
 
 @app.command(epilog="Example: creto-sim capacity million_agents --of load --duration '20 s'")
 @with_exit_code
+@with_trust_option
 def capacity(
     scenario: options.ScenarioFile,
     of: Annotated[

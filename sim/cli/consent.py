@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import functools
+import inspect
 import sys
 from collections.abc import Callable
-from typing import Annotated, TypeVar
+from typing import Annotated, Any, TypeVar
 
 import typer
 
@@ -28,6 +30,20 @@ NoCode = Annotated[
         "if it is your own.",
     ),
 ]
+
+
+def with_trust_option(command: Callable[..., _Result]) -> Callable[..., _Result]:
+    """Give a command the option --trust, for a scenario that may come from a received result."""
+
+    @functools.wraps(command)
+    def run(*given: Any, trust: bool = False, **named: Any) -> _Result:
+        return with_consent(lambda: command(*given, **named), trust)
+
+    stated = inspect.signature(command, eval_str=True)
+    kind = inspect.Parameter.KEYWORD_ONLY
+    option = inspect.Parameter("trust", kind, default=False, annotation=Trust)
+    vars(run)["__signature__"] = stated.replace(parameters=[*stated.parameters.values(), option])
+    return run
 
 
 def with_consent(work: Callable[[], _Result], trust: bool, no_code: bool = False) -> _Result:

@@ -11,6 +11,7 @@ import typer
 import sim
 from sim.cli import options
 from sim.cli.answers import answer
+from sim.cli.consent import with_trust_option
 from sim.cli.exit_codes import UsageError, with_exit_code
 from sim.cli.scenarios import load
 from sim.cli.table_keys import TableKeys, advice_as_options, alternatives, pairs, table_keys
@@ -59,6 +60,7 @@ _Sizes = Annotated[
 
 @app.command(epilog="Example: creto-sim curve published/two_chain --set clients.costs={}")
 @with_exit_code
+@with_trust_option
 def curve(
     scenarios: Annotated[
         list[str],
@@ -111,6 +113,7 @@ def curve(
     "--where system=two_chain"
 )
 @with_exit_code
+@with_trust_option
 def fit(
     scenario: options.ScenarioFile,
     points: Annotated[

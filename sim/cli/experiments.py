@@ -9,6 +9,7 @@ import typer
 
 import sim
 from sim.cli.answers import answer
+from sim.cli.consent import with_trust_option
 from sim.cli.exit_codes import with_exit_code
 from sim.cli.options import (
     Budget,
@@ -158,6 +159,7 @@ def phase(
 
 @app.command(epilog="Example: creto-sim recovery clouds/dr_two_regions_warm --draws 10000")
 @with_exit_code
+@with_trust_option
 def recovery(
     scenarios: Annotated[list[str], scenario_argument("Topologies to compare.", "SCENARIO...")],
     draws: Annotated[int, count_option("Outages to sample per failure scope.", 1)] = 2_000,

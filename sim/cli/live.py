@@ -15,6 +15,7 @@ import typer
 from sim.analysis.formatting import amount, plural
 from sim.cli import options
 from sim.cli.answers import answer
+from sim.cli.consent import with_trust_option
 from sim.cli.exit_codes import MET, USAGE, UsageError, invocation, print_error, with_exit_code
 from sim.cli.scenarios import find, load
 from sim.cli.terminal import console
@@ -88,6 +89,7 @@ Out = Annotated[
 
 @app.command(epilog="Example: creto-sim live live --set protocol.kind=pbft")
 @with_exit_code
+@with_trust_option
 def live(
     scenario: options.ScenarioFile,
     set_: options.Overrides = None,

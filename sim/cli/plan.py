@@ -10,6 +10,7 @@ import typer
 import sim
 from sim.cli import options
 from sim.cli.answers import answer
+from sim.cli.consent import with_trust_option
 from sim.cli.exit_codes import with_exit_code
 from sim.cli.scenarios import load
 from sim.cli.table_keys import TableKeys, advice_as_options, table_keys
@@ -74,6 +75,7 @@ _RunnersUp = Annotated[
     epilog="Example: creto-sim plan million_agents --agents 3M --headroom 50% --survive region"
 )
 @with_exit_code
+@with_trust_option
 def plan(
     scenario: options.ScenarioFile,
     agents: _Agents = None,

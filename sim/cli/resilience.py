@@ -10,6 +10,7 @@ import typer
 import sim
 from sim.cli import options
 from sim.cli.answers import answer
+from sim.cli.consent import with_trust_option
 from sim.cli.exit_codes import UsageError, with_exit_code
 from sim.cli.scenarios import load
 from sim.escapes import command_line
@@ -20,6 +21,7 @@ _TABLES = (".csv", ".tsv", ".xlsx", ".parquet")
 
 @app.command(epilog="Example: creto-sim resilience networks/hosted --by hoster")
 @with_exit_code
+@with_trust_option
 def resilience(
     scenario: options.ScenarioFile,
     by: Annotated[

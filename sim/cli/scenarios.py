@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 from rich.console import Console
 
+from sim.cli.consent import with_trust_option
 from sim.cli.exit_codes import (
     INCONCLUSIVE,
     MET,
@@ -101,6 +102,7 @@ def size_of(scenario: Scenario, *, needs: bool = True) -> str:
 
 @app.command(epilog="Example: creto-sim check scenarios/*.yaml")
 @with_exit_code
+@with_trust_option
 def check(
     scenarios: Annotated[
         list[str],
@@ -119,6 +121,7 @@ def check(
     custom classes executes their files.
     """
     from sim.scenario.libraries import require_libraries
+    from sim.scenario.loading.received import admit
     from sim.scenario.loading.upgrade import upgrade_lines
     from sim.settings.errors import ScenarioErrors
 
@@ -127,6 +130,7 @@ def check(
     for scenario in scenarios:
         try:
             loaded = load(scenario, set_)
+            admit(loaded)
             require_libraries(loaded)
         except (ScenarioErrors, UsageError, MissingLibrary) as error:
             code = USAGE

@@ -9,6 +9,7 @@ import typer
 
 import sim
 from sim.cli.answers import print_answer, screen_for
+from sim.cli.consent import with_trust_option
 from sim.cli.exit_codes import UsageError, invocation, with_exit_code
 from sim.cli.options import Csv, Json, Out, run_argument
 from sim.cli.scenarios import files_in, find_folder, load
@@ -22,6 +23,7 @@ app = typer.Typer()
 
 @app.command(epilog="Example: creto-sim timeline --threats threats")
 @with_exit_code
+@with_trust_option
 def timeline(
     runs: Annotated[
         list[Path] | None,

@@ -10,6 +10,7 @@ import typer
 import sim
 from sim.cli import options
 from sim.cli.answers import answer
+from sim.cli.consent import with_trust_option
 from sim.cli.exit_codes import with_exit_code
 from sim.cli.scenarios import load
 from sim.search.worst.request import SEEDS, SMALL, TRIALS
@@ -30,6 +31,7 @@ Grants = Annotated[
 
 @app.command(epilog="Example: creto-sim worst million_agents --goal fork --grant partition")
 @with_exit_code
+@with_trust_option
 def worst(
     scenario: options.ScenarioFile,
     goal: Annotated[

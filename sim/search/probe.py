@@ -27,6 +27,7 @@ from sim.record.tables.recorder import NullRecorder
 from sim.scenario.model import Scenario, validate
 from sim.scenario.notes.fault_model import fault_model_of
 from sim.scenario.sections.checks import Safety
+from sim.settings.user_code.trust import UntrustedCode
 
 ALL_REJOIN = {"metric": "validators_not_rejoined", "at_most": 0}
 """The expectation that every validator which needed a snapshot votes again by the end."""
@@ -84,6 +85,8 @@ def probe(plain: Mapping[str, Any]) -> ProbeResult:
         ran.world.rows.on_row["rejoins"].append(rejoins.append)
         replicate = ran.run().world
         violations = ran.violations
+    except UntrustedCode:
+        raise
     except Exception as error:
         breach = BrokenInvariant(INTERNAL_ERROR, 0, f"{type(error).__name__}: {error}")
         if isinstance(error, AuthorError):

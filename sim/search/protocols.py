@@ -10,6 +10,7 @@ from typing import Any, TypeAlias
 from sim.answers.errors import Unworkable
 from sim.scenario.loading import own
 from sim.scenario.loading.load import load_scenario
+from sim.scenario.loading.received import admit
 from sim.scenario.model import Scenario, validate
 from sim.scenario.sections.protocols import Protocol
 from sim.settings.errors import ScenarioErrors
@@ -41,6 +42,7 @@ def parts_of(protocol: ProtocolLike) -> dict[str, Any]:
     if given.get("kind") == "tendermint":  # Its overrides select validators of another network.
         given = {key: value for key, value in given.items() if key != "overrides"}
     parts = {"protocol": {**given, "kind": _kind(given.get("kind", "creto"))}, **parts}
+    admit(parts)
     findings, errors = own.check_classes(parts)
     if errors:
         raise ScenarioErrors(errors)
@@ -68,6 +70,7 @@ def custom_rules(scenario: Scenario) -> dict[str, Any]:
 def scenario_of(protocol: ProtocolLike) -> Scenario:
     """Return a scenario that has the protocol, as which a search's folder keeps it and its code."""
     if isinstance(protocol := _load_protocol(protocol), Scenario):
+        admit(protocol)
         return protocol
     heading = {"name": "protocol", "title": "The protocol under test"}
     network = {"duration": "1 s", "validators": {"count": 7}}

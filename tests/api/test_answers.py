@@ -238,7 +238,7 @@ def test_resuming_asks_about_code_and_refuses_a_changed_file(place, monkeypatch,
     with (copy / "scenario.yaml").open("a") as file:
         file.write("# changed\n")
     assert "has changed since the search used it" in invoke("resume", copy).stderr
-    monkeypatch.setattr("sim.scenario.loading.received.is_signed", lambda *_: False)
+    monkeypatch.setattr("sim.settings.user_code.origins.is_signed", lambda *_: False)
     resumed = invoke("resume", folder, "--budget", "1 h", "--workers", "0", "--trust")
     assert resumed.exit_code == 0
     assert "(not signed by you): about to execute" in resumed.stderr + caplog.text

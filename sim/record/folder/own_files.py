@@ -10,9 +10,8 @@ from typing import Any
 
 from sim.readers.table.extracts import is_extract, source_digest
 from sim.record.folder.store import whole_file, write_text
-from sim.scenario.loading.received import signed_part_of_run
 from sim.settings.input_files import has_digest
-from sim.settings.user_code.own import COPIES
+from sim.settings.user_code.origins import COPIES, signed_part_of_run, signed_place
 from sim.settings.user_code.signatures import signature
 
 
@@ -44,12 +43,16 @@ def source_digests(manifest: Mapping[str, Any]) -> dict[str, str]:
 
 
 def seal(folder: Path, manifest: Mapping[str, Any]) -> dict[str, str]:
-    """Return two entries to add to a run's manifest: a signature, and a hash of the folder's path.
+    """Return the entries to add to a run's manifest: signatures, and a hash of the folder's path.
 
-    The signature is made with this user's secret key, and `is_own_run` checks it. The hash shows
-    later whether the run has been moved or copied.
+    The signatures are made with this user's secret key, and `origin_of` checks them. The hash shows
+    without that key whether the run has been moved or copied.
     """
-    return {"own_signature": signature(signed_part_of_run(manifest)), "own_place": _place(folder)}
+    return {
+        "own_signature": signature(signed_part_of_run(manifest)),
+        "place_signature": signature(signed_place(folder)),
+        "own_place": _place(folder),
+    }
 
 
 def _place(folder: Path) -> str:

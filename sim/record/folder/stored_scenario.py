@@ -13,10 +13,11 @@ from sim.record.folder.own_files import damaged_copies
 from sim.record.migrations.scenarios import digest_as_written
 from sim.scenario.loading.inputs import code_files
 from sim.scenario.loading.load import load_scenario
-from sim.scenario.loading.received import code_actions, is_own_run, mark
+from sim.scenario.loading.received import code_actions, release, sender_of
 from sim.scenario.model import Scenario
 from sim.settings.errors import ScenarioErrors
 from sim.settings.input_files import has_digest
+from sim.settings.user_code.origins import is_own_run
 from sim.settings.user_code.own import COPIES
 from sim.settings.user_code.signatures import is_own_checkpoint
 from sim.settings.user_code.trust import RunCode, require_trust
@@ -76,7 +77,7 @@ def _check_digest(run: Run, scenario: Scenario | None) -> None:
 def code_of(run: Run, scenario: Scenario, *, checkpoints: bool = False) -> RunCode:
     """Return the code that simulating a run would execute; with `checkpoints`, resuming it."""
     actions = list(code_actions(scenario))
-    is_own = not actions or is_own_run(run.manifest)
+    is_own = not actions or (is_own_run(run.manifest) and not sender_of(scenario))
     for file in sorted(run.path.glob("checkpoints/*/world")) if checkpoints else ():
         actions.append(f"unpickle {file.relative_to(run.path).as_posix()}")
         is_own = is_own and is_own_checkpoint(file)
@@ -96,7 +97,7 @@ def allowed_scenario(run: Run, *, checkpoints: bool = False) -> Scenario:
     """Return `recorded_scenario(run)` with code that may run. Raises UntrustedCode."""
     scenario = recorded_scenario(run)
     require_trust(run.path, code_of(run, scenario, checkpoints=checkpoints))
-    mark(scenario, None)
+    release(scenario)
     return scenario
 
 

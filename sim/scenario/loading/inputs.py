@@ -10,6 +10,7 @@ import hashlib
 import os
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
+from functools import cache
 from pathlib import Path, PurePosixPath
 from typing import Any
 
@@ -20,16 +21,18 @@ from sim.scenario.loading.run_folders import manifest_of, resolve_latest
 from sim.scenario.loading.settle import node_at
 from sim.scenario.loading.used_data import extracts
 from sim.scenario.model import Scenario
-from sim.settings.document import YamlNode
+from sim.settings.document import YamlNode, read_document
 from sim.settings.errors import Path as Place
 from sim.settings.fields import to_plain
 from sim.settings.input_files import (
     InputPath,
     as_input,
     copy_name,
+    has_digest,
     rename_input,
     with_original_line_ends,
 )
+from sim.settings.user_code.origins import Origin, origins_of
 from sim.settings.user_code.own import COPIES, OwnKind, is_own, locate_kind
 from sim.settings.user_code.trust import CodeName, received_from
 from sim.world.crypto.costs import known_costs
@@ -58,11 +61,27 @@ INPUT_KEYS = (
 The positions in a list are left out."""
 
 
+class ScenarioFileName(str):
+    """The name of a scenario file, as the places of its values have it."""
+
+    family: tuple[str, ...] = ()
+    """The files that extend this one, and itself. Each of them has chosen its values."""
+
+    @classmethod
+    def of(cls, file: str, children: tuple[str, ...]) -> ScenarioFileName:
+        """Return the name of a file that `children` extend in turn."""
+        name = cls(file)
+        name.family = (*filter(os.path.exists, children), file)
+        return name
+
+
 def read_files(root: YamlNode, scenario: str) -> None:
     """Read the files that a tree names, each relative to the scenario file that names it.
 
-    Only paths from the command line are tried in the working folder first.
+    Only paths from the command line are tried in the working folder first. Code that somebody
+    else's result names or holds is marked as received.
     """
+    unread = [(path, node) for path, node in _leaves(root) if not _is_read(node.content)]
     for path, node in _leaves(root):
         text = node.content
         typed = node.place.file == "--set"
@@ -86,9 +105,58 @@ def read_files(root: YamlNode, scenario: str) -> None:
             node.content = _data(str(text), folder, typed=typed)
         if isinstance(node.content, InputPath) and _key(path)[-1] == "file":
             migrate_input(node.content, _key(path), _section_of(root, path), file.parent)
+    _mark_received(root, unread)
     _keep_apart(
         [node for _, node in _leaves(root) if isinstance(node.content, OwnKind | InputPath)]
     )
+
+
+def _is_read(value: object) -> bool:
+    """Return whether a value is no text, or one that an earlier loading has dealt with."""
+    return not isinstance(value, str) or isinstance(value, CodeName | InputPath)
+
+
+def _mark_received(root: YamlNode, read: list[tuple[Place, YamlNode]]) -> None:
+    """Mark the code that a received scenario file names, and commands that get a received file."""
+    around = cache(lambda file: list(origins_of(file)))
+    for path, node in read:
+        value: Any = node.content
+        naming = (each for file in getattr(node.place.file, "family", ()) for each in around(file))
+        if _names_code(path, value):
+            unsigned = (each.folder for each in naming if not _is_signed_code(each, path, value))
+            mark_node(node, received_from(value) or next(unsigned, None))
+        if _key(path) == ("protocol", "files"):
+            file = as_input(value)
+            origins = [*naming, *around(file.origin)]
+        elif _is_word(path, value) and os.path.isabs(value) and (origins := around(value)):
+            file = as_input(value)
+        else:
+            continue
+        for origin in (each for each in origins if not each.covers([file.content or b""])):
+            for word in (each for at, each in _leaves(root) if _is_word(at, each.content)):
+                mark_node(word, origin.folder)
+
+
+def _is_signed_code(origin: Origin, path: Place, name: str) -> bool:
+    """Return whether this user has signed a class's files, or a scenario with the same name."""
+    if isinstance(name, OwnKind):
+        return origin.covers(content for _, content in name.sources)
+    for file, digest in origin.signed.items():
+        if file.name == "scenario.yaml" and has_digest(file, digest):
+            signed = read_document(file.read_text(encoding="utf-8"), str(file), [])
+            for at, node in _leaves(signed) if signed else ():
+                # The meaning of a command's word depends on its position.
+                if node.content == name and (at == path or not _is_word(path, name)):
+                    return True
+    return False
+
+
+def mark_node(node: YamlNode, folder: Path | None) -> CodeName:
+    """Give a node a copy of its name that is received from a folder, or with None, that may run."""
+    text: Any = node.content
+    node.content = name = rename_input(text, text) if isinstance(text, CodeName) else CodeName(text)
+    name.received_from = folder
+    return name
 
 
 def _section_of(root: YamlNode, path: Place) -> YamlNode:
@@ -100,11 +168,17 @@ def _section_of(root: YamlNode, path: Place) -> YamlNode:
 
 def code_nodes(root: YamlNode) -> Iterator[YamlNode]:
     """Yield the nodes of a tree that name a class, or are a word of a command."""
-    for path, node in _leaves(root):
-        if isinstance(node.content, str):
-            key = _key(path)
-            if _is_class(key, node.content) or (key[:1], key[-1:]) == (("protocol",), ("command",)):
-                yield node
+    return (node for path, node in _leaves(root) if _names_code(path, node.content))
+
+
+def _names_code(path: Place, value: object) -> bool:
+    return isinstance(value, str) and (_is_class(_key(path), value) or _is_word(path, value))
+
+
+def _is_word(path: Place, value: object) -> bool:
+    """Return whether the value at `path` is a word of a program's command."""
+    key = _key(path)
+    return isinstance(value, str) and (key[:1], key[-1:]) == (("protocol",), ("command",))
 
 
 def _keep_apart(nodes: list[YamlNode]) -> None:

@@ -8,9 +8,7 @@ from __future__ import annotations
 
 import os
 import typing
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
-from functools import cache
+from collections.abc import Mapping, Sequence
 from pathlib import Path as FilePath
 from typing import Any, TypeAlias
 
@@ -20,7 +18,7 @@ from sim.record.migrations.scenarios import migrate_finding, migrate_scenario, p
 from sim.scenario.files.placing import complete_validators
 from sim.scenario.formats.defaults import SWITCHES
 from sim.scenario.loading import library, own, received
-from sim.scenario.loading.inputs import code_nodes, read_files
+from sim.scenario.loading.inputs import ScenarioFileName, code_nodes, mark_node, read_files
 from sim.scenario.loading.naming import own_name
 from sim.scenario.loading.pinning import enclosing_axes, pin_axes
 from sim.scenario.loading.run_folders import LATEST, manifest_of, resolve_latest
@@ -48,10 +46,10 @@ from sim.settings.document import (
 )
 from sim.settings.errors import Finding, Key, Path, ScenarioError, ScenarioErrors
 from sim.settings.fields import is_settings, item_of, without_none
-from sim.settings.input_files import rename_input
 from sim.settings.quantities import DURATION, QuantityError
 from sim.settings.reading import MISSING, read_fields
-from sim.settings.user_code.trust import CodeName, received_from
+from sim.settings.user_code.origins import is_own_run
+from sim.settings.user_code.trust import CodeName, is_trusting, received_from
 from sim.settings.values import tree_of
 from sim.settings.variants import stale_defaults
 from sim.text import TextError, read_text
@@ -105,14 +103,6 @@ def load_scenario(
     return _resolve_tree(root, file, errors, overrides, seed, replicates, run_code)
 
 
-def load_stored(file: FilePath) -> Scenario:
-    """Load a file from the folder of a search. Unless this user signed it, its code is received."""
-    scenario = load_scenario(file, run_code=False)
-    if not received.search_signature(file):
-        received.mark(scenario, file.parent)
-    return scenario
-
-
 def from_values(
     values: Mapping[str, Any],
     overrides: Overrides = (),
@@ -138,7 +128,6 @@ def _resolve_tree(
     seed: int | None,
     replicates: int | None,
     run_code: bool,
-    is_received: Callable[[FilePath], bool] | None = None,
 ) -> Scenario:
     """Apply the overrides to a tree and return its scenario. Raises ScenarioErrors."""
     assert isinstance(root.content, dict)
@@ -157,7 +146,9 @@ def _resolve_tree(
     normalise_tree(root, errors, whole=True)
     refuse_unsettled(root, errors)
     read_files(root, path)
-    held = _mark_code(root, path, cache(is_received or _is_received), run_code=run_code)
+    for node in code_nodes(root) if run_code and is_trusting() else ():
+        mark_node(node, None)
+    held = [] if run_code else _hold_code(root, path)
     _own_keys(root, FilePath(path), errors)
     scenario, found = _check_tree(root, errors)
     is_set = root.content.get("duration", stated) is not stated
@@ -176,6 +167,11 @@ def _resolve_tree(
         found += _own_errors(root, None if found else scenario)
     if found or scenario is None:
         raise ScenarioErrors(sorted(found, key=_file_order(path)))
+    if is_marked and _is_stored(FilePath(path)) and not overrides and "extends" not in root.keys:
+        # Up to 0.8, a run's signature covers the names of its code only through this digest.
+        manifest = manifest_of(FilePath(path).parent) or {}
+        if is_own_run(manifest) and manifest["scenario"]["digest"] == scenario.digest:
+            received.release(scenario)
     return scenario
 
 
@@ -199,39 +195,13 @@ def _is_stored(path: FilePath) -> bool:
     return path.name == "scenario.yaml" and path.with_name("manifest.json").exists()
 
 
-def _is_received(file: FilePath) -> bool:
-    """Return whether a file is the scenario of a run or a search that this user did not sign."""
-    if not _is_stored(file):
-        return received.search_signature(file) is False
-    manifest = manifest_of(file.parent) or {}
-    errors: list[ScenarioError] = []
-    if received.is_own_run(manifest) and (root := _read(str(file), (), errors)):
-        # The signature covers the digest of the scenario, so the file has to be resolved alone.
-        with suppress(ScenarioErrors):
-            alone = _resolve_tree(root, str(file), errors, (), None, None, False, lambda _: True)
-            return bool(alone.digest != manifest["scenario"]["digest"])
-    return True
+def _hold_code(root: YamlNode, path: str) -> list[CodeName]:
+    """Mark the user's own code as if it were received, and return it to be released later.
 
-
-def _mark_code(
-    root: YamlNode, path: str, is_received: Callable[[FilePath], bool], *, run_code: bool
-) -> list[CodeName]:
-    """Mark the code that comes from a received file, so that nothing executes it.
-
-    Some rules ask a class about itself. Without `run_code`, all other code is therefore marked too,
-    and is returned so that the caller can release it after the rules.
+    Some rules ask a class about itself, which would execute it.
     """
-    held = []
-    for node in code_nodes(root):
-        text: Any = node.content
-        files = () if node.place.file == "--set" else map(FilePath, (node.place.file, path))
-        origin = received_from(text) or next((f.parent for f in files if is_received(f)), None)
-        if origin or not run_code:
-            name = rename_input(text, text) if isinstance(text, CodeName) else CodeName(text)
-            name.received_from = origin or FilePath(path)
-            node.content = name
-            held += [] if origin else [name]
-    return held
+    free = (node for node in code_nodes(root) if not received_from(node.content))
+    return [mark_node(node, FilePath(path)) for node in free]
 
 
 def _own_errors(root: YamlNode, scenario: Scenario | None) -> list[ScenarioError]:
@@ -283,7 +253,7 @@ def _read(file: str, children: tuple[str, ...], errors: list[ScenarioError]) -> 
             ScenarioError(file, flaw.line, flaw.column, flaw.message) for flaw in error.flaws
         ]
         return None
-    root = read_document(text, file, errors)
+    root = read_document(text, ScenarioFileName.of(file, children), errors)
     if root is None:
         return None
     if not isinstance(root.content, dict):

@@ -21,7 +21,9 @@ from sim.settings.errors import Finding, ScenarioError
 from sim.settings.errors import Path as Place
 from sim.settings.input_files import InputPath, rename_input
 from sim.settings.user_code.imported import check_modules
+from sim.settings.user_code.origins import received_folder
 from sim.settings.user_code.own import OwnKind, imports, is_own, load, locate_kind, settings_of
+from sim.settings.user_code.trust import CodeName, refuse_received
 from sim.text import python_text
 
 BASES: Mapping[str, type] = {
@@ -61,7 +63,8 @@ def own_parts(plain: Mapping[str, Any]) -> Iterator[tuple[Place, dict[str, Any]]
 def seen_from(folder: Path, plain: Mapping[str, Any]) -> dict[str, Any]:
     """Return plain YAML values for a scenario file in `folder`, with paths relative to it.
 
-    The source of a class from a notebook cell is written into that folder.
+    The source of a class from a notebook cell is written into that folder. Raises UntrustedCode for
+    received code that the new file would present as the user's own.
     """
     return {key: _seen_from(folder.resolve(), value) for key, value in plain.items()}
 
@@ -71,6 +74,8 @@ def _seen_from(folder: Path, value: Any) -> Any:
         return seen_from(folder, value)
     if isinstance(value, list):
         return [_seen_from(folder, item) for item in value]
+    if isinstance(value, CodeName) and not _stays_received(value):
+        refuse_received(value)
     if isinstance(value, OwnKind) and value.is_from_cell:
         folder.mkdir(parents=True, exist_ok=True)
         for name, content in value.sources:
@@ -85,6 +90,13 @@ def _seen_from(folder: Path, value: Any) -> Any:
     if isinstance(value, InputPath):
         return rename_input(value, Path(os.path.relpath(value.origin, folder)).as_posix())
     return value
+
+
+def _stays_received(name: CodeName) -> bool:
+    """Return whether a name is that of a file which is received whichever scenario names it."""
+    return isinstance(name, OwnKind) and any(
+        received_folder(name.file.resolve(), content) for _, content in name.sources[:1]
+    )
 
 
 def check_classes(plain: Mapping[str, Any]) -> tuple[list[Finding], list[ScenarioError]]:

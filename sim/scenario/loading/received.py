@@ -1,11 +1,9 @@
-"""Tell a stored scenario that this user signed from a received one, and list the code in it."""
+"""List the code in a scenario, and let its received code run once the user trusts it."""
 
 from __future__ import annotations
 
-import json
 import shlex
 from collections.abc import Iterator, Mapping
-from contextlib import suppress
 from pathlib import Path, PurePosixPath
 from typing import Any
 
@@ -13,48 +11,14 @@ from sim.escapes import printable
 from sim.scenario.loading.own import own_parts
 from sim.scenario.model import Scenario
 from sim.settings.fields import to_plain
-from sim.settings.input_files import has_digest
 from sim.settings.user_code.own import COPIES, OwnKind
-from sim.settings.user_code.signatures import is_signed
 from sim.settings.user_code.trust import TO_LOAD, CodeName, RunCode, require_trust
 
 
-def signed_part_of_run(manifest: Mapping[str, Any]) -> bytes:
-    """Return what a run's signature covers: the digests of its scenario and of its copies."""
-    return json.dumps([manifest.get("scenario"), manifest.get("own")], sort_keys=True).encode()
-
-
-def signed_part_of_search(request: Mapping[str, Any]) -> bytes:
-    """Return what a search's signature covers: its arguments and the digests of its files."""
-    parts = [request.get(key) for key in ("scenarios", "arguments", "files")]
-    return json.dumps(parts, sort_keys=True).encode()
-
-
-def is_own_run(manifest: Mapping[str, Any]) -> bool:
-    """Return whether a run's manifest carries this user's signature."""
-    return is_signed(signed_part_of_run(manifest), manifest.get("own_signature"))
-
-
-def is_own_search(request: Mapping[str, Any]) -> bool:
-    """Return whether the request of a search carries this user's signature."""
-    return is_signed(signed_part_of_search(request), request.get("signature"))
-
-
-def search_signature(file: Path) -> bool | None:
-    """Return whether this user signed a search's copy of a scenario; None for any other file."""
-    whole = file.absolute()
-    for folder in whole.parents[:2]:
-        with suppress(OSError, ValueError, LookupError, TypeError):
-            request = json.loads((folder / "search.json").read_bytes())["request"]
-            stated = request["files"][whole.relative_to(folder).as_posix()]
-            return is_own_search(request) and has_digest(file, stated)
-    return None
-
-
-def code_actions(scenario: Scenario) -> tuple[str, ...]:
-    """Return a phrase for each file, module or command that a stored scenario executes."""
+def code_actions(scenario: Scenario | Mapping[str, Any]) -> tuple[str, ...]:
+    """Return a phrase for each file, module or command that a scenario or its values execute."""
     actions = list[str]()
-    for plain in scenario.plain_points():
+    for plain in scenario.plain_points() if isinstance(scenario, Scenario) else [scenario]:
         for part in (plain["protocol"], plain["protocol"].get("twin", {})):
             if "command" in part:
                 actions.append(f"run the command `{shlex.join(part['command'])}`")
@@ -70,21 +34,27 @@ def code_actions(scenario: Scenario) -> tuple[str, ...]:
     return tuple(dict.fromkeys(map(printable, actions)))
 
 
-def mark(scenario: Scenario, folder: Path | None) -> None:
-    """Mark all code of a scenario as received from a folder, or with None, let it run."""
-    for name in _code_names(to_plain(scenario)):
-        name.received_from = folder
+def sender_of(scenario: Scenario | Mapping[str, Any]) -> Path | None:
+    """Return the folder that a scenario's received code comes from, or None if it has none."""
+    return next(filter(None, (name.received_from for name in _code_names(scenario))), None)
 
 
-def admit(scenario: Scenario) -> None:
+def release(scenario: Scenario | Mapping[str, Any]) -> None:
+    """Let all code of a scenario run, also in the scenarios that share it."""
+    for name in _code_names(scenario):
+        name.received_from = None
+
+
+def admit(scenario: Scenario | Mapping[str, Any]) -> None:
     """Let the received code of a scenario run if the user trusts it. Raises UntrustedCode."""
-    folders = (name.received_from for name in _code_names(to_plain(scenario)))
-    if folder := next(filter(None, folders), None):
+    if folder := sender_of(scenario):
         require_trust(folder, RunCode(code_actions(scenario), is_own=False), TO_LOAD)
-        mark(scenario, None)
+        release(scenario)
 
 
 def _code_names(plain: object) -> Iterator[CodeName]:
+    if isinstance(plain, Scenario):
+        plain = to_plain(plain)
     if isinstance(plain, CodeName):
         yield plain
     elif isinstance(plain, dict | list | tuple):

@@ -27,7 +27,7 @@ from sim.paths import user_path
 from sim.record.folder.runs import RunError
 from sim.record.folder.store import write_frame, write_json, write_text
 from sim.record.migrations.searches import current_capacity, current_trials
-from sim.scenario.loading.load import load_stored
+from sim.scenario.loading.load import load_scenario
 from sim.search.capacity import resources
 from sim.search.capacity.answer import Capacity
 from sim.search.capacity.bottleneck import joint_upgrade
@@ -77,7 +77,7 @@ def _read_capacity(where: Path) -> Capacity:
     asked = json.loads((where / "plan.json").read_text(encoding="utf-8"))
     stored = current_capacity(asked, summary)
     plan = CapacityRequest(**{name: stored[name] for name in CapacityRequest.__dataclass_fields__})
-    scenario = load_stored(where / "scenario.yaml")
+    scenario = load_scenario(where / "scenario.yaml", run_code=False)
     edge = Bracket(summary["held"], summary["failed"], summary["why"])
     found = Capacity(where, scenario, plan, edge, tuple(_read_trials(where)))
     return replace(

@@ -32,6 +32,7 @@ from sim.record.folder.naming import write_new_file
 from sim.record.machine import cpu_time_ns
 from sim.scenario.loading.load import load_scenario
 from sim.scenario.loading.own import seen_from
+from sim.scenario.loading.received import admit
 from sim.scenario.model import Scenario, validate
 from sim.search.draws import time_text
 from sim.search.fuzz.generate import heals_in_time
@@ -179,6 +180,7 @@ def shrink(
         ValueError: No invariant is violated, or `monitor` does not fail.
     """
     loaded = scenario if isinstance(scenario, Scenario) else load_scenario(scenario)
+    admit(loaded)
     with Work(0, progress, budget) as work:
         began_s = time.process_time()
         failure = failure_of(loaded, monitor)

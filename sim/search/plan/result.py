@@ -32,7 +32,7 @@ from sim.plots.simple import bars
 from sim.record.folder.runs import RunError
 from sim.record.folder.store import write_json, write_text
 from sim.record.migrations.searches import current_demand
-from sim.scenario.loading.load import load_stored
+from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
 from sim.scenario.spikes import spiked_kinds
 from sim.search.plan import tolerance
@@ -262,7 +262,7 @@ def open_plan(path: str | Path) -> Plan:
     try:
         stored = json.loads((where / ANSWER).read_bytes())
         request = TypeAdapter(PlanRequest).validate_json((where / REQUEST).read_bytes())
-        scenario = load_stored(where / "scenario.yaml")
+        scenario = load_scenario(where / "scenario.yaml", run_code=False)
         has_spikes = bool(spiked_kinds(scenario))
         current = [current_demand(each, has_spikes=has_spikes) for each in stored["demands"]]
         demands = TypeAdapter(list[DemandPlan]).validate_python(current)

@@ -48,6 +48,8 @@ from sim.settings.input_files import file_content
 from sim.settings.quantities import QuantityError
 from sim.settings.spellings import hint
 from sim.settings.user_code.exact_types import with_exact_types
+from sim.settings.user_code.origins import COPIES as COPIES
+from sim.settings.user_code.origins import received_folder
 from sim.settings.user_code.own_state import fingerprints, state_of
 from sim.settings.user_code.trust import CodeName, received_from, refuse_received
 from sim.text import python_text
@@ -55,8 +57,6 @@ from sim.text import python_text
 Sources: TypeAlias = tuple[tuple[str, bytes], ...]
 """Files by their path relative to the first one, which defines the class."""
 
-COPIES = "own"
-"""The folder in which a run keeps copies of its inputs."""
 PATTERN = r"(?:.+\.py|[A-Za-z_][\w.]*):[A-Za-z_]\w*"
 _OF_EFFECTS = ("begin", "change", "edit", "on_alarm")
 _EXECUTED: dict[str, tuple[str, object]] = {}
@@ -78,7 +78,10 @@ class OwnKind(CodeName):
 
     @classmethod
     def read(cls, text: str, *folders: Path) -> OwnKind:
-        """Return a kind whose file is read from the first of `folders` that has it."""
+        """Return a kind whose file is read from the first of `folders` that has it.
+
+        It is marked as received if that file, or one that it needs, lies in somebody else's result.
+        """
         place, _, name = text.rpartition(":")
         given = PurePath(place.replace("\\", "/"))
         outside = given.is_absolute() or ".." in given.parts
@@ -87,6 +90,8 @@ class OwnKind(CodeName):
         kind.file = next((file for file in files if file.is_file()), files[0]).absolute()
         with suppress(OSError):
             kind.sources = _with_imports(kind.file)
+        senders = (received_folder(kind.file.parent / name, text) for name, text in kind.sources)
+        kind.received_from = next(filter(None, senders), None)
         return kind
 
 
@@ -165,7 +170,7 @@ def _home(kind: str) -> ModuleType:
     found = locate_kind(kind)
     if found.problem:
         raise AuthorError(f"{found.problem}; it was not executed")
-    refuse_received(kind)
+    refuse_received(found)
     if not found.sources:
         raise ImportError(f"`{os.path.relpath(found.file)}` is not a readable file")
     return _module(found.sources, found.sources[0][0])

@@ -1,8 +1,9 @@
 """Decide whether the code in a stored result may run. `require_trust` is the only rule.
 
-A class or a command that comes from somebody else's result is marked as received when its scenario
-is loaded. The mark travels with the name, into derived scenarios and into workers, and nothing that
-has it is executed. It is removed only after `require_trust` has passed.
+A class or a command is marked as received if its file, or the scenario file that names it, lies in
+somebody else's result (`origins`). The mark travels with the name, into derived scenarios and into
+workers, which may see neither that folder nor the user's key. Nothing that has the mark is
+executed, and it is removed only after `require_trust` has passed.
 """
 
 from __future__ import annotations
@@ -21,11 +22,8 @@ Allowed: TypeAlias = Literal["none", "own", "all"]
 """Whose stored code may run."""
 _ALLOWED = ContextVar[Allowed]("ALLOWED", default="own")
 _OPTION = "pass --trust, or trust=True in Python"
-TO_LOAD = (
-    "pass its scenario.yaml to `creto-sim run` with --trust, or in Python, the scenario to "
-    "`sim.load_scenario` with trust=True"
-)
-"""How to allow the code of a scenario, since most commands and functions that take one cannot."""
+TO_LOAD = "pass --trust, or in Python, pass the scenario to `sim.load_scenario` with trust=True"
+"""How to allow the code of a scenario, since most functions that take one cannot."""
 
 
 class CodeName(str):
@@ -66,7 +64,7 @@ class UntrustedCode(RunError):
     def __str__(self) -> str:
         return printable(
             f"{self.folder} is not signed by you, and this would {self.code} with your privileges. "
-            f"If you trust its sender, {self.args[2]}"
+            f"If you made it or trust its sender, {self.args[2]}"
         )
 
 
@@ -83,6 +81,11 @@ def allowing(allowed: Allowed) -> Iterator[None]:
 def trusting(trust: bool) -> AbstractContextManager[None]:
     """Return the context for the argument `trust` of a function."""
     return allowing("all") if trust else nullcontext()
+
+
+def is_trusting() -> bool:
+    """Return whether the user has allowed anybody's code in this context."""
+    return _ALLOWED.get() == "all"
 
 
 def require_trust(folder: Path, code: RunCode, remedy: str = _OPTION) -> None:

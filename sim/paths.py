@@ -1,11 +1,15 @@
-"""Resolve the paths that users pass, and shorten them again for display."""
+"""Resolve the paths that users pass, shorten them for display, and keep their edited files."""
 
 from __future__ import annotations
 
+import logging
 import os
 from contextlib import suppress
 from contextvars import ContextVar
+from itertools import count
 from pathlib import Path
+
+log = logging.getLogger("creto-sim")
 
 IN_COMMAND = ContextVar("IN_COMMAND", default=False)
 """True inside a CLI command. It never changes directory, so it prints paths as they were typed."""
@@ -15,6 +19,13 @@ def user_path(path: str | os.PathLike[str], *below: str) -> Path:
     """Return a path with `~` expanded, whose meaning no later change of directory affects."""
     expanded = Path(os.path.expanduser(path), *below)
     return expanded if IN_COMMAND.get() else expanded.absolute()
+
+
+def set_aside(file: Path) -> None:
+    """Rename a file that its user may have edited, so that its name is free, and tell them."""
+    names = (file.with_stem(f"{file.stem}-edited{f'-{n}' if n > 1 else ''}") for n in count(1))
+    kept = file.rename(next(name for name in names if not os.path.lexists(name)))
+    log.warning("%s may hold your edits, so it is kept as %s", relative_paths(str(file)), kept.name)
 
 
 def relative_paths(text: str) -> str:

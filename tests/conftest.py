@@ -7,10 +7,13 @@ CRETO_SIM_COMPILED=1 runs the suite on the compiled core where there is one.
 
 from __future__ import annotations
 
+import atexit
 import gc
 import os
 import subprocess
 import sys
+import tempfile
+from pathlib import Path
 
 import pytest
 from hypothesis import given, settings
@@ -19,6 +22,12 @@ from hypothesis import strategies as st
 os.environ.setdefault("CRETO_SIM_COMPILED", "0")
 # Idle threads of NumPy's linear algebra spin for a tenth of a second in every new process.
 os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
+# The tests sign their results with an existing key, and leave that of the developer alone.
+_CONFIGURATION = tempfile.TemporaryDirectory(prefix="creto-sim-tests-")
+atexit.register(_CONFIGURATION.cleanup)
+os.environ["XDG_CONFIG_HOME"] = _CONFIGURATION.name
+Path(_CONFIGURATION.name, "creto-sim").mkdir()
+Path(_CONFIGURATION.name, "creto-sim", "signing-key").write_bytes(os.urandom(32))
 pytest_plugins = [
     "tests.shared_runs",
     "tests.support.scenario_texts",

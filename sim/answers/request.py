@@ -11,6 +11,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from sim.answers.edits import write_editable
 from sim.answers.stored import read_search
 from sim.record.folder.own_files import keep
 from sim.record.folder.runs import RunError
@@ -64,7 +65,7 @@ def write_request(folder: Path, given: Sequence[Any], named: Mapping[str, Any]) 
             (folder / place).mkdir(exist_ok=True)
             copy_inputs(place, input_files(value))
             name = Path(place, "scenario.yaml").as_posix()
-            write_text(folder / name, text)
+            (write_editable if place else write_text)(folder / name, text)
             files[name] = hashlib.sha256(text.encode()).hexdigest()
             return {_SCENARIO: name}
         if isinstance(value, Path | InputPath):

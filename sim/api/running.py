@@ -16,6 +16,7 @@ from sim.engine.run import Detail, Progress, RunOutcome
 from sim.record.folder.runs import Run
 from sim.scenario.model import Scenario
 from sim.scenario.notes.estimate import compile_advice
+from sim.settings.user_code.origins import may_need_trust
 from sim.settings.user_code.trust import trusting
 from sim.settings.values import plain_arguments
 from sim.study import runner
@@ -35,7 +36,8 @@ class Interrupted(KeyboardInterrupt):
 
     def __init__(self, result: Result) -> None:
         path = result.path.as_posix()
-        super().__init__(f"the run is saved; sim.resume_study({path!r}) finishes it")
+        trust = ", trust=True" if may_need_trust(result.path) else ""
+        super().__init__(f"the run is saved; sim.resume_study({path!r}{trust}) finishes it")
         self.result = result
 
     def _render_traceback_(self) -> list[str]:

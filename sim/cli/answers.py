@@ -15,10 +15,10 @@ from rich.table import Column, Table
 from rich.text import Text
 
 from sim.analysis.card import Card, TextTable
+from sim.cli.consent import resume_command
 from sim.cli.exit_codes import INTERRUPTED, UsageError, print_error
 from sim.cli.scenarios import print_found
 from sim.cli.terminal import COLOURS, console, figures, print_data, print_hanging, table
-from sim.escapes import command_line
 from sim.study.progress import SearchStatus, live_line
 
 if TYPE_CHECKING:
@@ -55,7 +55,7 @@ def answer(
         screen.out(folder)
 
     def remedy() -> str:
-        resume = f", or run: {command_line('resume', folders[0])}" if folders else ""
+        resume = f", or run: {resume_command(folders[0])}" if folders else ""
         return f"repeat the command to continue{resume}"
 
     try:

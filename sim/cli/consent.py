@@ -6,11 +6,13 @@ import functools
 import inspect
 import sys
 from collections.abc import Callable
+from pathlib import Path
 from typing import Annotated, Any, TypeVar
 
 import typer
 
 from sim.cli.exit_codes import UsageError, print_error
+from sim.escapes import command_line
 
 _Result = TypeVar("_Result")
 
@@ -30,6 +32,13 @@ NoCode = Annotated[
         "if it is your own.",
     ),
 ]
+
+
+def resume_command(folder: Path, *arguments: str) -> str:
+    """Return the command that resumes a result whose code this process has been running."""
+    from sim.settings.user_code.origins import may_need_trust
+
+    return command_line("resume", folder, *arguments, *["--trust"] * may_need_trust(folder))
 
 
 def with_trust_option(command: Callable[..., _Result]) -> Callable[..., _Result]:

@@ -17,11 +17,11 @@ from rich.text import Text
 import sim
 from sim.cli import options
 from sim.cli.answers import answer, print_answer, screen_for
-from sim.cli.consent import NoCode, Trust, with_consent
+from sim.cli.consent import NoCode, Trust, resume_command, with_consent
 from sim.cli.exit_codes import USAGE, UsageError, invocation, print_error, with_exit_code
 from sim.cli.results import print_summary
 from sim.cli.scenarios import load, print_found, size_of
-from sim.escapes import command_line, printable
+from sim.escapes import printable
 from sim.study.progress import run_progress, study_progress
 
 if TYPE_CHECKING:
@@ -277,4 +277,4 @@ def print_banner(screen: Console, scenario: Scenario) -> None:
 
 
 def _resume_hint(path: Path, arguments: Sequence[str]) -> str:
-    return f"to continue: {command_line('resume', path, *arguments)}"
+    return f"to continue: {resume_command(path, *arguments)}"

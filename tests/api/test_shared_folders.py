@@ -8,6 +8,7 @@ import polars as pl
 import pytest
 
 import sim
+from sim.answers.edits import write_editable
 from sim.record.folder.naming import write_new_file
 from tests.api.test_answers import CASES, FILES, UNSTORED, invoke
 
@@ -102,3 +103,43 @@ def test_resuming_the_parent_folder_finishes_the_newest_request():
 def test_a_finding_never_replaces_another():
     files = [write_new_file(Path("found.yaml"), text) for text in ("a", "b", "a", "b")]
     assert [file.name for file in files] == 2 * ["found.yaml", "found_2.yaml"]
+
+
+def texts(folder="."):
+    return {file.name: file.read_text() for file in Path(folder).glob("*.yaml")}
+
+
+def test_a_file_of_an_answer_is_replaced_or_removed_only_as_it_was_written():
+    file = Path("best.yaml")
+    write_editable(file, "first")
+    write_editable(file, "second")
+    assert texts() == {"best.yaml": "second"}
+    for edit, answer in (("mine", "second"), ("mine too", None)):
+        file.write_text(edit)
+        write_editable(file, answer)
+    assert texts() == {"best-edited.yaml": "mine", "best-edited-2.yaml": "mine too"}
+
+
+def test_a_file_of_an_earlier_release_is_kept_if_it_differs():
+    for name in ("same.yaml", "other.yaml"):
+        Path(name).write_text(name)
+        write_editable(Path(name), "same.yaml")
+    assert texts().keys() == {"same.yaml", "other.yaml", "other-edited.yaml"}
+
+
+@pytest.mark.integration
+def test_repeating_a_search_keeps_the_edits_in_its_folder(caplog):
+    Path("quiet.py").write_text(
+        "from sim.protocol.invariant import Invariant\n"
+        "class Quiet(Invariant):\n    def committed(self, node, now_ns, block): pass\n"
+    )
+    tiny = {"validators": {"count": 4}, "monitors": [{"kind": "quiet.py:Quiet"}]}
+    folder = sim.worst(tiny, budget="1 us", **QUIET).path
+    edited = ["attack.yaml", "own/quiet.py", "rules-1.yaml"]
+    for name in edited:
+        (folder / name).write_text(f"# {name}")
+    for _ in range(2):
+        assert sim.worst(tiny, budget="1 us", **QUIET).path == folder
+    kept = sorted(folder.rglob("*edited*"))
+    assert [file.read_text() for file in kept] == [f"# {name}" for name in edited]
+    assert "kept as attack-edited.yaml" in caplog.text

@@ -44,8 +44,8 @@ def fresh_folder(parent: Path, stem: str) -> Path:
     raise FileExistsError(f"{parent.name}: over 9,999 runs of one scenario in one second")
 
 
-def free_name(path: Path, content: bytes) -> Path:
-    """Return a path for some content, with a number added if another content has that name."""
+def free_name(path: Path, content: bytes | None) -> Path:
+    """Return a path for some content, or for any, with a number added if another has that name."""
     others = (path.with_stem(f"{path.stem}_{number}") for number in count(2))
     files = chain([path], others)
     return next(file for file in files if not file.exists() or file.read_bytes() == content)

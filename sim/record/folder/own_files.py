@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
+from sim.paths import set_aside
 from sim.readers.table.extracts import is_extract, source_digest
 from sim.record.folder.store import whole_file, write_text
 from sim.settings.input_files import has_digest
@@ -25,6 +26,8 @@ def keep(folder: Path, files: Mapping[str, tuple[Path, bytes]]) -> dict[str, dic
     for name, (origin, content) in files.items():
         copy = folder / COPIES / name
         copy.parent.mkdir(parents=True, exist_ok=True)
+        if copy.is_file() and not has_digest(copy, hashlib.sha256(content).hexdigest()):
+            set_aside(copy)
         with whole_file(copy) as temporary:
             temporary.write_bytes(content)
         path = Path(os.path.relpath(origin.resolve(), folder.resolve())).as_posix()

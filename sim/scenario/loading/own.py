@@ -12,6 +12,7 @@ from typing import Any
 
 from sim.attacks.base import ValidatorAttack
 from sim.faults.base import ValidatorFault
+from sim.paths import set_aside
 from sim.protocol.dag_rules import DagRules
 from sim.protocol.invariant import Invariant
 from sim.protocol.policies import ForkRule, QuorumRule, WeightRule
@@ -80,9 +81,12 @@ def _seen_from(folder: Path, value: Any) -> Any:
         folder.mkdir(parents=True, exist_ok=True)
         for name, content in value.sources:
             # The modules that the cell imports are the user's own files, which are never replaced.
-            if name == value.file.name or not (folder / name).exists():
-                (folder / name).parent.mkdir(parents=True, exist_ok=True)
-                (folder / name).write_bytes(content)
+            copy = folder / name
+            if name == value.file.name and copy.exists() and copy.read_bytes() != content:
+                set_aside(copy)
+            if not copy.exists():
+                copy.parent.mkdir(parents=True, exist_ok=True)
+                copy.write_bytes(content)
         return str(value)
     if isinstance(value, OwnKind):
         file = Path(os.path.relpath(value.file.resolve(), folder)).as_posix()

@@ -18,12 +18,12 @@ from sim.analysis.formatting import amount, join, number_text, spread
 from sim.analysis.frames import csv_text
 from sim.analysis.stats.intervals import Interval
 from sim.answers.answer import FAILED, MET, Answer
+from sim.answers.edits import write_editable
 from sim.answers.errors import Unworkable
 from sim.answers.work import Work
 from sim.plots.curve import Line, Mark, plot_curves
 from sim.plots.style import COLOURS
 from sim.readers.table.files import folded
-from sim.record.folder.store import write_text
 from sim.scenario.demand import execution_text
 from sim.scenario.model import Scenario
 from sim.search.capacity.bottleneck import UpgradeTest, confirming_test, tests_text
@@ -364,5 +364,5 @@ def make_curves(
     ]
     traced = {each.label: tuple(each.points) for each in traces}
     found = Curves(traced, statistic, work.path, tuple(notes), beside, reliefs)
-    write_text(table := work.path / "curve.csv", csv_text(found.frame()))
+    write_editable(table := work.path / "curve.csv", csv_text(found.frame()))
     return work.finish(found, table, pdf=True)

@@ -15,11 +15,11 @@ from sim.analysis.card import Card, TextTable
 from sim.analysis.formatting import amount, plural
 from sim.analysis.frames import csv_text
 from sim.answers.answer import Answer
+from sim.answers.edits import write_editable
 from sim.answers.errors import Unworkable
 from sim.answers.work import Work
 from sim.plots.curve import plot_curves
 from sim.protocol.units import PPM
-from sim.record.folder.store import write_text
 from sim.scenario.loading.own import seen_from
 from sim.scenario.model import Scenario
 from sim.search.curve.costs import CostSolver
@@ -358,6 +358,6 @@ def make_fit(
     )
     file = work.path / "fitted.yaml"
     table = work.path / "fit.csv"
-    write_text(file, yaml_text(seen_from(work.path, to_plain(fit.scenario))))
-    write_text(table, csv_text(fit.frame()))
+    write_editable(file, yaml_text(seen_from(work.path, to_plain(fit.scenario))))
+    write_editable(table, csv_text(fit.frame()))
     return work.finish(fit, table, file, pdf=True)

@@ -27,10 +27,11 @@ from sim.analysis.card import Card, TextTable, title_of
 from sim.analysis.cost.lines import ITEMS
 from sim.analysis.frames import csv_text
 from sim.answers.answer import FAILED, INCONCLUSIVE, MET, Answer
+from sim.answers.edits import write_editable
 from sim.paths import user_path
 from sim.plots.simple import bars
 from sim.record.folder.runs import RunError
-from sim.record.folder.store import write_json, write_text
+from sim.record.folder.store import write_json
 from sim.record.migrations.searches import current_demand
 from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
@@ -230,9 +231,9 @@ def write_plan(plan: Plan) -> list[Path]:
     }
     texts |= {f"{name}.csv": csv_text(frame) for name, frame in plan.frames().items()}
     for name, text in texts.items():
-        write_text(plan.path / name, text)
+        write_editable(plan.path / name, text)
     for name in plan.demands:
-        (plan.path / provisional_name(name)).unlink(missing_ok=True)
+        write_editable(plan.path / provisional_name(name), None)
     demands = [asdict(each) for each in plan.demands.values()]
     write_json(plan.path / ANSWER, {"schema": SCHEMA, "demands": demands})
     return [plan.path / name for name in texts]

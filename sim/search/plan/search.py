@@ -21,7 +21,7 @@ from sim.analysis.cost.bill import bill, price_usage
 from sim.analysis.cost.prices import Prices
 from sim.analysis.cost.usage import Usage, usage_of
 from sim.analysis.formatting import time_text
-from sim.record.folder.store import write_text
+from sim.answers.edits import write_editable
 from sim.scenario import spikes
 from sim.scenario.demand import peak_factor, peak_texts
 from sim.scenario.model import Scenario
@@ -212,7 +212,7 @@ class _PlanSearch:
         tested = self.options.get(found.deployment)
         usd = money(tested.cost) if tested else rough(found.usd)
         file = self.bench.work.path / provisional_name(self.name)
-        write_text(file, deployed(self.usual, found.deployment).to_yaml())
+        write_editable(file, deployed(self.usual, found.deployment).to_yaml())
         what = f"{label(found.deployment)}, for {agents:,} agents at {usd} per month"
         self.bench.work.so_far(f"{what} ({standing}; `{file.name}`)", self.name)
 

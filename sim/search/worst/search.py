@@ -15,9 +15,9 @@ from typing import Any
 
 from sim.analysis.card import title_of
 from sim.analysis.formatting import plural
+from sim.answers.edits import write_editable
 from sim.answers.errors import Problem
 from sim.answers.work import SearchProgress, Work, Workers, folder_for
-from sim.record.folder.store import write_text
 from sim.scenario.geography import peer_source
 from sim.scenario.loading.load import scenario_of
 from sim.scenario.loading.own import seen_from
@@ -192,12 +192,14 @@ def _store_answer(steps: SearchSteps, work: Work, *, is_complete: bool) -> Worst
     """Return the answer of a search, and write its files."""
     answer = steps.answer()
     file = work.path / "attack.yaml"
-    for old in (file, *work.path.glob("rules-*.yaml")):
-        old.unlink(missing_ok=True)
-    if answer is not None and answer.attempt.reached:
-        write_text(file, _repeating(answer, steps, work.path))
+    reached = answer if answer is not None and answer.attempt.reached else None
+    write_editable(file, None if reached is None else _repeating(reached, steps, work.path))
+    for old in work.path.glob("rules-*.yaml"):
+        if (n := old.stem.removeprefix("rules-")).isdecimal() and int(n) > len(steps.rules.found):
+            write_editable(old, None)
     curve, refuted = (answer.curve, answer.refuted) if answer else _unconfirmed_points(steps)
     numbered = enumerate(steps.rules.found, 1)
+    saved = [e.save_scenario(work.path / f"rules-{n}.yaml", write_editable) for n, e in numbered]
     found = Worst(
         title=title_of(steps.scenario),
         request=steps.request,
@@ -213,10 +215,10 @@ def _store_answer(steps: SearchSteps, work: Work, *, is_complete: bool) -> Worst
         shortfall=work.shortfall(),
         path=work.path,
         scenario_file=file if file.exists() else None,
-        slowdowns=tuple(each.save_scenario(work.path / f"rules-{n}.yaml") for n, each in numbered),
+        slowdowns=tuple(saved),
         rules_tried=steps.rules.tried,
     )
-    write_text(work.path / "answer.txt", f"{found!r}\n")
+    write_editable(work.path / "answer.txt", f"{found!r}\n")
     return work.finish(found, figure="damage", is_complete=is_complete)
 
 

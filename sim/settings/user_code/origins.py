@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from sim.settings.input_files import with_original_line_ends
-from sim.settings.user_code.signatures import is_signed
+from sim.settings.user_code.signatures import is_key_kept_with, is_own_checkpoint, is_signed
 
 COPIES = "own"
 """The folder in which a result keeps copies of its inputs."""
@@ -92,10 +92,10 @@ def origin_of(folder: Path) -> Origin | None:
         with suppress(OSError, ValueError, LookupError, TypeError, AttributeError):
             found, before = found or Origin(folder), found
             record = json.loads((folder / name).read_bytes())
-            if str(record.get(key)).startswith("creto-sim"):
+            if str(record.get(key)).startswith("creto-sim") and "folder" not in record:
                 _add_signed(found, record)
             else:
-                found = before  # Another program's file has the same name.
+                found = before  # It is another program's file, or a copy of a subfolder's.
     return found
 
 
@@ -139,3 +139,11 @@ def _origin_of_finding(file: Path) -> Origin | None:
 def received_folder(file: Path, content: bytes) -> Path | None:
     """Return the folder of the result that a file lies in, unless the file is this user's own."""
     return next((each.folder for each in origins_of(file) if not each.covers([content])), None)
+
+
+def may_need_trust(folder: Path) -> bool:
+    """Return whether a later process may not recognise a result that this process has worked on."""
+    origin = origin_of(folder)
+    is_own = origin is None or bool(origin.signed)
+    checkpoints = folder.glob("**/checkpoints/*/world")
+    return not (is_own and is_key_kept_with(folder) and all(map(is_own_checkpoint, checkpoints)))

@@ -345,3 +345,7 @@ def test_the_command_shrinks_a_file(tmp_path: Path) -> None:
     small = load_scenario(tmp_path / "small.yaml")
     assert [check for check in small.expect if hasattr(check, "liveness")]
     assert small.title == "Shrunk: liveness"
+    (edited := tmp_path / "small_small.yaml").write_text("# mine")
+    CliRunner().invoke(app, ["shrink", str(tmp_path / "small.yaml"), "--budget", "1 us"])
+    assert edited.read_text() == "# mine"
+    assert load_scenario(tmp_path / "small_small_2.yaml").title == small.title

@@ -327,7 +327,9 @@ def found(file):
     with pytest.raises(RunError, match="has not finished"):
         sim.open_plan(folder)
     before = {path: path.stat().st_mtime_ns for path in folder.glob("runs/*/2*/DONE")}
+    (folder / "best.yaml").write_text("# mine\n")
     plan = sim.plan(file, 200, progress=False, **options)
+    assert [each.read_text() for each in folder.glob("*edited*")] == ["# mine\n"]
     assert before
     assert {path: path.stat().st_mtime_ns for path in before} == before
     return plan

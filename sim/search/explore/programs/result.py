@@ -13,6 +13,7 @@ import polars as pl
 from sim.analysis.card import Card
 from sim.analysis.formatting import UNRECORDED, plural, time_text
 from sim.answers.answer import FAILED, INCONCLUSIVE, MET, Answer
+from sim.answers.edits import write_editable
 from sim.answers.progress_file import INTERRUPTED
 from sim.escapes import printable
 from sim.paths import user_path
@@ -224,7 +225,7 @@ class ProgramExplored(Answer):
             *"\n".join(self._account()).splitlines(),
         ]
         text = scenario_text(heading | seen_from(folder, plain), comments)
-        (file := folder / _FILE).write_text(text, encoding="utf-8", errors="replace")
+        write_editable(file := folder / _FILE, text.encode(errors="replace").decode())
         return file
 
 

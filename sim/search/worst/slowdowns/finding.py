@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from textwrap import shorten
@@ -98,14 +98,16 @@ class Slowdown:
             f"mean latency to {number_text(self.slowdown, 2)}x the fault-free value."
         )
 
-    def save_scenario(self, file: Path) -> Slowdown:
+    def save_scenario(
+        self, file: Path, write: Callable[[Path, str], Path] = write_new_file
+    ) -> Slowdown:
         """Write the scenario with words for its readers, and return the attack with its file."""
         title = f"A message-rule attack with {self.stake_text} of the stake"
         question = f"Do honest users wait longer? {self.sentences()}"[:_LONGEST_QUESTION]
         name = f"{self.plain['name'][:30]}-{file.stem[:29]}"
         plain = {"name": name, "title": title, "question": question}
         plain |= {key: value for key, value in self.plain.items() if key != "name"}
-        file = write_new_file(file, scenario_text(seen_from(file.parent, plain)))
+        file = write(file, scenario_text(seen_from(file.parent, plain)))
         return replace(self, file=file)
 
     def row(self) -> dict[str, Any]:

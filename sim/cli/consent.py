@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+import functools
+import inspect
 import sys
 from collections.abc import Callable
-from typing import Annotated, TypeVar
+from pathlib import Path
+from typing import Annotated, Any, TypeVar
 
 import typer
 
 from sim.cli.exit_codes import UsageError, print_error
+from sim.escapes import command_line
 
 _Result = TypeVar("_Result")
 
@@ -28,6 +32,27 @@ NoCode = Annotated[
         "if it is your own.",
     ),
 ]
+
+
+def resume_command(folder: Path, *arguments: str) -> str:
+    """Return the command that resumes a result whose code this process has been running."""
+    from sim.settings.user_code.origins import may_need_trust
+
+    return command_line("resume", folder, *arguments, *["--trust"] * may_need_trust(folder))
+
+
+def with_trust_option(command: Callable[..., _Result]) -> Callable[..., _Result]:
+    """Give a command the option --trust, for a scenario that may come from a received result."""
+
+    @functools.wraps(command)
+    def run(*given: Any, trust: bool = False, **named: Any) -> _Result:
+        return with_consent(lambda: command(*given, **named), trust)
+
+    stated = inspect.signature(command, eval_str=True)
+    kind = inspect.Parameter.KEYWORD_ONLY
+    option = inspect.Parameter("trust", kind, default=False, annotation=Trust)
+    vars(run)["__signature__"] = stated.replace(parameters=[*stated.parameters.values(), option])
+    return run
 
 
 def with_consent(work: Callable[[], _Result], trust: bool, no_code: bool = False) -> _Result:

@@ -15,27 +15,15 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 from rich.console import Console
 
-from sim.cli.exit_codes import (
-    INCONCLUSIVE,
-    MET,
-    USAGE,
-    UsageError,
-    print_error,
-    with_exit_code,
-)
+from sim.cli.consent import with_trust_option
+from sim.cli.exit_codes import INCONCLUSIVE, MET, USAGE, UsageError, print_error, with_exit_code
 from sim.cli.options import Overrides, scenario_argument
 from sim.cli.program_starters import STARTERS
 from sim.cli.terminal import console, print_data
 from sim.escapes import command_line, printable
 from sim.extras import MissingLibrary, install_command
 from sim.scenario.loading import library
-from sim.scenario.loading.library import (
-    files_of,
-    find_folder,
-    shipped,
-    ships,
-    short_name,
-)
+from sim.scenario.loading.library import files_of, find_folder, shipped, ships, short_name
 
 if TYPE_CHECKING:
     from sim.scenario.model import Scenario
@@ -101,6 +89,7 @@ def size_of(scenario: Scenario, *, needs: bool = True) -> str:
 
 @app.command(epilog="Example: creto-sim check scenarios/*.yaml")
 @with_exit_code
+@with_trust_option
 def check(
     scenarios: Annotated[
         list[str],
@@ -119,6 +108,7 @@ def check(
     custom classes executes their files.
     """
     from sim.scenario.libraries import require_libraries
+    from sim.scenario.loading.received import admit
     from sim.scenario.loading.upgrade import upgrade_lines
     from sim.settings.errors import ScenarioErrors
 
@@ -127,6 +117,7 @@ def check(
     for scenario in scenarios:
         try:
             loaded = load(scenario, set_)
+            admit(loaded)
             require_libraries(loaded)
         except (ScenarioErrors, UsageError, MissingLibrary) as error:
             code = USAGE

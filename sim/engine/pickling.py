@@ -2,6 +2,11 @@
 
 Arrays that shared memory share it again after reading, and memory that was never written takes no
 space in the file and stays untouched. `duplicate` copies a part of a simulation in the same way.
+
+`pickle` follows references recursively, and a path through the links and messages of a network can
+visit every validator. Objects are therefore written breadth first: each is created empty where it
+is first met, and a later batch fills it. The depth then depends on neither the size nor the age of
+the simulation.
 """
 
 from __future__ import annotations
@@ -12,12 +17,13 @@ import hashlib
 import io
 import itertools
 import pickle
+import sys
 from copy import deepcopy
 from dataclasses import fields, is_dataclass
+from functools import cache
 from importlib import import_module
-from operator import attrgetter
 from pathlib import Path
-from types import BuiltinMethodType
+from types import BuiltinMethodType, FunctionType
 from typing import Any
 
 import cloudpickle
@@ -25,8 +31,7 @@ import numpy as np
 
 from sim.compiled.cache import MODULES
 from sim.compiled.finder import blank, is_native
-from sim.protocol.fork_detector import NODE_FIELDS, TreeNode
-from sim.protocol.rules import Rules
+from sim.protocol.rules import OWN_MARK, Rules
 from sim.protocol.types import PayloadRef, Vote
 from sim.record.folder.store import whole_file
 from sim.world.pages import fresh_bytes
@@ -34,15 +39,16 @@ from sim.world.pages import fresh_bytes
 _CHUNK = 1 << 18
 """Size of the chunks that are left out if they are all zero. Smaller arrays stay in the pickle."""
 _DIGEST_BYTES = hashlib.sha256().digest_size
-_node_fields = attrgetter(*NODE_FIELDS)
+_HOOKS = ("__hash__", "__new__", "__reduce__", "__reduce_ex__", "__setstate__", "__setitem__")
+"""The methods through which a class runs its own code while a pickle is read."""
 
 
 class DamagedImage(Exception):
     """The content of a file does not match its digest."""
 
 
-def _outside() -> Any:
-    """Mark the place of the one object that the pickle leaves out; the reader supplies it."""
+def _outside(place: int) -> Any:
+    """Mark the place of an object that the pickle leaves out; the reader supplies it."""
     raise NotImplementedError
 
 
@@ -85,40 +91,80 @@ def _rebuild_array_view(kind: type[Any], writeable: bool, *layout: Any) -> Any:
     return array
 
 
+@cache
+def _is_filled_later(kind: type[Any]) -> bool:
+    """Return whether objects of a class may stay empty while the rest of a pickle is read.
+
+    An object that is hashed by value may be a key, so it must be complete at once. So must the
+    objects of libraries, and of users' modules with `_HOOKS`, whose code may read them.
+    """
+    if kind.__hash__ not in (None, object.__hash__) or issubclass(kind, type):
+        return False
+    if kind.__reduce__ is not object.__reduce__ or kind.__reduce_ex__ is not object.__reduce_ex__:
+        return False
+    if kind.__module__.partition(".")[0] in ("sim", "simpy"):
+        return True
+    module = getattr(sys.modules.get(kind.__module__), "__dict__", {})
+    classes = [each for each in module.values() if isinstance(each, type)]
+    hooks = [getattr(each, name, None) for each in classes for name in _HOOKS]
+    # Dataclasses and named tuples generate their methods from a string.
+    return bool(module.get(OWN_MARK)) and not any(
+        hook.__globals__.get(OWN_MARK) and hook.__code__.co_filename != "<string>"
+        for hook in hooks
+        if isinstance(hook, FunctionType)
+    )
+
+
+def _same(value: object) -> object:
+    return value
+
+
+class _Filling:
+    """Gives an object that was written empty its state, when it is unpickled."""
+
+    def __init__(self, value: object, state: object) -> None:
+        self._reduced = _same, (value,), state
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return self._reduced
+
+
 class _Writer(cloudpickle.Pickler):  # type: ignore[misc]
-    def __init__(self, file: io.BytesIO, outside: object) -> None:
+    def __init__(self, file: io.BytesIO, *outside: object) -> None:
         self.buffers: list[pickle.PickleBuffer] = []
         super().__init__(file, pickle.HIGHEST_PROTOCOL, self.buffers.append)
-        self._outside = outside
+        self._outside = {id(each): place for place, each in enumerate(outside)}
         self._memories: dict[int, tuple[Any, _Memory]] = {}
-        self._nodes: list[TreeNode] = []
+        self._fillings: list[_Filling] = []
 
     def dump_all(self, value: Any) -> None:
-        """Write a value, then its block tree nodes in batches: a chain is too deep to recurse."""
+        """Write a value, then batches that fill the objects of the batch before, then None."""
         self.dump(value)
-        while self._nodes:
-            nodes = self._nodes
-            self._nodes = []
-            self.dump([(node, *_node_fields(node)) for node in nodes])
-        self.dump([])
+        while fillings := self._fillings:
+            self._fillings = []
+            self.dump(fillings)
+        self.dump(None)
 
     def reducer_override(self, value: Any) -> Any:
         """Return how to rebuild what needs custom pickling, such as views of a shared array."""
         kind = type(value)
         if kind is PayloadRef or kind is Vote:  # These are most of the objects.
             return kind, value[:]
-        if kind is TreeNode:
-            self._nodes.append(value)
-            return blank, (TreeNode,)
-        if is_native(kind):
-            return _by_attributes(value)
+        if id(value) in self._outside:
+            return _outside, (self._outside[id(value)],)
         by_fields = getattr(kind.__getstate__, "__module__", "") == "dataclasses"
         if by_fields and hasattr(value, "__dict__"):
             # A user's subclass of a dataclass with slots: its pickle would lose the new fields.
             held = {each.name: getattr(value, each.name) for each in fields(value)} | vars(value)
             return blank, (kind,), held, None, None, _set_attributes
-        if value is self._outside:
-            return _outside, ()
+        if _is_filled_later(kind):
+            make, arguments, state, *items = (
+                _by_attributes(value) if is_native(kind) else value.__reduce_ex__(2)
+            )
+            self._fillings.append(_Filling(value, state))
+            return make, arguments, None, *items
+        if is_native(kind):
+            return _by_attributes(value)
         if kind is itertools.count:
             # Python 3.14 no longer pickles these, and SimPy numbers its events with one.
             return kind, ast.literal_eval(repr(value).removeprefix("count")[:-1] + ",)")
@@ -150,11 +196,11 @@ class _Memory:
         return np.asarray, (pickle.PickleBuffer(self._bytes.data),)
 
 
-def write_image(path: Path, value: Any, outside: object) -> None:
-    """Write `value` atomically, leaving out the object `outside`. Pickling errors propagate."""
+def write_image(path: Path, value: Any, *outside: object) -> None:
+    """Write `value` atomically, leaving out the objects `outside`. Pickling errors propagate."""
     objects = io.BytesIO()
     digest = hashlib.sha256()
-    writer = _Writer(objects, outside)
+    writer = _Writer(objects, *outside)
     writer.dump_all(value)
     arrays = [np.frombuffer(buffer.raw(), np.uint8) for buffer in writer.buffers]
     filled = [[at for at in range(0, len(a), _CHUNK) if a[at : at + _CHUNK].max()] for a in arrays]
@@ -169,13 +215,13 @@ def write_image(path: Path, value: Any, outside: object) -> None:
         file.write(digest.digest())
 
 
-def read_image(path: Path, outside: object) -> Any:
+def read_image(path: Path, *outside: object) -> Any:
     """Return the stored value, with `outside` put back in. Like any pickle, this may run code."""
 
     class Reader(pickle.Unpickler):
         def find_class(self, module: str, name: str) -> Any:
             found = super().find_class(module, name)
-            return (lambda: outside) if found is _outside else found
+            return outside.__getitem__ if found is _outside else found
 
     with path.open("rb") as file:
         if file.read(_DIGEST_BYTES) != hashlib.file_digest(file, "sha256").digest():
@@ -189,20 +235,23 @@ def read_image(path: Path, outside: object) -> Any:
         return _load_all(Reader(file, buffers=arrays))
 
 
+def check_picklable(value: Any, *outside: object) -> None:
+    """Raise the pickling error that `write_image` would raise, without writing a file."""
+    _Writer(io.BytesIO(), *outside).dump_all(value)
+
+
 def _load_all(reader: pickle.Unpickler) -> Any:
     """Read what `_Writer.dump_all` has written."""
     value = reader.load()
-    while nodes := reader.load():
-        for node, *held in nodes:
-            for name, each in zip(NODE_FIELDS, held, strict=True):
-                setattr(node, name, each)
+    while reader.load():
+        pass
     return value
 
 
 def duplicate(value: Any, shared: tuple[type, ...]) -> Any:
     """Return a deep copy that refers to the same instances of the `shared` classes.
 
-    Unlike `copy.deepcopy`, this copies block trees of any depth.
+    Unlike `copy.deepcopy`, this copies chains of any length.
     """
     kept: list[object] = []
 
@@ -218,7 +267,7 @@ def duplicate(value: Any, shared: tuple[type, ...]) -> Any:
             return kept[place]
 
     file = io.BytesIO()
-    writer = Writer(file, outside=object())
+    writer = Writer(file)
     writer.dump_all(value)
     file.seek(0)
     return _load_all(Reader(file, buffers=[bytearray(each.raw()) for each in writer.buffers]))

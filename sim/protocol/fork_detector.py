@@ -69,11 +69,8 @@ class Reconciliation(NamedTuple):
     returned: tuple[PayloadRef, ...]
 
 
-NODE_FIELDS = ("block", "children", "marked", "parent", "qc", "state", "tail")
-
-
 class TreeNode:
-    __slots__ = NODE_FIELDS
+    __slots__ = ("block", "children", "marked", "parent", "qc", "state", "tail")
 
     def __init__(self, block: VerifiedBlock, state: int, parent: TreeNode | None) -> None:
         self.block = block

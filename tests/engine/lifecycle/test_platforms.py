@@ -15,14 +15,14 @@ from sim.world.pages import PAGE, fresh_bytes
 def test_a_counter_continues_after_a_checkpoint(arguments, tmp_path):
     counter = itertools.count(*arguments)
     next(counter)
-    pickling.write_image(tmp_path / "image", [counter, counter], outside=object())
-    restored, same = pickling.read_image(tmp_path / "image", None)
+    pickling.write_image(tmp_path / "image", [counter, counter])
+    restored, same = pickling.read_image(tmp_path / "image")
     assert restored is same
     assert list(itertools.islice(restored, 3)) == list(itertools.islice(counter, 3))
 
 
 def test_a_counter_is_saved_without_the_pickling_that_python_3_14_removed():
-    writer = pickling._Writer(io.BytesIO(), None)
+    writer = pickling._Writer(io.BytesIO())
     assert writer.reducer_override(itertools.count(5)) == (itertools.count, (5,))
 
 

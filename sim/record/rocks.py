@@ -15,7 +15,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from struct import Struct
 from tempfile import TemporaryDirectory
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeAlias
 
 from sim.extras import missing_library
 from sim.record.folder.runs import RunError
@@ -26,6 +26,9 @@ _PLACE = Struct(">Q")
 _ACCOUNT = Struct(">QI")
 _SCORE = Struct(">Q")
 _STAKE = Struct(">QQ")
+
+Contents: TypeAlias = dict[str, list[tuple[bytes, bytes]]]
+"""The (key, value) pairs of each column family."""
 
 
 class StoreError(RunError):
@@ -109,6 +112,11 @@ class RocksStore:
         """Write the Merkle root that the audit log had at a given size."""
         self._database.put(b"head" + _PLACE.pack(size), root)
 
+    def load(self, contents: Contents) -> None:
+        """Write what `contents` has returned for another store."""
+        for family, rows in contents.items():
+            self._write(family, rows)
+
     def _write(self, family: str, rows: list[tuple[bytes, bytes]]) -> None:
         """Write (key, value) pairs to a column family in one atomic batch."""
         batch = self._batches(raw_mode=True)
@@ -129,6 +137,11 @@ class RocksStore:
             path.unlink()
 
     # Reading
+
+    def contents(self) -> Contents:
+        """Return everything in the store, for a checkpoint."""
+        families = {"default": self._database, **self._families}
+        return {name: list(family.items()) for name, family in families.items()}
 
     def records(self) -> Iterator[tuple[int, bytes]]:
         """Yield (sequence, leaf) in order. Raises StoreError if a record is missing."""

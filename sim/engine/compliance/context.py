@@ -7,9 +7,8 @@ the links. Their bytes are in the table `traffic`, and their CPU time is in `sta
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator
+from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Any
 
 import numpy as np
 
@@ -32,7 +31,6 @@ DENIED = "denied"
 REFUSED = "refused"
 
 _KIB = 1024
-Steps = Generator[Any, Any, None]
 
 
 class ComplianceNetwork:

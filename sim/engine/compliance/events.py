@@ -8,9 +8,10 @@ from __future__ import annotations
 from functools import singledispatchmethod
 from typing import Any
 
-from sim.engine.compliance.context import REFUSED, ComplianceContext, CompliancePart, Steps
+from sim.engine.compliance.context import REFUSED, ComplianceContext, CompliancePart
 from sim.engine.compliance.personal_data import DataSubjects, name_of
 from sim.engine.compliance.staff import OpenIncidents, Staff
+from sim.engine.compliance.workflows import Wait, Workflow, after
 from sim.protocol.units import SECOND_NS
 from sim.world.compliance import settings
 from sim.world.compliance.audit_logger import LogUnwritable
@@ -42,7 +43,8 @@ class Events(CompliancePart):
     def start(self) -> None:
         """Schedule every event, in the order written."""
         for event in self._settings.events:
-            self._env.at(event.at_ns, self._begin, event)
+            # The method that `singledispatchmethod` returns cannot be pickled.
+            self._env.at(event.at_ns, lambda due: self._begin(due), event)
 
     @singledispatchmethod
     def _begin(self, event: Any) -> None:
@@ -89,30 +91,42 @@ class Events(CompliancePart):
 
     @_begin.register
     def _begin_deployment(self, event: settings.SoftwareDeployment) -> None:
-        self._env.process(self._deploy(event))
+        Workflow(self._env, self._deploy, event)
 
-    def _deploy(self, event: settings.SoftwareDeployment) -> Steps:
+    def _deploy(self, event: settings.SoftwareDeployment) -> Wait:
         """Deploy a version region by region, if a deployer may do so."""
         target = ("Deployment", event.version)
         stage = {"stage": event.stage}
         actor = self._staff.act_as("deployer", event.kind, target, attributes=stage, approved=True)
         if not actor:
-            return
-        for region in dict.fromkeys(self._network.regions):
-            yield self._env.timeout(_REGION_NS)
-            about = f"{event.stage}/{event.version}/{region}"
-            self._context.record(actor, f"{event.kind}_step", about)
+            return None
+        regions = list(dict.fromkeys(self._network.regions))
+        return after(self._env.timeout(_REGION_NS), self._deploy_to, regions, event, actor)
+
+    def _deploy_to(
+        self, regions: list[str], event: settings.SoftwareDeployment, actor: str
+    ) -> Wait:
+        """Record the deployment to the first of `regions`, and continue with the others."""
+        region, *others = regions
+        self._context.record(actor, f"{event.kind}_step", f"{event.stage}/{event.version}/{region}")
+        if not others:
+            return None
+        return after(self._env.timeout(_REGION_NS), self._deploy_to, others, event, actor)
 
     @_begin.register
     def _begin_breach(self, event: settings.Breach) -> None:
-        self._env.process(self._detect_and_report_breach(event))
+        Workflow(self._env, self._detect_breach, event)
 
-    def _detect_and_report_breach(self, event: settings.Breach) -> Steps:
-        """Wait out the detection delays, register the breach, and schedule its notices."""
+    def _detect_breach(self, event: settings.Breach) -> Wait:
+        return after(self._env.timeout(event.processor_after_ns), self._inform_controller, event)
+
+    def _inform_controller(self, event: settings.Breach) -> Wait:
+        informed = self._env.timeout(event.controller_after_ns)
+        return after(informed, self._register_breach, event, self._env.now)
+
+    def _register_breach(self, event: settings.Breach, processor_ns: int) -> None:
+        """Register a breach that the processor noticed at `processor_ns`; schedule its notices."""
         assert self._subjects is not None
-        yield self._env.timeout(event.processor_after_ns)
-        processor_ns = self._env.now
-        yield self._env.timeout(event.controller_after_ns)
         now = self._env.now
         known = list(self._subjects.manager.subjects.values())[: event.subjects]
         tokens = tuple(subject.token for subject in known)

@@ -1,6 +1,6 @@
 """Personal data in a run: requests of data subjects, and services that process their data.
 
-Each request is a process that lasts until its last replica has acted. This module also models the
+Each request is a workflow that lasts until its last replica has acted. This module also models the
 replicas' copies of the consents and each read of a row, and writes the tables `requests` and
 `processing`.
 
@@ -26,15 +26,16 @@ from sim.engine.compliance.context import (
     REFUSED,
     ComplianceContext,
     CompliancePart,
-    Steps,
 )
 from sim.engine.compliance.staff import Staff
+from sim.engine.compliance.workflows import Wait, Workflow, after
 from sim.protocol.units import PPM, SECOND_NS
 from sim.world.chance import mix
 from sim.world.compliance.audit_logger import LogUnwritable, Outcome
 from sim.world.compliance.data_manager import (
     ANSWER_WITHIN_NS,
     DataManager,
+    Erasure,
     Known,
     RequestRefused,
     as_csv,
@@ -176,9 +177,9 @@ class DataSubjects(CompliancePart):
         if known is None:
             self._refuse(request, "unknown_subject")
         elif kind == "withdrawal":
-            self._env.process(self._withdraw(request, subject, purpose))
+            Workflow(self._env, self._withdraw, request, subject, purpose)
         else:
-            self._env.process(self._handle(request, subject))
+            Workflow(self._env, self._queue_for_officer, request, subject)
 
     def _refuse(self, request: SubjectRequest, reason: str) -> None:
         """Mark a data subject's request as refused now, for `reason`."""
@@ -186,35 +187,40 @@ class DataSubjects(CompliancePart):
         request.reason = reason
         request.decided_ns = self._env.now
 
-    def _withdraw(self, request: SubjectRequest, subject: int, purpose: str) -> Steps:
+    def _withdraw(self, request: SubjectRequest, subject: int, purpose: str) -> Wait:
         """Record a withdrawal at once; it is done when every replica has received it."""
         now = self._env.now
         try:
             self.manager.consent(name_of(subject), purpose, given=False, version=1, now_ns=now)
         except (LogUnwritable, RequestRefused) as error:
             self._refuse(request, _refusal_reason(error))
-            return
+            return None
         request.decided_ns = now
         heard = self._env.event()
         self._push(heard.succeed)
-        yield heard
+        return after(heard, self._finish_withdrawal, request)
+
+    def _finish_withdrawal(self, request: SubjectRequest) -> None:
         request.done_ns = request.complete_ns = self._env.now
         request.outcome = "done"
 
-    def _handle(self, request: SubjectRequest, index: int) -> Steps:
-        """Wait for a data officer and for the controller's region, then export or erase."""
+    def _queue_for_officer(self, request: SubjectRequest, index: int) -> Wait:
         now = self._env.now
-        yield self._env.timeout(self._desk.serve(now, self._data.handling_ns) - now)
-        while self._network.host(self.home) is None:
-            yield self._env.timeout(self._data.retry_ns)
+        served = self._env.timeout(self._desk.serve(now, self._data.handling_ns) - now)
+        return after(served, self._handle, request, index)
+
+    def _handle(self, request: SubjectRequest, index: int) -> Wait:
+        """Export or erase a subject's data, once the controller's region is up."""
+        if self._network.host(self.home) is None:
+            return after(self._env.timeout(self._data.retry_ns), self._handle, request, index)
         subject = self.manager.subjects.get(name_of(index))
         if subject is None:
             self._refuse(request, "unknown_subject")
-            return
+            return None
         officer = self._staff.on_duty("data_officer")
         if not officer:
             self._refuse(request, "nobody_on_duty")
-            return
+            return None
         held = bool(subject.held)
         decided = self._staff.act(
             officer,
@@ -225,14 +231,14 @@ class DataSubjects(CompliancePart):
         if decided != ALLOWED:
             reasons = {DENIED: "legal_hold" if held else "not_permitted", REFUSED: "log_unwritable"}
             self._refuse(request, reasons[decided])
-            return
+            return None
         try:
             if request.kind == "erasure":
-                yield from self._erase_on_all_replicas(request, index)
-            else:
-                self._export(request, index)
+                return self._erase_on_all_replicas(request, index)
+            self._export(request, index)
         except (LogUnwritable, RequestRefused) as error:
             self._refuse(request, _refusal_reason(error))
+        return None
 
     # Serving
 
@@ -256,47 +262,48 @@ class DataSubjects(CompliancePart):
         request.outcome = "done"
         request.done_ns = request.complete_ns = now
 
-    def _erase_on_all_replicas(self, request: SubjectRequest, subject: int) -> Steps:
-        """Erase a subject, wait for the deletion at every replica, and mark the request as done."""
+    def _erase_on_all_replicas(self, request: SubjectRequest, subject: int) -> Wait:
+        """Erase a subject, and wait for the deletion at every replica."""
         now = self._env.now
         erasure = self.manager.erase(name_of(subject), now)
         request.decided_ns = now
         parts = [
-            self._env.process(self._delete(request, erasure.number, replica))
+            Workflow(self._env, self._request_deletion, request, erasure.number, replica)
             for replica in self._data.regions
         ]
-        yield self._env.all_of(parts)
+        return after(self._env.all_of(parts), self._finish_erasure, request, erasure)
+
+    def _finish_erasure(self, request: SubjectRequest, erasure: Erasure) -> None:
         request.done_ns = self._env.now
         complete = erasure.complete_ns()
         request.complete_ns = -1 if complete is None else complete
         request.outcome = "done"
 
-    def _delete(self, request: SubjectRequest, erasure: int, replica: str) -> Steps:
-        """Request the deletion on one replica until it confirms."""
-        fresh = False
-        while True:
-            request.tries += 1
-            home = self._network.host(self.home)
-            delay = self._network.send(
-                home, self._network.host(replica), REQUEST_BYTES, fresh=fresh
-            )
-            if delay is not None:
-                yield self._env.timeout(delay)
-                if self._try_delete(request, erasure, replica):
-                    break
-            fresh = True
-            yield self._env.timeout(self._data.retry_ns)
+    def _request_deletion(
+        self, request: SubjectRequest, erasure: int, replica: str, *, fresh: bool = False
+    ) -> Wait:
+        """Request the deletion on one replica, and repeat that until it confirms."""
+        request.tries += 1
+        home = self._network.host(self.home)
+        delay = self._network.send(home, self._network.host(replica), REQUEST_BYTES, fresh=fresh)
+        if delay is None:
+            return self._retry_deletion(request, erasure, replica)
+        return after(self._env.timeout(delay), self._delete, request, erasure, replica)
 
-    def _try_delete(self, request: SubjectRequest, erasure: int, replica: str) -> bool:
-        """Delete the rows on a replica; return False if it is down or cannot record it."""
+    def _retry_deletion(self, request: SubjectRequest, erasure: int, replica: str) -> Wait:
+        pause = self._env.timeout(self._data.retry_ns)
+        return after(pause, self._request_deletion, request, erasure, replica, fresh=True)
+
+    def _delete(self, request: SubjectRequest, erasure: int, replica: str) -> Wait:
+        """Delete the rows on a replica; retry if it is down or cannot record the deletion."""
         if self._network.host(replica) is None:
-            return False
+            return self._retry_deletion(request, erasure, replica)
         evasion = self._evasion(replica, request.subject)
         try:
             request.rows += self.manager.confirm(erasure, replica, self._env.now, evasion=evasion)
         except LogUnwritable:
-            return False
-        return True
+            return self._retry_deletion(request, erasure, replica)
+        return None
 
     # Tables
 
@@ -352,17 +359,16 @@ class Processing(CompliancePart):
     def start(self) -> None:
         """Start sending consents to the replicas, and the reads of all services."""
         pause = max(1, self._data.propagation_ns // REFRESHES)
-        self._env.process(self._send_consents_periodically(pause))
+        Workflow(self._env, self._send_consents_periodically, pause)
         for service in self._settings.services:
             act = partial(self._read_random_row, service)
             self._run_poisson(service.rate_nhz, f"compliance/services/{service.name}", act)
 
     # Consents at the replicas
 
-    def _send_consents_periodically(self, pause_ns: int) -> Steps:
-        while True:
-            self._send_consents()
-            yield self._env.timeout(pause_ns)
+    def _send_consents_periodically(self, pause_ns: int) -> Wait:
+        self._send_consents()
+        return after(self._env.timeout(pause_ns), self._send_consents_periodically, pause_ns)
 
     def _send_consents(self) -> None:
         """Send the current consents from the home region to every other reachable replica."""

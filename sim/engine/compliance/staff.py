@@ -21,8 +21,8 @@ from sim.engine.compliance.context import (
     REFUSED,
     ComplianceContext,
     CompliancePart,
-    Steps,
 )
+from sim.engine.compliance.workflows import Wait, Workflow, after
 from sim.world.compliance.audit_logger import LogUnwritable
 from sim.world.compliance.settings import Person, Response
 
@@ -268,16 +268,24 @@ class OpenIncidents(CompliancePart):
         self.count += 1
         self._record_step(number, cause, "detect", "monitoring", "done", who)
         if self._response is not None:
-            self._env.process(self._run_playbook(number, cause, who, self._response))
+            Workflow(self._env, self._react, cause, who, self._response)
 
-    def _run_playbook(self, number: int, cause: str, who: str, response: Response) -> Steps:
-        """Run and record each response step for `cause` in turn, then close the incident."""
-        yield self._env.timeout(response.react_ns)
-        for step in PLAYBOOKS[cause]:
-            actor, outcome = self._run_step(number, cause, step, who)
-            self._record_step(number, cause, step, actor, outcome, who)
-            yield self._env.timeout(response.step_ns)
-        del self._open[cause, who]
+    def _react(self, cause: str, who: str, response: Response) -> Wait:
+        noticed = self._env.timeout(response.react_ns)
+        return after(noticed, self._run_playbook, PLAYBOOKS[cause], cause, who, response)
+
+    def _run_playbook(
+        self, steps: tuple[str, ...], cause: str, who: str, response: Response
+    ) -> Wait:
+        """Run and record the first of the remaining `steps`; close the incident if none remains."""
+        if not steps:
+            del self._open[cause, who]
+            return None
+        number = self._open[cause, who]
+        actor, outcome = self._run_step(number, cause, steps[0], who)
+        self._record_step(number, cause, steps[0], actor, outcome, who)
+        done = self._env.timeout(response.step_ns)
+        return after(done, self._run_playbook, steps[1:], cause, who, response)
 
     def _run_step(self, number: int, cause: str, step: str, who: str) -> tuple[str, str]:
         """Have a person carry out a step of an incident response; return the person and outcome."""

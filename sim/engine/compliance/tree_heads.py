@@ -11,10 +11,13 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Any
+from typing import NamedTuple
 
-from sim.engine.compliance.context import ComplianceContext, CompliancePart, Steps
+from simpy import Event
+
+from sim.engine.compliance.context import ComplianceContext, CompliancePart
 from sim.engine.compliance.staff import LOG, Staff
+from sim.engine.compliance.workflows import Wait, Workflow, after
 from sim.engine.transport.node import Node
 from sim.record.tables.definitions import NO_ID
 from sim.world.chance import mix
@@ -43,6 +46,15 @@ class WitnessRound:
     complete_ns: int = -1
 
 
+class _Request(NamedTuple):
+    """The keeper's request that the witness at `place`, which is `node`, co-sign a head."""
+
+    about: WitnessRound
+    place: int
+    node: Node
+    signed: SignedHead
+
+
 class TreeHeads(CompliancePart):
     """Signs heads of the log, has them co-signed, and checks the log against them.
 
@@ -63,6 +75,7 @@ class TreeHeads(CompliancePart):
         self.keys = keys
         self._staff = staff
         self.keeper = keeper
+        self._keeper_node = self._network.nodes[keeper]
         self.witnesses = witnesses
         self._report = report
         self.view: Callable[[int], AuditLogger] = lambda witness: self.log
@@ -90,125 +103,145 @@ class TreeHeads(CompliancePart):
 
     def on_epoch(self, epoch: int) -> None:
         """Sign the audit log's Merkle tree head for the epoch that begins now."""
-        keeper = self._network.nodes[self.keeper]
-        if not keeper.up:
+        if not self._keeper_node.up:
             head = TreeHead(self.keeper, epoch, self._env.now, -1, bytes(HASH_BYTES))
             self.rounds.append(WitnessRound(head, len(self.witnesses)))
             return
-        self._env.process(self._sign_and_distribute_head(epoch, keeper, keeper.life))
+        Workflow(self._env, self._sign_head, epoch, self._keeper_node.life)
 
-    def _sign_and_distribute_head(self, epoch: int, keeper: Node, life: int) -> Steps:
-        """Have the keeper sign the epoch's tree head, and ask each witness to co-sign it."""
-        now = self._env.now
+    def _sign_head(self, epoch: int, life: int) -> Wait:
+        """Have the keeper sign the epoch's tree head, as each witness is to see it."""
         shown = [self.view(place) for place in range(len(self.witnesses))]
-        heads = [head_of(log, self.keeper, epoch, now) for log in shown]
-        yield self._spend_cpu(keeper, self._sign_ns(epoch, self.keeper))
-        if keeper.life != life:
+        heads = [head_of(log, self.keeper, epoch, self._env.now) for log in shown]
+        return after(self._signing(self._keeper_node, epoch), self._distribute_heads, heads, life)
+
+    def _distribute_heads(self, heads: list[TreeHead], life: int) -> None:
+        """Ask each witness to co-sign its head, unless the keeper has crashed while signing."""
+        if self._keeper_node.life != life:
             return
         first = WitnessRound(heads[0], len(self.witnesses))
         self.rounds.append(first)
         for place, head in enumerate(heads):
             generation = self.signing_key(place)
-            signature = self.keys.sign(self.keeper, head.signed_bytes(), generation)
-            signed = SignedHead(head, signature)
-            self._env.process(self._request_cosignature(first, place, signed))
+            signed = SignedHead(head, self.keys.sign(self.keeper, head.signed_bytes(), generation))
+            node = self._network.nodes[self.witnesses[place]]
+            Workflow(self._env, self._request_cosignature, _Request(first, place, node, signed))
 
-    def _spend_cpu(self, node: Node, work_ns: int) -> Any:
+    def _spend_cpu(self, node: Node, work_ns: int) -> Event:
         now = self._env.now
         return self._env.timeout(node.cpu.serve(now, work_ns) - now)
 
-    def _sign_ns(self, epoch: int, validator: int) -> int:
+    def _signing(self, node: Node, epoch: int) -> Event:
+        """Charge a validator's CPU for signing a head, and return the event of its completion."""
         key = self._streams.key("compliance/heads")
-        return self._costs.sign_ns(mix(key, epoch, validator))
+        return self._spend_cpu(node, self._costs.sign_ns(mix(key, epoch, node.id)))
 
     # Asking a witness
 
-    def _request_cosignature(self, about: WitnessRound, place: int, signed: SignedHead) -> Steps:
-        """Send a tree head to the witness at `place`, retrying while it is unreachable."""
-        source = self._network.nodes[self.keeper]
-        target = self._network.nodes[self.witnesses[place]]
-        pause = FIRST_PAUSE_NS
-        for _ in range(TRIES):
-            delay = self._network.send(source, target, HEAD_BYTES)
-            if delay is not None:
-                yield self._env.timeout(delay)
-                if target.up:
-                    yield from self._verify_and_cosign(about, place, signed, source, target)
-                    return
-            yield self._env.timeout(pause)
-            pause *= 2
+    def _request_cosignature(self, request: _Request, failures: int = 0) -> Wait:
+        """Send a tree head to its witness, retrying while that is unreachable."""
+        if failures == TRIES:
+            return None
+        delay = self._network.send(self._keeper_node, request.node, HEAD_BYTES)
+        if delay is None:
+            return self._retry(request, failures)
+        return after(self._env.timeout(delay), self._receive_head, request, failures)
 
-    def _verify_and_cosign(
-        self, about: WitnessRound, place: int, signed: SignedHead, source: Node, target: Node
-    ) -> Steps:
-        """Have witness `place` check a head's key and consistency, then co-sign or refuse it."""
-        known = self._known[place]
-        head = signed.head
-        life = target.life
+    def _retry(self, request: _Request, failures: int) -> Wait:
+        pause = self._env.timeout(FIRST_PAUSE_NS << failures)
+        return after(pause, self._request_cosignature, request, failures + 1)
+
+    def _receive_head(self, request: _Request, failures: int) -> Wait:
+        if not request.node.up:
+            return self._retry(request, failures)
+        verified = self._spend_cpu(request.node, self._costs.verify_ns)
+        return after(verified, self._check_consistency, request, request.node.life)
+
+    def _check_consistency(self, request: _Request, life: int) -> Wait:
+        """Have the witness hash the proof that a new head extends the latest one it knows."""
+        latest = self._known[request.place].latest
+        head = request.signed.head
+        if request.node.life != life or (latest and latest.head.epoch >= head.epoch):
+            return None
+        shown = self.view(request.place)
         proof: list[bytes] = []
-        yield self._spend_cpu(target, self._costs.verify_ns)
-        if target.life != life or (known.latest and known.latest.head.epoch >= head.epoch):
-            return
-        shown = self.view(place)
-        if known.latest is not None and known.latest.head.size <= head.size <= len(shown):
-            proof = shown.tree.consistency_proof(known.latest.head.size, head.size)
-        yield self._spend_cpu(target, self._costs.hash_ns(2 * HASH_BYTES * (len(proof) + 1)))
-        if target.life != life:
-            return
+        if latest is not None and latest.head.size <= head.size <= len(shown):
+            proof = shown.tree.consistency_proof(latest.head.size, head.size)
+        work_ns = self._costs.hash_ns(2 * HASH_BYTES * (len(proof) + 1))
+        return after(self._spend_cpu(request.node, work_ns), self._decide, request, life, proof)
+
+    def _decide(self, request: _Request, life: int, proof: list[bytes]) -> Wait:
+        """Have the witness co-sign or refuse a head, according to its key and its proof."""
+        about, place, node, signed = request
+        if node.life != life:
+            return None
         in_force = self.keys.in_force(self.keeper, signed.signature)
         if not in_force and self.signing_key(place) is None:
             # The key was rotated while the head was in flight, so the keeper signs again.
-            if (back := self._network.send(target, source, HEAD_BYTES)) is not None:
-                yield self._env.timeout(back)
-                yield self._spend_cpu(source, self._sign_ns(head.epoch, self.keeper))
-                again = SignedHead(head, self.keys.sign(self.keeper, head.signed_bytes()))
-                yield from self._request_cosignature(about, place, again)
-            return
-        reason = known.consider(signed, proof) if in_force else "revoked_key"
-        who = f"witness/{target.id}"
-        if reason:
-            about.refused += 1
-            self.refusals += 1
-            about.reason = about.reason or reason
-            self._report(who, reason, f"head of epoch {head.epoch}")
-            return
-        yield self._spend_cpu(target, self._sign_ns(head.epoch, target.id))
-        cosignature = self.keys.sign(target.id, head.signed_bytes())
-        self.kept.append(signed._replace(cosignatures=((target.id, cosignature),)))
-        if self._settings.audit.gossip:
-            self._gossip_to_witnesses(place, signed)
-        back = self._network.send(target, source, HEAD_BYTES)
+            back = self._network.send(node, self._keeper_node, HEAD_BYTES)
+            if back is None:
+                return None
+            return after(self._env.timeout(back), self._sign_again, request)
+        reason = self._known[place].consider(signed, proof) if in_force else "revoked_key"
+        if not reason:
+            return after(self._signing(node, signed.head.epoch), self._cosign, request)
+        about.refused += 1
+        self.refusals += 1
+        about.reason = about.reason or reason
+        self._report(f"witness/{node.id}", reason, f"head of epoch {signed.head.epoch}")
+        return None
+
+    def _sign_again(self, request: _Request) -> Wait:
+        done = self._signing(self._keeper_node, request.signed.head.epoch)
+        return after(done, self._request_with_new_key, request)
+
+    def _request_with_new_key(self, request: _Request) -> Wait:
+        head = request.signed.head
+        again = SignedHead(head, self.keys.sign(self.keeper, head.signed_bytes()))
+        return self._request_cosignature(request._replace(signed=again))
+
+    def _cosign(self, request: _Request) -> Wait:
+        """Keep the co-signed head, show it to the other witnesses, and answer the keeper."""
+        _, place, node, signed = request
+        cosignature = self.keys.sign(node.id, signed.head.signed_bytes())
+        self.kept.append(signed._replace(cosignatures=((node.id, cosignature),)))
+        for other in range(len(self.witnesses)) if self._settings.audit.gossip else ():
+            if other != place:
+                Workflow(self._env, self._gossip, node, other, signed)
+        back = self._network.send(node, self._keeper_node, HEAD_BYTES)
         if back is None:
-            return
-        yield self._env.timeout(back)
-        yield self._spend_cpu(source, self._costs.verify_ns)
-        if self.keys.verify(target.id, head.signed_bytes(), cosignature):
-            about.cosigned += 1
-            about.complete_ns = self._env.now
+            return None
+        return after(self._env.timeout(back), self._receive_cosignature, request, cosignature)
+
+    def _receive_cosignature(self, request: _Request, cosignature: bytes) -> Wait:
+        verified = self._spend_cpu(self._keeper_node, self._costs.verify_ns)
+        return after(verified, self._count_cosignature, request, cosignature)
+
+    def _count_cosignature(self, request: _Request, cosignature: bytes) -> None:
+        if self.keys.verify(request.node.id, request.signed.head.signed_bytes(), cosignature):
+            request.about.cosigned += 1
+            request.about.complete_ns = self._env.now
 
     # Gossip between witnesses
 
-    def _gossip_to_witnesses(self, place: int, signed: SignedHead) -> None:
-        """Have every witness other than `place` compare the head with its own."""
-        for other in range(len(self.witnesses)):
-            if other != place:
-                self._env.process(self._compare_heads(place, other, signed))
-
-    def _compare_heads(self, place: int, other: int, signed: SignedHead) -> Steps:
-        """Send the head of witness `place` to witness `other`, which checks it against its own."""
-        source = self._network.nodes[self.witnesses[place]]
+    def _gossip(self, source: Node, other: int, signed: SignedHead) -> Wait:
+        """Send a head to the witness at the place `other`, which checks it against its own."""
         target = self._network.nodes[self.witnesses[other]]
         delay = self._network.send(source, target, HEAD_BYTES)
         if delay is None:
-            return
-        yield self._env.timeout(delay)
+            return None
+        return after(self._env.timeout(delay), self._receive_gossip, target, other, signed)
+
+    def _receive_gossip(self, target: Node, place: int, signed: SignedHead) -> Wait:
         if not target.up:
-            return
-        yield self._spend_cpu(target, self._costs.verify_ns)
-        split = self._known[other].compare(signed)
-        if split is not None:
+            return None
+        verified = self._spend_cpu(target, self._costs.verify_ns)
+        return after(verified, self._compare_heads, place, signed)
+
+    def _compare_heads(self, place: int, signed: SignedHead) -> None:
+        if self._known[place].compare(signed) is not None:
             sizes = f"two heads of {signed.head.size} records, signed by validator {self.keeper}"
-            self._report(f"witness/{target.id}", "split_view", sizes)
+            self._report(f"witness/{self.witnesses[place]}", "split_view", sizes)
 
     # The auditor
 

@@ -281,6 +281,7 @@ class Engine:
         except ModuleNotFoundError as error:
             raise missing_library("access control", "cedarpy") from error
         self._cedar = cedarpy
+        self._sources = policies, schema
         try:
             self._schema = cedarpy.Schema.from_str(schema)
         except ValueError as error:
@@ -303,6 +304,10 @@ class Engine:
             for policy in parsed.values()
             if policy["effect"] == "permit"
         ]
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        """Pickle the source texts, because Cedar's parsed objects cannot be pickled."""
+        return Engine, self._sources
 
     def _insert_policy_names(self, text: str) -> str:
         """Replace Cedar's positional policy ids in a message with the policies' names."""

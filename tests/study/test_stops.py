@@ -1,6 +1,7 @@
 """Signals, time limits and kills: what each leaves, and that `resume` finishes it."""
 
 import os
+import pickle
 import pty
 import random
 import signal
@@ -167,7 +168,7 @@ def test_only_a_second_ctrl_c_stops_at_once():
 
 
 def test_a_time_limit_without_a_checkpoint_is_no_pause(tmp_path, monkeypatch):
-    monkeypatch.setattr(checkpoints, "why_unsupported", lambda _: "ruled out")
+    monkeypatch.setattr(checkpoints, "write_image", lambda *_: pickle.dumps(n for n in ()))
     pool = WorkerPool(count=0, time_limit_s=1e-6)
     outcome = run_study(study(tmp_path), tmp_path, workers=pool)
     assert outcome.state == "failed"

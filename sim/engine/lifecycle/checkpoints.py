@@ -14,7 +14,6 @@ from __future__ import annotations
 
 import json
 import logging
-import pickle
 import shutil
 import time
 from contextlib import suppress
@@ -23,11 +22,12 @@ from typing import Any, NamedTuple
 
 from sim.compiled.finder import core
 from sim.engine.build import Replicate
-from sim.engine.lifecycle.own_code import own_modules
-from sim.engine.pickling import DamagedImage, read_image, write_image
+from sim.engine.lifecycle.own_code import own_kinds, own_modules
+from sim.engine.pickling import DamagedImage, check_picklable, read_image, write_image
 from sim.record.folder.runs import RunError
 from sim.record.folder.store import sync_folder, write_json
 from sim.record.machine import cpu_time_ns
+from sim.record.rocks import RocksStore
 from sim.record.tables.recorder import Recorder
 from sim.scenario.model import Scenario
 from sim.settings.user_code.own import forget_used_files
@@ -41,6 +41,7 @@ EVERY_S = 600.0
 """Wall-clock time between two checkpoints."""
 _RETRY_S = 60.0
 """Wall-clock time until the next attempt, after the disk has refused a checkpoint."""
+NO_CHECKPOINTS = "cannot save checkpoints, so `resume` will repeat this work: %s"
 
 
 class TimeSpent(NamedTuple):
@@ -71,26 +72,19 @@ def remove_checkpoint(folder: Path) -> None:
         folder.parent.rmdir()
 
 
-def why_unsupported(scenario: Scenario) -> str | None:
-    """Return why a scenario can have no checkpoints; None if it can."""
-    settings = {
-        "compliance": scenario.compliance is not None,
-        "protocol: program": scenario.protocol.kind == "program",
-        "storage: rocksdb": scenario.storage == "rocksdb",
-        "signatures: real": scenario.crypto.signatures == "real",
-    }
-    return next((f"not supported with `{name}`" for name, on in settings.items() if on), None)
-
-
 class CheckpointKeeper:
     """Saves and restores the checkpoint of one replicate. It does nothing if it has no folder.
 
-    `identity` names the replicate.
+    `identity` names the replicate. `recorder` and `store` hold open files, so only their contents
+    are saved, and a restored replicate writes to the new ones.
     """
 
-    def __init__(self, folder: Path | None, identity: str, recorder: Recorder) -> None:
+    def __init__(
+        self, folder: Path | None, identity: str, recorder: Recorder, store: RocksStore | None
+    ) -> None:
         self._folder = folder
         self._recorder = recorder
+        self._store = store
         self._made_by = {"replicate": identity, "validators": core()}
         self._began = TimeSpent(time.monotonic_ns(), cpu_time_ns())
         self._before = TimeSpent()
@@ -118,20 +112,35 @@ class CheckpointKeeper:
                 return not made_by.get("interpreted_kernels")
         return False
 
+    def check_possible(self, replicate: Replicate) -> None:
+        """Warn before the first event if a replicate holds state that no checkpoint can save."""
+        scenario = replicate.scenario
+        if self._folder is None:
+            return
+        if scenario.protocol.kind == "program":
+            self._give_up("the validators are external programs")
+        elif own_kinds(scenario):
+            try:
+                state = replicate, state_of(own_modules(scenario))
+                check_picklable(state, self._recorder, self._store)
+            except Exception as error:  # A user-defined class may hold or raise anything.
+                self._give_up(error)
+
+    def _give_up(self, why: object) -> None:
+        self._possible = False
+        log.warning(NO_CHECKPOINTS, why)
+
     def save(self, replicate: Replicate) -> None:
         """Replace the checkpoint. If that fails, log a warning and let the run continue."""
         early_s = 0.0
         if self._folder is not None and self._possible:
             try:
-                if why := why_unsupported(replicate.scenario):
-                    raise pickle.PicklingError(why)
                 self._write_checkpoint(self._folder, replicate)
             except OSError as error:
                 log.warning("cannot save a checkpoint at %g s: %s", replicate.now_ns / 1e9, error)
                 early_s = max(0.0, EVERY_S - _RETRY_S)
             except Exception as error:  # A user-defined class may hold or raise anything.
-                self._possible = False
-                log.warning("cannot save checkpoints, so `resume` will repeat this work: %s", error)
+                self._give_up(error)
         self._saved_s = time.monotonic() - early_s
 
     def _write_checkpoint(self, folder: Path, replicate: Replicate) -> None:
@@ -148,7 +157,9 @@ class CheckpointKeeper:
         own_state = state_of(modules)
         # It is signed before it takes effect, so that a kill leaves none that `resume` refuses.
         new = folder / "world.new"
-        write_image(new, (replicate, parts, self.time_spent, own_state), self._recorder)
+        stored = {} if self._store is None else self._store.contents()
+        state = replicate, parts, stored, self.time_spent, own_state
+        write_image(new, state, self._recorder, self._store)
         sign_checkpoint(new)
         new.replace(folder / "world")
         sync_folder(folder)
@@ -169,12 +180,15 @@ class CheckpointKeeper:
             self._check_compatible(made_by)
             # A pickle only names its classes, so their modules are loaded first.
             modules = own_modules(scenario, made_by.get("modules", ()))
-            replicate, parts, self._before, own_state = read_image(folder / "world", self._recorder)
+            state = read_image(folder / "world", self._recorder, self._store)
+            replicate, parts, stored, self._before, own_state = state
             self._recorder.adopt_parts(folder, parts)
         except (DamagedImage, FileNotFoundError, ValueError) as error:
             name = f"{folder.parent.name}/{folder.name}"
             raise RunError(f"{name}: {error}; remove that folder to start over") from None
         assert isinstance(replicate, Replicate)
+        if self._store is not None:
+            self._store.load(stored)
         saved = {name for name, _, _ in own_state}
         restore([module for module in modules if module.__name__ in saved], own_state)
         log.warning("resuming from checkpoint %s at %g s", folder.name, replicate.now_ns / 1e9)

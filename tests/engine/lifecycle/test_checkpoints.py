@@ -21,6 +21,7 @@ from sim.world.pages import fresh_bytes
 from tests.release.facts import ROOT, STORED, read
 from tests.release.worlds import WORLDS
 from tests.support.custom_rules import all_three
+from tests.test_scenarios import SHIPPED
 
 pytestmark = pytest.mark.integration
 
@@ -31,7 +32,7 @@ def seven_nodes(*overrides):
     return sim.load_scenario(ROOT / "scenarios" / "seven_nodes.yaml", overrides)
 
 
-def part_of(scenario, folder, saved, stop_ns):
+def part_of(scenario, folder, saved, stop_ns, until_ns=None):
     """Run until asked to stop; return where it began, and the result."""
     stop, seen = StopRequest(), []
 
@@ -39,7 +40,8 @@ def part_of(scenario, folder, saved, stop_ns):
         seen.append(reached.simulated_ns)
         stop.requested = reached.simulated_ns >= stop_ns
 
-    result, _ = replicate(scenario, folder, ReplicateIndex(0, 1, 0, 1), progress, stop, saved=saved)
+    place = ReplicateIndex(0, 1, 0, 1)
+    result, _ = replicate(scenario, folder, place, progress, stop, saved=saved, until_ns=until_ns)
     return seen[0], result
 
 
@@ -58,16 +60,16 @@ def interrupted(scenario, out, at_ns):
 def test_a_world_that_stops_twice_has_its_stored_digests(name, tmp_path, caplog):
     with chdir(ROOT):
         scenario = WORLDS[name].load().points()[0].scenario
-    why, reached_ns, saved = checkpoints.why_unsupported(scenario), 0, tmp_path / "c" / "0-0"
+    is_program, reached_ns, saved = name == "program", 0, tmp_path / "c" / "0-0"
     for third in (1, 2, 4):
         stop_ns = scenario.duration_ns * third // 3
         began_ns, result = part_of(scenario, tmp_path / str(third), saved, stop_ns)
-        assert began_ns == (0 if why else reached_ns), caplog.text
+        assert began_ns == (0 if is_program else reached_ns), caplog.text
         reached_ns = result.simulated_ns
         assert reached_ns <= stop_ns + 9 * S // 4
         if result.state == "complete":
             break
-        assert (why or "") in caplog.text
+        assert ("cannot save" in caplog.text) == is_program
     assert not saved.parent.exists()
     stored = read(STORED / f"{name}.json")
     for table, found in result.tables.items():
@@ -75,14 +77,55 @@ def test_a_world_that_stops_twice_has_its_stored_digests(name, tmp_path, caplog)
         assert stored.get(f"point 0, replicate 0: table {table}", fact) == fact, table
 
 
-@pytest.mark.integration
-def test_a_stopped_run_with_real_signatures_says_why_it_has_no_checkpoint(tmp_path, caplog):
-    scenario = sim.load_scenario(
-        {"validators": {"count": 4}, "duration": "5 s", "crypto": {"signatures": "real"}}
-    )
-    _, result = part_of(scenario, tmp_path / "run", tmp_path / "c" / "0-0", S // 4)
-    assert result.simulated_ns < scenario.duration_ns
-    assert "not supported with `signatures: real`" in caplog.text
+@pytest.mark.slow
+@pytest.mark.parametrize("name", SHIPPED)
+def test_every_shipped_scenario_can_be_resumed(name, tmp_path, caplog):
+    """This runs the first seconds of the first point, with at most 20,000 agents."""
+    scenario = sim.load_scenario(name).points()[0].scenario
+    is_large = scenario.validators.count > 20
+    if scenario.agents is not None and scenario.agents.count > 20_000:
+        scenario = sim.load_scenario(name, ["agents.count=20000"]).points()[0].scenario
+    stop_ns = S // 4 if is_large else min(scenario.duration_ns // 3, 3 * S)
+    _, first = part_of(scenario, tmp_path / "first", tmp_path / "saved", stop_ns)
+    end_ns = first.simulated_ns + S // 4
+    began_ns, resumed = part_of(scenario, tmp_path / "rest", tmp_path / "saved", end_ns, end_ns)
+    assert began_ns == first.simulated_ns, caplog.text
+    assert resumed.tables == part_of(scenario, tmp_path / "whole", None, end_ns, end_ns)[1].tables
+
+
+@pytest.mark.parametrize("suite", ["pqcrypto", "pycryptodome"])
+def test_real_signatures_survive_a_checkpoint(suite, tmp_path):
+    crypto = {"signatures": "real", "suite": suite}
+    scenario = sim.load_scenario({"validators": {"count": 4}, "duration": "1 s", "crypto": crypto})
+    first = interrupted(scenario, tmp_path, S // 2)
+    assert (first.path / "checkpoints" / "0-0" / "world").exists()
+    assert resume_study(first.path, workers=0).digest == sim.run(scenario, tmp_path).digest
+
+
+HOLDS_A_GENERATOR = """
+from sim.attacks.base import ValidatorAttack
+
+NUMBERS = (number for number in range(9))
+
+
+class Idle(ValidatorAttack):
+    def change(self, me, effect, now_ns):
+        yield effect
+"""
+
+
+@pytest.mark.parametrize("what", ["class", "process"])
+def test_a_run_without_checkpoints_says_so_before_it_advances(what, tmp_path, caplog):
+    def process(env, _):
+        yield env.timeout(1)
+
+    (tmp_path / "idle.py").write_text(HOLDS_A_GENERATOR)
+    attack = {"kind": f"{tmp_path}/idle.py:Idle", "nodes": {"ids": [0]}}
+    network = {"validators": {"count": 4}, "duration": "250 ms"}
+    network |= {"adversaries": [attack]} if what == "class" else {}
+    told, processes = [], [process] if what == "process" else []
+    sim.run(network, tmp_path, progress=lambda _: told.append(caplog.text), processes=processes)
+    assert "cannot save checkpoints" in told[0]
 
 
 @pytest.mark.slow

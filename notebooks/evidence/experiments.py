@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 import pytest
 
 import sim
-from notebooks.evidence import far_regions, slowdown_searches
+from notebooks.evidence import far_regions, interruptions, slowdown_searches
 from sim.search.worst.networks import full_network, small_network
 from tests.analysis import test_splitting_groups
 from tests.engine.clouds import test_any_region, test_recovery
@@ -179,6 +179,12 @@ EXPERIMENTS = {
         4,
         [50],
         test_stops.test_a_study_killed_at_random_moments_resumes_to_the_right_digests,
+    ),
+    "interruptions": Experiment(
+        "full-size runs that are interrupted twice keep their digests, compiled and interpreted",
+        15,
+        list(interruptions.SCENARIOS),
+        interruptions.check,
     ),
 }
 

@@ -134,7 +134,9 @@ def without_late_events(scenario: Scenario, duration_ns: int) -> tuple[Scenario,
     duration that it was written for, to which its expected counts refer.
     """
     written_ns = max(scenario.duration_ns, scenario.shortened_from_ns or 0)
-    late = replace(scenario, duration_ns=duration_ns, shortened_from_ns=written_ns).late_items()
+    shortened_from_ns = written_ns if duration_ns < written_ns else None
+    trial = replace(scenario, duration_ns=duration_ns, shortened_from_ns=shortened_from_ns)
+    late = trial.late_items()
     whole = replace(scenario, duration_ns=written_ns, shortened_from_ns=None)
     if not late:
         return whole, ()
@@ -157,7 +159,13 @@ def has_passing_attack(scenario: Scenario) -> bool:
 
 
 def trial_scenario(
-    scenario: Scenario, of: Resource, amount: int, *, duration_ns: int, replicates: int
+    scenario: Scenario,
+    of: Resource,
+    amount: int,
+    *,
+    duration_ns: int,
+    replicates: int,
+    with_rules: bool = True,
 ) -> Scenario:
     """Return the scenario of a trial with this amount and length. Raises Unworkable."""
     scenario, _ = without_late_events(scenario, duration_ns)
@@ -170,7 +178,7 @@ def trial_scenario(
         replicates=replicates,
         expect=held_to.checks,
     )
-    return require_valid(made, amount_text(of, amount))
+    return require_valid(made, amount_text(of, amount)) if with_rules else made
 
 
 def at_peaks(scenario: Scenario) -> list[Scenario]:

@@ -70,17 +70,22 @@ _OTHERS = 2
 _Cheapest: TypeAlias = Callable[[Callable[[Candidate], bool], Sequence[int]], Candidate | None]
 
 
-def scenarios_for(scenario: Scenario, request: PlanRequest, name: str) -> tuple[Scenario, Scenario]:
-    """Return the scenario at a demand, and at its peak plus the headroom, with equal settings."""
+def scenarios_for(
+    scenario: Scenario, request: PlanRequest, name: str, *, with_rules: bool = True
+) -> tuple[Scenario, Scenario]:
+    """Return the scenario at a demand, and at its peak plus the headroom, with equal settings.
+
+    The write-up of a finished plan applies no rules, since they may have changed since it was made.
+    """
     agents = request.demands[name]
     scenario = with_storage(scenario, request.storage)
     scenario = within_government(scenario) if request.keep_government else scenario
-    fuller = at_demand(scenario, with_headroom(request, agents))
+    fuller = at_demand(scenario, with_headroom(request, agents), with_rules=with_rules)
     busiest = at_peaks(with_load_of(fuller, spikes.at_peak(fuller)))[0]
     # The peak does not last, so the verdict of its runs must not ask the disks to retain it.
     busiest = with_disk_size_of(busiest, fuller, retention_ns=None)
     design = prepare_scenario(busiest, request.survive)
-    usual = prepare_scenario(at_demand(scenario, agents), request.survive)
+    usual = prepare_scenario(at_demand(scenario, agents, with_rules=with_rules), request.survive)
     return with_disk_speed_of(replace(usual, consensus=design.consensus), design), design
 
 

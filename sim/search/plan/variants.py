@@ -72,10 +72,15 @@ def round_up(value: float) -> int:
     return int(ceil(value / unit) * unit)
 
 
-def at_demand(scenario: Scenario, agents: int) -> Scenario:
+def at_demand(scenario: Scenario, agents: int, *, with_rules: bool = True) -> Scenario:
     """Return the scenario with this many agents, and its expected traffic in proportion."""
     made = resources.trial_scenario(
-        scenario, "agents", agents, duration_ns=scenario.duration_ns, replicates=1
+        scenario,
+        "agents",
+        agents,
+        duration_ns=scenario.duration_ns,
+        replicates=1,
+        with_rules=with_rules,
     )
     return replace(made, name=scenario.name)
 

@@ -50,7 +50,8 @@ def cautions(scenario: Scenario, request: PlanRequest, plan: DemandPlan) -> Iter
     assert plan.best is not None
     best = plan.best
     usual, made = (
-        deployed(s, best.deployment) for s in scenarios_for(scenario, request, plan.name)
+        deployed(s, best.deployment)
+        for s in scenarios_for(scenario, request, plan.name, with_rules=False)
     )
     if losses := [test for test in best.evidence if test.lost]:
         share = max(tolerance.places(made, request.survive).values())

@@ -82,7 +82,7 @@ def test_an_explore_search_with_a_removed_strategy_opens_but_does_not_go_on(answ
 )
 def test_the_scenario_of_a_finding_runs(answers, pattern, verdict):
     (file,) = Path("results").glob(pattern)
-    assert sim.run(file, progress=False).verdict == verdict
+    assert sim.run(sim.load_scenario(file, trust=True), progress=False).verdict == verdict
 
 
 @pytest.mark.parametrize("name", ["attack.yaml", "fitted.yaml", "best.yaml"])

@@ -89,7 +89,7 @@ def test_an_explore_search_with_a_removed_strategy_opens_but_does_not_go_on(answ
 )
 def test_the_scenario_of_a_finding_runs(answers, pattern, verdict):
     (file,) = Path("results").glob(pattern)
-    assert sim.run(file, progress=False).verdict == verdict
+    assert sim.run(sim.load_scenario(file, trust=True), progress=False).verdict == verdict
 
 
 @pytest.mark.parametrize("commit", ["fcdf6e9e", "96e2b87a", "c250e0f8", "d34be446"])

@@ -1,11 +1,10 @@
-"""Draw latency against throughput, and fit the costs of a transaction to measured points."""
+"""Draw latency against throughput."""
 
 from __future__ import annotations
 
 import os
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import replace
 from typing import Any
 
 from sim.answers.errors import OutOfTime
@@ -13,19 +12,15 @@ from sim.answers.stored import StoredAnswer
 from sim.answers.work import SearchProgress, Work, Workers, folder_for
 from sim.api.running import ScenarioLike
 from sim.api.scenarios import load_scenario
-from sim.search.curve.costs import check_names
 from sim.search.curve.curves import Curves, colour_indices, make_curves
-from sim.search.curve.fitting import Fit, make_fit, split_testbeds
 from sim.search.curve.measured import kept_points, read_points
 from sim.search.curve.runs import MOST_POINTS
 from sim.search.curve.samples import STATISTICS, Statistic, own_load
-from sim.search.curve.testbeds import Crashed
 from sim.search.curve.variants import scenarios_by_label
 from sim.settings.values import plain_arguments
 
-__all__ = ["Curves", "Fit", "curve", "fit"]
+__all__ = ["Curves", "curve"]
 
-USUAL_COSTS = ("verify", "delay")
 _LEAST_POINTS = 3
 
 
@@ -98,71 +93,6 @@ def curve(
         work.begin("curve", folder, *loaded, vary=axes, beside=table, where=where, **asked)
         return make_curves(curves, colours, points, statistic, replicates, work)
     return work.give_up("Latency vs. throughput")
-
-
-@plain_arguments
-def fit(
-    scenario: ScenarioLike,
-    points: Any,
-    *,
-    costs: str | Sequence[str] = USUAL_COSTS,
-    size: int | Sequence[int] = (),
-    crashed: Crashed = "last",
-    where: Mapping[str, object] | None = None,
-    replicates: int | None = None,
-    out: str | os.PathLike[str] = "results",
-    budget: str | None = None,
-    workers: Workers = None,
-    progress: SearchProgress = True,
-) -> Fit | StoredAnswer:
-    """Fit up to three per-transaction costs to measurements, and validate on held-out points.
-
-    The costs are fitted to the crash-free points of one network size, then used to predict the knee
-    and the latencies below it for every other size and crash count in the table. If the table has
-    no other configuration, every second point is held out and predicted instead.
-
-    Args:
-        scenario: The testbed, as a scenario with `clients`, a path, a shipped name or a dict.
-        points: The measured points: a path, a data frame, or a dict with `file` and other
-            table-file keys, such as `columns`.
-        costs: The keys of `clients.costs` to fit: "receive", "execute", "delay", and one of
-            "verify", "hash_per_kib" and "store_per_kib". The others keep the scenario's values, or
-            0 if it sets no costs. In place of "delay", "message" fits the CPU time of a consensus
-            message, `validators.process.receive`. "window" fits `clients.batches.tcp.max_window` to
-            the highest throughput of the smallest size.
-        size: The network size or sizes to fit to, in validators. The default is the scenario's.
-        crashed: Whether the "first" or "last" validators crash, in round-robin order across
-            regions.
-        where: Keeps the rows that have these values, such as `{"system": "tusk"}`.
-        replicates: The number of runs per point. The default is the scenario's, and at least 3 with
-            crashes.
-        out: The parent folder for the results.
-        budget: As for `curve`.
-        workers: As for `curve`.
-        progress: As for `curve`.
-
-    Raises:
-        ValueError: An argument, the scenario or the table is not valid, or the points cannot
-            determine the costs.
-        RunError: A simulation failed.
-    """
-    problems = _replicate_problems(replicates)
-    if crashed not in ("first", "last"):
-        problems.append(f"`crashed` must be first or last, not `{crashed}`")
-    with Work(workers, progress, budget, problems) as work, suppress(OutOfTime):
-        loaded = load_scenario(scenario)
-        measured = read_points(points, where)
-        costs = [costs] if isinstance(costs, str) else costs
-        names = list(dict.fromkeys(name.removeprefix("clients.costs.") for name in costs))
-        check_names(names)
-        sizes = [size] if isinstance(size, int) else list(size)
-        seen, unseen = split_testbeds(loaded, measured, sizes, crashed)
-        asked = {"costs": names, "size": sizes, "crashed": crashed, "replicates": replicates}
-        folder = folder_for(out, loaded, "fit", measured, asked)
-        work.begin("fit", folder, loaded, points=kept_points(points, where), where=where, **asked)
-        found = make_fit(loaded, seen, unseen, names, replicates, work)
-        return replace(found, scenario=load_scenario(found.scenario))
-    return work.give_up(f"Costs fitted for {loaded.name}")
 
 
 def _replicate_problems(replicates: int | None) -> list[str]:

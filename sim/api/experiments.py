@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -19,13 +19,7 @@ from sim.answers.errors import Problem, Unworkable
 from sim.answers.work import RESUMED, SearchProgress, Workers, folder_for
 from sim.api.running import ScenarioLike
 from sim.api.scenarios import load_scenario
-from sim.experiments import protocols
-from sim.experiments.dht import dht_frame, plan_of
-from sim.experiments.dht_plots import dht_answer
 from sim.experiments.live_card import live_answer
-from sim.experiments.phase_diagram import phase_frame, phase_problems
-from sim.experiments.phase_plot import phase_answer
-from sim.experiments.published import compare, published_answer, select
 from sim.experiments.recovery import (
     SCOPES,
     by_name,
@@ -48,100 +42,17 @@ from sim.record.folder.stored_scenario import allowed_scenario
 from sim.scenario.loading.own import seen_from
 from sim.scenario.loading.received import admit
 from sim.scenario.model import Scenario
-from sim.settings import spellings
 from sim.settings.document import yaml_text
 from sim.settings.fields import to_plain
 from sim.settings.user_code.trust import trusting
 from sim.settings.values import plain_arguments
-from sim.study.runner import WorkerPool
 
-__all__ = ["baselines", "dht", "phase", "published", "recovery", "run_live", "targets"]
+__all__ = ["recovery", "run_live", "targets"]
 
 
 def _below(**pairs: tuple[float, int]) -> list[Problem]:
     """Return a problem for each argument whose value is below its least one."""
     return [(n, f"{v}: must be at least {least}") for n, (v, least) in pairs.items() if v < least]
-
-
-@plain_arguments
-def phase(
-    validators: int = 7,
-    *,
-    runs: int = 3,
-    seed: int = 1,
-    out: str | os.PathLike[str] = "results/phase",
-    workers: Workers = None,
-    progress: SearchProgress = None,
-    budget: str | None = None,
-) -> Answer:
-    """Find the Byzantine share that breaks safety or halts the chain at each quorum level.
-
-    See `sim.experiments.measure_phase` for the first three arguments and the frame. The exit code
-    is 1 if a run contradicts the quorum arithmetic.
-    """
-    problems = [*phase_problems(validators, runs), *_below(seed=(seed, 0))]
-    with ExperimentWork(workers, progress, budget, problems) as work:
-        work.begin_below("phase", out, validators=validators, runs=runs, seed=seed)
-        return work.conclude(phase_frame(validators, runs, seed, work.starmap), phase_answer)
-
-
-@plain_arguments
-def baselines(
-    sizes: Sequence[int] = (),
-    *,
-    delay_ms: float = 20,
-    seed: int = 1,
-    out: str | os.PathLike[str] = "results/baselines",
-    workers: Workers = None,
-    progress: SearchProgress = None,
-    budget: str | None = None,
-) -> Answer:
-    """Compare latency, messages and bytes per block with five published protocols.
-
-    See `sim.experiments.measure_protocols` for the first three arguments and the frame. The default
-    sizes, 4 to 512, take minutes.
-    """
-    sizes = [int(size) for size in sizes] or protocols.SIZES
-    problems = _below(sizes=(min(sizes), 4), delay_ms=(delay_ms, 1), seed=(seed, 0))
-    with ExperimentWork(workers, progress, budget, problems) as work:
-        work.begin_below("baselines", out, sizes=sizes, delay_ms=delay_ms, seed=seed)
-        plan = protocols.ProtocolComparison(sizes, round(delay_ms * protocols.MS), seed)
-        rows = filter(None, work.starmap(protocols.measure, plan.jobs()))
-        return work.conclude(pl.DataFrame(list(rows)), protocols.baselines_answer)
-
-
-@plain_arguments
-def dht(
-    study: str,
-    *,
-    nodes: int | str | None = None,
-    lookups: int | str | None = None,
-    replicates: int | None = None,
-    seed: int = 1,
-    out: str | os.PathLike[str] = "results/dht",
-    workers: Workers = None,
-    progress: SearchProgress = None,
-    budget: str | None = None,
-    **settings: Any,
-) -> Answer:
-    """Measure lookups in a distributed hash table (DHT), isolated from the rest of the network.
-
-    See `sim.experiments.measure_dht` for the studies, their sizes, the `settings` (such as `k` or
-    `timeout`) and the frame. Each replicate runs as one worker job. The "cost" study benchmarks
-    this machine, so it accepts neither `workers` nor `budget`.
-    """
-    nodes = None if nodes is None else spellings.count(nodes)
-    lookups = None if lookups is None else spellings.count(lookups)
-    plan = plan_of(study, nodes, lookups, replicates, seed, settings)
-    problems = _below(seed=(seed, 0))
-    if study == "cost" and (budget or workers not in (None, 0, WorkerPool(), WorkerPool(count=0))):
-        problems.append("study 'cost' benchmarks this machine, so omit workers and budget")
-    with ExperimentWork(workers, progress, budget, problems) as work:
-        size = {"nodes": nodes, "lookups": lookups, "replicates": replicates, "seed": seed}
-        work.begin_below("dht", out, study=study, **size, **settings)
-        work.status(f"measuring {study}")
-        data = dht_frame(study, plan, settings, work.starmap)
-        return work.conclude(data, partial(dht_answer, study))
 
 
 @plain_arguments
@@ -183,39 +94,6 @@ def recovery(
             (name, *each) for (name, _), each in zip(asked, found, strict=True) if each
         ]
         return work.conclude(data, partial(recovery_answer, named, survivals, done))
-
-
-@plain_arguments
-def published(
-    deployments: str | Sequence[str] = (),
-    *,
-    causes: bool = False,
-    quirks: bool = False,
-    overrides: Sequence[str] = (),
-    seed: int = 1,
-    out: str | os.PathLike[str] = "results/published",
-    workers: Workers = None,
-    progress: SearchProgress = None,
-    budget: str | None = None,
-) -> Answer:
-    """Compare simulated latencies with published deployments of HotStuff and CometBFT.
-
-    `deployments` takes names such as "comet/10" or "2-chain"; running all of them takes minutes.
-    See `sim.experiments.measure_published` for the main frame. `causes` adds the sources of latency
-    one at a time, and the "causes" frame has the value after each. `quirks` uses a small standalone
-    model of the authors' nodes instead of the engine. `overrides` takes settings such as
-    "duration=20 s". Each deployment's runs use consecutive seeds starting at `seed`.
-    """
-    names = [deployments] if isinstance(deployments, str) else list(deployments)
-    chosen = select(names, quirks=quirks)
-    problems = _below(seed=(seed, 0))
-    if quirks and overrides:
-        problems.append(("quirks", "cannot be used with --set: this model ignores most settings"))
-    with ExperimentWork(workers, progress, budget, problems) as work:
-        asked: dict[str, Any] = {"quirks": quirks, "overrides": overrides, "seed": seed}
-        work.begin_below("published", out, deployments=names, causes=causes, **asked)
-        rows = compare(chosen, stepwise=causes, starmap=work.starmap, **asked)
-        return work.conclude(rows, partial(published_answer, stepwise=causes))
 
 
 @plain_arguments

@@ -38,9 +38,8 @@ from sim.settings.values import plain_arguments
 
 log = logging.getLogger("creto-sim")
 _RESUMABLE = {
-    **{kind: kind for kind in ("capacity", "curve", "fit", "plan", "worst")},
-    **{kind: kind for kind in ("fuzz", "explore", "flaws", "phase", "baselines", "dht")},
-    **{kind: kind for kind in ("mutants", "recovery", "resilience", "targets", "published")},
+    **{kind: kind for kind in ("capacity", "curve", "plan", "worst", "fuzz", "explore")},
+    **{kind: kind for kind in ("recovery", "resilience", "targets")},
     "live": "run_live",
 }
 """For each kind of search, its function in `sim`. A stored request can call no other."""
@@ -113,7 +112,9 @@ def _resume_search(
     found: StoredAnswer, budget: str | None, workers: Workers, progress: SearchProgress
 ) -> Answer:
     """Check that a stored search is trusted, and repeat its request in the same folder."""
-    if (stored := read_search(found.path)) is None or found.kind not in _RESUMABLE:
+    if found.kind not in _RESUMABLE:
+        raise RunError(f"{found.path}: `{found.kind}` was removed; see the changelog")
+    if (stored := read_search(found.path)) is None:
         raise RunError(f"{found.path}: this search cannot be resumed; repeat its command")
     function = getattr(sys.modules["sim"], _RESUMABLE[found.kind])
     scenarios, named = read_request(found.path, stored["request"])

@@ -1,9 +1,8 @@
-"""Measure the machine that runs the simulator: its speed, and the cost of its signatures."""
+"""Measure the cost of signatures on the machine that runs the simulator."""
 
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
 from dataclasses import asdict
 from functools import partial
 
@@ -12,43 +11,12 @@ import polars as pl
 from sim.analysis.card import Card, TextTable
 from sim.answers.answer import Answer
 from sim.answers.errors import Unworkable
-from sim.answers.work import SearchProgress, Work
-from sim.compiled.finder import core
-from sim.experiments import bench as speeds
 from sim.experiments.base import PlainAnswer
 from sim.paths import user_path
 from sim.plots.simple import bars
 from sim.record.folder.store import write_text
-from sim.settings import spellings
 from sim.settings.values import plain_arguments
 from sim.world.crypto import costs
-
-
-@plain_arguments
-def bench(
-    agents: Sequence[int | str] = speeds.SIZES,
-    seconds: int = 10,
-    *,
-    progress: SearchProgress = None,
-) -> Answer:
-    """Measure this machine's simulation speed, in messages per CPU-second, and memory use.
-
-    Args:
-        agents: The agent counts to benchmark, such as 100_000 or "1M".
-        seconds: The simulated seconds per measurement.
-        progress: False hides progress output. A callback receives one line per measurement.
-    """
-    figures = []
-    with Work(0, progress) as work:
-        work.status("measuring")
-        for figure in speeds.bench([spellings.count(each) for each in agents], seconds):
-            work.say(f"{figure.what}: {figure.value:,} {figure.unit}")
-            figures.append(figure)
-    table = TextTable(
-        ("figure", "unit", "value"), [(f.what, f.unit, f"{f.value:,}") for f in figures], 2
-    )
-    card = Card(title="Speed on this machine", lines=[("validators", core())], table=table)
-    return PlainAnswer("bench", card, {"figures": pl.DataFrame(map(asdict, figures))})
 
 
 @plain_arguments

@@ -1,4 +1,4 @@
-"""The commands `curve` and `fit`: latency against throughput, and costs from measured points."""
+"""The command `curve`, which plots latency against throughput."""
 
 from __future__ import annotations
 
@@ -105,56 +105,6 @@ def curve(
         beside=beside and table_keys(beside, table), where=_parse_where(where), points=points,
         statistic=statistic, replicates=replicates, out=out, workers=pool, budget=budget, csv=csv,
         json=json, labels=label or (),
-    )  # fmt: skip
-
-
-@app.command(
-    epilog="Example: creto-sim fit published/two_chain published/points.csv "
-    "--where system=two_chain"
-)
-@with_exit_code
-@with_trust_option
-def fit(
-    scenario: options.ScenarioFile,
-    points: Annotated[
-        str, typer.Argument(metavar="POINTS", help="A table of measured loads and latencies.")
-    ],
-    cost: _Costs = None,
-    size: _Sizes = None,
-    crashed: Annotated[
-        Literal["first", "last"],
-        typer.Option(help="Which validators crash, in round-robin order across regions."),
-    ] = "last",
-    where: _Where = None,
-    table: TableKeys = None,
-    set_: options.Overrides = None,
-    seed: options.Seed = None,
-    replicates: Annotated[
-        int | None,
-        typer.Option(min=1, help="Runs per point. Default: the scenario's; 3 with crashes."),
-    ] = None,
-    out: options.Out = Path("results"),
-    workers: options.WorkerCount = None,
-    scheduler: options.Scheduler = None,
-    budget: options.Budget = None,
-    csv: options.Csv = False,
-    json: options.Json = False,
-) -> int:
-    """Fit up to three per-transaction costs to measurements, and validate on held-out points.
-
-    The costs are fitted to the crash-free points of one network size, then used to predict the knee
-    and the latencies below it for all other configurations. Writes the scenario with the fitted
-    costs, the errors as CSV, and a figure. A prediction more than 25 % off is marked as a miss but
-    does not affect the exit code.
-    """
-    from sim.api.curves import USUAL_COSTS
-
-    pool = options.workers_of(workers, scheduler)
-    costs = [name.strip() for each in cost or () for name in each.split(",")]
-    return _run_and_print(
-        sim.fit, load(scenario, set_, seed), table_keys(points, table), costs=costs or USUAL_COSTS,
-        size=size or (), crashed=crashed, where=_parse_where(where), replicates=replicates, out=out,
-        workers=pool, budget=budget, csv=csv, json=json,
     )  # fmt: skip
 
 

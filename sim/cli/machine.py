@@ -10,27 +10,10 @@ import typer
 import sim
 from sim.cli.answers import answer
 from sim.cli.exit_codes import FAILED, MET, UsageError, print_error, with_exit_code
-from sim.cli.options import Csv, Json, count_option
+from sim.cli.options import Csv, Json
 from sim.cli.terminal import console
 
 app = typer.Typer()
-
-
-@app.command(epilog="Example: creto-sim bench --agents 10000 --agents 1000000")
-@with_exit_code
-def bench(
-    agents: Annotated[
-        list[int] | None,
-        count_option("Agents to simulate; may be repeated. Default: 10k, 100k, 1M, 10M.", 100),
-    ] = None,
-    seconds: Annotated[int, typer.Option(min=1, help="Simulated seconds per measurement.")] = 10,
-    csv: Csv = False,
-    json: Json = False,
-) -> int:
-    """Measure this machine's simulation speed, in messages per CPU-second, and memory use."""
-    from sim.experiments.bench import SIZES
-
-    return answer(sim.bench, agents or SIZES, seconds, csv=csv, json=json)
 
 
 @app.command("compile", epilog="Example: creto-sim compile")

@@ -96,10 +96,6 @@ def check(
         scenario_argument("Scenario files, or names from `creto-sim list`.", "SCENARIO..."),
     ],
     set_: Overrides = None,
-    upgrade: Annotated[
-        bool,
-        typer.Option("--upgrade", help="List the keys that restore the defaults of release 0.7."),
-    ] = False,
 ) -> int:
     """Check scenarios without running them, and estimate their CPU time and memory.
 
@@ -109,7 +105,6 @@ def check(
     """
     from sim.scenario.libraries import require_libraries
     from sim.scenario.loading.received import admit
-    from sim.scenario.loading.upgrade import upgrade_lines
     from sim.settings.errors import ScenarioErrors
 
     code = MET
@@ -126,8 +121,6 @@ def check(
             continue
         name = label(find(scenario))
         found = _print_checked(screen, name, loaded)
-        if upgrade:
-            screen.out(f"{name}: " + "\n".join(upgrade_lines(find(scenario), set_ or (), loaded)))
         code = code or found
     return code
 

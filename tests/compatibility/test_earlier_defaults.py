@@ -1,21 +1,16 @@
-"""Stored scenarios keep the defaults that they ran with, and `check --upgrade` lists them."""
+"""Stored scenarios keep the defaults that they ran with."""
 
 from __future__ import annotations
 
 import json
 from dataclasses import replace
 from pathlib import Path
-from textwrap import dedent
 
 import pytest
-from ruamel.yaml import YAML
-from typer.testing import CliRunner
 
 import sim
-from sim.cli.main import app
 from sim.scenario.model import FORMAT
 from sim.scenario.sections.connections import PLAIN
-from sim.settings.document import yaml_text
 
 STORED = Path(__file__).parents[1] / "release" / "stored"
 FOUR = {"validators": {"count": 4, "placement": ["aws:us-east-1", "az:eastus2"]}}
@@ -77,55 +72,6 @@ def test_an_earlier_default_does_not_prevent_a_change_of_kind():
     assert changed.network.delays.delay_ns == 10**6
 
 
-def restoring(folder, values):
-    (folder / "s.yaml").write_text(yaml_text(values))
-    result = CliRunner().invoke(app, ["check", "--upgrade", str(folder / "s.yaml")])
-    assert result.exit_code == 0, result.output
-    return YAML(typ="safe").load(dedent(result.stdout.partition("into the file:")[2]))
-
-
-def test_the_printed_keys_restore_the_first_format(tmp_path):
-    keys = restoring(tmp_path, FOUR | {"agents": {"count": 10}})
-    assert keys.keys() == {"network", "validators", "consensus", "ledger", "agents"}
-    restored = keys | {"validators": FOUR["validators"] | keys["validators"]}
-    restored |= {"agents": {"count": 10} | keys["agents"]}
-    assert_is_simplest(sim.load_scenario(restored))
-    assert restoring(tmp_path, restored) is None
-
-
-def test_the_second_format_needs_only_the_keys_that_changed_since(tmp_path):
-    keys = restoring(tmp_path, {"schema": "creto-sim/2", **FOUR, "agents": {"count": 10}})
-    assert keys["network"]["connections"] == {"slow_start": None, "congestion_control": None}
-    assert keys["agents"]["directory"] == {"replicas": 2}
-    assert "failover" not in keys["agents"]
-
-
-def test_stated_and_swept_keys_are_not_listed(tmp_path):
-    sweep = {"grid": {"consensus.store_blocks": [16, 32]}}
-    keys = restoring(tmp_path, FOUR | {"network": {"lanes": "shared"}, "sweep": sweep})
-    assert "store_blocks" not in keys["consensus"]
-    assert "lanes" not in keys["network"]
-
-
-def test_keys_inside_a_swept_map_are_not_listed(tmp_path):
-    sweep = {"grid": {"agents.directory": [{}, {"replicas": 2}]}}
-    keys = restoring(tmp_path, FOUR | {"agents": {"count": 10}, "sweep": sweep})
-    assert "directory" not in keys["agents"]
-
-
-def test_lockstep_in_the_second_format_gets_no_connections(tmp_path):
-    values = {"schema": "creto-sim/2", "extends": "flaws/hotstuff_parent"}
-    assert "connections" not in restoring(tmp_path, values)["network"]
-
-
-def test_a_default_that_refused_the_file_is_not_listed(tmp_path):
-    rows = (f"v{n},aws:us-east-1,{10 * n}" for n in range(1, 5))
-    (tmp_path / "v.csv").write_text("\n".join(["name,region,stake", *rows]))
-    keys = restoring(tmp_path, {"validators": {"file": "v.csv"}})
-    assert "min_stake" not in keys["ledger"]
-    assert keys["weights"] == {}
-
-
 def stored_rotation(folder, schema, **more):
     """Return the leader schedules of the points of a `round_robin` scenario in a run's folder."""
     text = sim.load_scenario(FOUR | {"consensus": {"leader": "round_robin"}} | more).to_yaml()
@@ -147,8 +93,3 @@ def test_a_stored_round_robin_of_the_main_protocol_is_still_reshuffled(schema, t
 
 def test_a_round_robin_that_is_stored_today_stays_one(tmp_path):
     assert stored_rotation(tmp_path, FORMAT) == ["round_robin"]
-
-
-def test_the_upgrade_of_a_round_robin_names_the_reshuffled_one(tmp_path):
-    keys = restoring(tmp_path, FOUR | {"consensus": {"leader": "round_robin"}})
-    assert keys["consensus"]["leader"] == "reshuffled"

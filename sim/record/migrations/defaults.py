@@ -1,6 +1,6 @@
 """The values that a scenario of an earlier format needs today to mean what it did.
 
-A stored scenario gets them written in, and `check --upgrade` prints them for a user's file.
+A stored scenario gets them written in. The changelog lists them for users' own files.
 """
 
 from __future__ import annotations
@@ -61,15 +61,12 @@ OF_KINDS: Final = tuple(
 """The earlier defaults of those keys, which a map loses when it changes to a kind without them."""
 
 
-def earlier_defaults(plain: Mapping[str, Any], regions: int = 3) -> dict[str, Any]:
-    """Return by dotted key what a scenario must state to mean what it did in release 0.7.
-
-    `regions` is the number of regions with a gateway.
-    """
+def earlier_defaults(plain: Mapping[str, Any]) -> dict[str, Any]:
+    """Return by dotted key what a scenario must state to mean what it did in release 0.7."""
     is_second = plain.get("schema") == _SECOND_FORMAT
     swept = _swept_paths(plain)
     found = {}
-    for key, value in ((_of_second(plain, regions) if is_second else _OF_FIRST) | _OF_BOTH).items():
+    for key, value in ((_of_second(plain) if is_second else _OF_FIRST) | _OF_BOTH).items():
         outer, _, last = key.rpartition(".")
         section = key.partition(".")[0]
         holder = _map_at(plain, outer)
@@ -104,9 +101,9 @@ def _swept_paths(plain: Mapping[str, Any]) -> list[str]:
     return [path for axes in designs if isinstance(axes, Mapping) for path in axes]
 
 
-def _of_second(plain: Mapping[str, Any], regions: int) -> dict[str, Any]:
+def _of_second(plain: Mapping[str, Any]) -> dict[str, Any]:
     """Return the defaults of the second format alone that have changed."""
-    found: dict[str, Any] = {"agents.directory.replicas": min(3, regions)}
+    found: dict[str, Any] = {"agents.directory.replicas": 3}
     has_agents = (_map_at(plain, "agents.directory.routing.nodes") or {}).get("kind") == "agents"
     found["agents.directory.routing.refresh"] = "1 h" if has_agents else "10 s"
     spread = _map_at(plain, "consensus.dissemination") or {}

@@ -182,7 +182,7 @@ EXPERIMENTS = {
     ),
     "interruptions": Experiment(
         "full-size runs that are interrupted twice keep their digests, compiled and interpreted",
-        15,
+        12,
         list(interruptions.SCENARIOS),
         interruptions.check,
     ),

@@ -92,7 +92,7 @@ def _rebuild_array_view(kind: type[Any], writeable: bool, *layout: Any) -> Any:
 
 
 @cache
-def _is_filled_later(kind: type[Any]) -> bool:
+def _is_filled_later(kind: Any) -> bool:
     """Return whether objects of a class may stay empty while the rest of a pickle is read.
 
     An object that is hashed by value may be a key, so it must be complete at once. So must the
@@ -147,7 +147,7 @@ class _Writer(cloudpickle.Pickler):  # type: ignore[misc]
 
     def reducer_override(self, value: Any) -> Any:
         """Return how to rebuild what needs custom pickling, such as views of a shared array."""
-        kind = type(value)
+        kind: Any = type(value)
         if kind is PayloadRef or kind is Vote:  # These are most of the objects.
             return kind, value[:]
         if id(value) in self._outside:

@@ -41,7 +41,6 @@ EVERY_S = 600.0
 """Wall-clock time between two checkpoints."""
 _RETRY_S = 60.0
 """Wall-clock time until the next attempt, after the disk has refused a checkpoint."""
-NO_CHECKPOINTS = "cannot save checkpoints, so `resume` will repeat this work: %s"
 
 
 class TimeSpent(NamedTuple):
@@ -70,6 +69,10 @@ def remove_checkpoint(folder: Path) -> None:
     shutil.rmtree(folder, ignore_errors=True)
     with suppress(OSError):
         folder.parent.rmdir()
+
+
+def warn_of_no_checkpoints(why: object) -> None:
+    log.warning("cannot save checkpoints, so `resume` will repeat this work: %s", why)
 
 
 class CheckpointKeeper:
@@ -128,7 +131,7 @@ class CheckpointKeeper:
 
     def _give_up(self, why: object) -> None:
         self._possible = False
-        log.warning(NO_CHECKPOINTS, why)
+        warn_of_no_checkpoints(why)
 
     def save(self, replicate: Replicate) -> None:
         """Replace the checkpoint. If that fails, log a warning and let the run continue."""

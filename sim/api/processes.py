@@ -12,6 +12,7 @@ from typing import Any, NamedTuple, TypeAlias
 import simpy
 
 from sim.engine.build import Replicate
+from sim.engine.lifecycle.checkpoints import warn_of_no_checkpoints
 from sim.engine.run import ReplicateIndex
 from sim.protocol.types import Block
 
@@ -83,6 +84,8 @@ def starter(processes: Sequence[Process]) -> Callable[[ReplicateIndex, Replicate
     usage = "`processes` takes a list of generator functions with the arguments (env, network)"
     if not isinstance(processes, Sequence) or not all(map(callable, processes)):
         raise TypeError(usage)
+    if processes:
+        warn_of_no_checkpoints("the run has custom SimPy processes")
 
     def start(place: ReplicateIndex, replicate: Replicate) -> None:
         network = Network(place, replicate)

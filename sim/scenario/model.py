@@ -403,10 +403,15 @@ def own_class_findings(scenario: Scenario) -> list[Finding]:
 
 
 def _broken_rules(valid: Mapping[str, Any]) -> list[Finding]:
-    """Return the findings of all rules. A shortened run is judged by its whole duration."""
+    """Return the findings of all rules. A shortened run is judged by its whole duration.
+
+    A rule about the time that is really simulated needs `simulated` instead of `duration`.
+    """
     from sim.scenario.rules.applied import broken_rules  # Stored results open without them.
 
     whole = dict(valid)
+    if "duration" in valid:
+        whole["simulated"] = valid["duration"]
     if valid.get("shortened_from") and "duration" in valid:
         whole["duration"] = max(valid["duration"], valid["shortened_from"])
     return broken_rules(whole)

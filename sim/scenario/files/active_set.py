@@ -204,7 +204,8 @@ def check_roles(table: CellTable, free: Sequence[str], stakes: Stakes) -> None:
         # Under any header, `validator` beside `sentry` is a role.
         is_role = re.fullmatch(_ROLE, name) or is_type or all(kinds)
         if (is_role and len(cells) > 1) or (is_status and 1 < len(values) <= _MOST_CHOICES):
-            table.complain_of_file(_unclear(table, column, stakes))
+            everyone = "if every row votes, add `columns: {status: none}`"
+            table.complain_of_file(f"{_unclear(table, column, stakes)}, or {everyone}")
 
 
 def status_doubts(table: CellTable, free: Sequence[str], stakes: Stakes) -> Iterator[str]:

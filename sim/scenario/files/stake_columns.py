@@ -71,12 +71,18 @@ def _stated_part(table: CellTable, name: str) -> str:
 
 def _by_usual_name(table: CellTable) -> list[str]:
     """Return the one column with a usual name. Refuse several, and ones with similar names."""
+
+    def advice(choices: Sequence[str]) -> str:
+        # The column that the user then selects is not checked again, so all rivals are named now.
+        rivals = (each for each in _named_like_stakes(table) if _has_amounts(table, each))
+        return _advice(table, list(dict.fromkeys([*choices, *rivals])))
+
     usual = table.fitting("stake")
     if len(usual) > 1:
-        table.fail(_advice(table, usual))
+        table.fail(advice(usual))
     if not usual and (similar := table.suspects("stake", _MAY_BE_STAKE)):
         equal = "for equal stakes, add `columns: {stake: none}` and `stake: {kind: equal}`"
-        table.fail(f"{_advice(table, similar)}; {equal}")
+        table.fail(f"{advice(similar)}; {equal}")
     return usual
 
 
@@ -118,11 +124,7 @@ def check_one_stake(table: CellTable, column: str, stakes: Sequence[Decimal]) ->
     """Note an error if the stake was chosen by its name, but a column or a list may add to it."""
     if "stake" in (table.source.columns or {}):
         return
-    named = [
-        each
-        for each in table.others()
-        if re.search(_NAMES_STAKE, folded(each)) and not re.search(_IS_NO_STAKE, folded(each))
-    ]
+    named = _named_like_stakes(table)
     others = {each: amounts for each in named if (amounts := stakes_if_any(table, each))}
     rivals = [
         each
@@ -141,6 +143,14 @@ def check_one_stake(table: CellTable, column: str, stakes: Sequence[Decimal]) ->
                 f"`{path}` ({plural(size, 'item')}) may add to `{column}`; add its amounts to the "
                 f"validators' rows or, if the stake already includes them, {confirm}"
             )
+
+
+def _named_like_stakes(table: CellTable) -> list[str]:
+    return [
+        each
+        for each in table.others()
+        if re.search(_NAMES_STAKE, folded(each)) and not re.search(_IS_NO_STAKE, folded(each))
+    ]
 
 
 def _has_amounts(table: CellTable, column: str) -> bool:

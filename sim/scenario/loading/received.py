@@ -29,7 +29,8 @@ def code_actions(scenario: Scenario | Mapping[str, Any]) -> tuple[str, ...]:
                 actions.append(f"import the installed module {place}")
             sources = kind.sources if isinstance(kind, OwnKind) else ()
             names = (name for name, _ in sources or getattr(kind, "stored_module", ()))
-            folder = PurePosixPath(COPIES, place).parent
+            folder = PurePosixPath(place).parent
+            folder = folder if COPIES in folder.parts else COPIES / folder
             actions += [f"execute {folder / name}" for name in names if name.endswith(".py")]
     return tuple(dict.fromkeys(map(printable, actions)))
 

@@ -41,7 +41,7 @@ def _agents_can_send_the_load(agents: Any) -> Iterator[Finding]:
             yield path, f"each agent would send up to {each_sends}; the limit is 1,000 /s"
 
 
-@needs("duration", "clients", maybe=("agents",))
+@needs("simulated", "clients", maybe=("agents",))
 def _load_lasts(duration: int, clients: Any, agents: Any) -> Iterator[Finding]:
     """Refuse a load table that ends before the run does, unless it is to be repeated."""
     for path, source in load_tables(agents, clients):

@@ -148,6 +148,15 @@ def test_a_table_that_ends_before_the_run_repeats_only_on_request(flow: str) -> 
     assert mean_rates(loaded("8 s", repeat=True)) == mean_rates(loaded("4 s"))
 
 
+def test_a_shortened_run_needs_a_table_only_for_the_time_that_it_simulates() -> None:
+    late = {"duration": "8 s", "faults": [{"kind": "crash", "nodes": {"count": 1}, "at": "7 s"}]}
+    written = scenario(STEPS, late, repeat=True).to_dict()
+    del written["clients"]["arrivals"]["repeat"]
+    assert sim.load_scenario(written, ["duration=4 s"]).fallen_away() == ["faults.0 (crash)"]
+    with pytest.raises(sim.ScenarioErrors, match="the run lasts 5 s"):
+        sim.load_scenario(written, ["duration=5 s"])
+
+
 def test_a_search_with_longer_runs_holds_a_table_at_its_peak() -> None:
     def load(**keys: Any) -> Any:
         return sim.load_scenario(with_load(scenario(STEPS, **keys)) | {"duration": "1 h"}).clients

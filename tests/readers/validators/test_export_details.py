@@ -224,10 +224,17 @@ def test_only_the_first_of_joined_pages_must_have_no_previous_one():
 def test_a_node_list_with_roles_needs_the_voting_ones(column, votes, other):
     text = f"name,stake,{column}\na,5,{votes}\nb,7,{other}\nc,9,{votes}\n"
     assert f"`where: {{{column}: [VALUE, ...]}}`" in refusal(text)
+    assert "`columns: {status: none}`" in refusal(text)
     assert stakes(text, where={column: votes}) == [5, 9]
     assert stakes(text, columns={"status": "none"}) == [5, 7, 9]
     assert stakes(text.replace(f"b,7,{other}", f"b,7,{votes}")) == [5, 7, 9]
     assert stakes(text.replace("b,7,", "b,0,")) == [5, 9]
+
+
+def test_the_advice_on_an_unusual_stake_column_names_what_may_add_to_it():
+    said = refusal("name,Own Stake,Nominated\na,11,800\nb,19,50\n")
+    assert "`Nominated` (2 rows, 850 in total)" in said
+    assert "`A + B`" in said
 
 
 def test_an_empty_stake_is_not_zero():

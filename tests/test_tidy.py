@@ -17,7 +17,7 @@ import pytest
 
 ROOT = Path(__file__).resolve().parent.parent
 SOURCES = sorted((ROOT / "sim").rglob("*.py"))
-EVIDENCE = sorted((ROOT / "notebooks" / "evidence").glob("*.py"))
+EVIDENCE = sorted((ROOT / "notebooks" / "evidence").rglob("*.py"))
 TESTS = sorted((ROOT / "tests").rglob("*.py"))
 PROTOCOL = sorted((ROOT / "sim" / "protocol").rglob("*.py"))
 TOP_LEVEL = {"sim", "scenarios", "notebooks", "results", "tests", "pyproject.toml", "README.md"}

@@ -7,12 +7,11 @@ from collections.abc import Iterable
 import polars as pl
 
 import sim
-from notebooks.evidence import fingerprints, notebook_studies
+from notebooks.evidence import fingerprints, notebook_data, notebook_studies
 from notebooks.evidence.fingerprints import Fingerprint
 from notebooks.evidence.measurement import Measurement
+from notebooks.evidence.notebook_digests import stale_parts
 from notebooks.evidence.notebook_studies import small_runs
-from sim.docs import notebook_data
-from sim.docs.notebook_digests import stale_parts
 from sim.search.worst.slowdowns.protocols import SHIPPED
 from tests.notebooks.cells import FILES
 

@@ -29,12 +29,12 @@ from notebooks.evidence import (
 )
 from notebooks.evidence.catalogue import MEASUREMENTS
 from notebooks.evidence.measurement import COMMAND, ROOT, outdated_names
+from notebooks.evidence.reference.pages import MEASURED
 from sim import load_scenario
 from sim.analysis.cost.bill import cost_range, rounded_dollars
 from sim.analysis.formatting import capitalise, time_text
 from sim.analysis.story.requests import share_text
 from sim.docs.entries import code
-from sim.docs.pages import MEASURED
 from sim.experiments.scorecard.catalogue import TARGETS
 from sim.protocol.units import SECOND_NS
 from sim.scenario.sizing import RETENTION_S

@@ -17,7 +17,7 @@ import sim
 from notebooks.evidence import fingerprints
 from notebooks.evidence.fingerprints import Fingerprint
 from notebooks.evidence.measurement import IMAGES, Measurement
-from sim.docs.notebook_outputs import with_few_colours
+from notebooks.evidence.notebook_outputs import with_few_colours
 from sim.experiments.scorecard.experience import experience_of
 from sim.protocol.units import SECOND_NS
 from sim.scenario.sections.protocols import Protocol

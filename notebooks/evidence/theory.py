@@ -8,7 +8,7 @@ import sim
 from notebooks.evidence import fingerprints
 from notebooks.evidence.fingerprints import Fingerprint
 from notebooks.evidence.measurement import Measurement
-from sim.docs.notebook_data import keep_growth
+from notebooks.evidence.notebook_data import keep_growth
 from sim.experiments.validation import components, systems
 from tests.world.agents import storms
 

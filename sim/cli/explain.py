@@ -19,7 +19,6 @@ app = typer.Typer()
 @app.command(epilog="Example: creto-sim explain faults.crash")
 @with_exit_code
 def explain(
-    context: typer.Context,
     name: Annotated[
         str,
         typer.Argument(
@@ -29,13 +28,6 @@ def explain(
             show_default=False,
         ),
     ] = "",
-    write: Annotated[
-        bool,
-        typer.Option(
-            "--write",
-            help="For contributors: regenerate the JSON Schema and the reference pages.",
-        ),
-    ] = False,
 ) -> None:
     """Describe a scenario key, a kind of fault or attack, a table, a metric or an alert.
 
@@ -45,14 +37,6 @@ def explain(
     from sim.docs.lookup import UnknownName, look_up
 
     screen = console()
-    if write:
-        from sim.docs.pages import write_reference
-
-        if name:
-            raise UsageError("--write regenerates the whole reference and takes no name")
-        for file in write_reference(context.find_root().command):
-            screen.out(f"wrote {file}")
-        return
     try:
         entries = look_up(name)
     except UnknownName as error:

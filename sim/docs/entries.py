@@ -6,12 +6,8 @@ The pages in `reference/` and the command `creto-sim explain` show the same entr
 from __future__ import annotations
 
 import re
-from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-
-_SHARED_FROM = 3
-"""A page states a description only once if this many entries have it."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -39,15 +35,6 @@ class Entry:
             self.example and f"```yaml\n{self.example}\n```",
             table(self.heads, self.rows),
         )
-
-
-def shared_descriptions(described: Iterable[tuple[str, str]]) -> dict[str, str]:
-    """Return, by name, the commonest description of each name, if several entries have it."""
-    shared: dict[str, str] = {}
-    for (name, text), count in Counter(described).most_common():
-        if count >= _SHARED_FROM:
-            shared.setdefault(name, text)
-    return dict(sorted(shared.items()))
 
 
 def paragraphs(*parts: str) -> str:
@@ -85,8 +72,3 @@ def sentence(text: str) -> str:
 def first_sentence(text: str) -> str:
     """Return a text up to its first full stop."""
     return re.split(r"(?<=\.)\s", text, maxsplit=1)[0]
-
-
-def anchor(heading: str) -> str:
-    """Return the link target that the site and code hosts give a heading."""
-    return "#" + re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-")

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from sim.docs import result_entries
 from sim.docs.entries import Entry, code, first_sentence, paragraphs
-from sim.docs.key_pages import entry_of
+from sim.docs.key_entries import entry_of
 from sim.docs.keys import DocumentedKey, root
 
 _MOST_SHOWN = 3

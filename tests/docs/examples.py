@@ -155,7 +155,7 @@ def _check(page: Path, *, renews: bool) -> int:
 
 def _keep_pictures(page: Path) -> None:
     """Replace each picture of the page by the oldest of the least nested files of its name."""
-    from sim.docs.notebook_outputs import with_few_colours
+    from notebooks.evidence.notebook_outputs import with_few_colours
 
     for link in re.findall(r"!\[.*?\]\((.+?\.png)\)", page.read_text("utf-8")):
         drawn = Path().rglob(Path(link).name)

@@ -15,7 +15,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from sim.docs.pages import MANUAL, navigation
+from notebooks.evidence.reference.pages import MANUAL, navigation
 from sim.extras import MissingLibrary, require
 from tests.docs.notebook_pages import add_notebooks
 

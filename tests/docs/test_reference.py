@@ -9,10 +9,10 @@ from typing import Any
 import pytest
 import typer
 
+from notebooks.evidence.reference.pages import COMMAND, MANUAL, generated_pages
 from sim.cli.main import GROUPS, app
 from sim.docs.key_examples import _example_values, as_yaml, base, example_of, merged
 from sim.docs.keys import DocumentedKey, root
-from sim.docs.pages import COMMAND, MANUAL, generated_pages
 from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario, validate
 from sim.scenario.schema import classes_in

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from sim.docs.pages import MANUAL
-from sim.docs.scenario_page import section
+from notebooks.evidence.reference.pages import MANUAL
+from notebooks.evidence.reference.scenario_page import section
 from sim.export.report.simplifications import simplifications
 from sim.scenario.loading.library import shipped, short_name, subfolders
 from tests.docs.test_site import anchors, links

@@ -8,10 +8,15 @@ import shutil
 import polars as pl
 import pytest
 
-from notebooks.evidence import measurement
+from notebooks.evidence import measurement, notebook_digests
 from notebooks.evidence import notebooks as evidence
-from sim.docs import notebook_digests
-from sim.docs.notebook_digests import ANSWER, METADATA_KEY, answer_picture, digests, stale_parts
+from notebooks.evidence.notebook_digests import (
+    ANSWER,
+    METADATA_KEY,
+    answer_picture,
+    digests,
+    stale_parts,
+)
 from sim.experiments.examples import DATA
 from tests.notebooks.cells import FILES
 from tests.support.figures import unless_outdated
@@ -20,7 +25,9 @@ from tests.support.figures import unless_outdated
 @unless_outdated("notebooks")
 @pytest.mark.parametrize("name", FILES)
 def test_the_stored_outputs_are_current(name):
-    assert not stale_parts(FILES[name]), f"run python -m sim.docs.notebook_data {FILES[name].stem}"
+    assert not stale_parts(FILES[name]), (
+        f"run python -m notebooks.evidence.notebook_data {FILES[name].stem}"
+    )
 
 
 @pytest.mark.parametrize("name", FILES)

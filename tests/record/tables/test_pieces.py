@@ -81,7 +81,7 @@ def test_rows_in_any_order_give_the_canonical_table(tmp_path_factory, lags, step
 
 
 def test_the_documented_pattern_reads_one_table_as_a_file_and_in_pieces(tmp_path: Path) -> None:
-    page = Path(__file__).parents[3] / "sim/docs/templates/tables.md.j2"
+    page = Path(__file__).parents[3] / "notebooks/evidence/reference/templates/tables.md.j2"
     pattern = "*=*/**/TABLE.*parquet"
     assert f"`RUN/{pattern}`" in page.read_text(encoding="utf-8")
     for replicate, seconds in enumerate((1, 10)):

@@ -9,7 +9,7 @@ from io import BytesIO
 from pathlib import Path
 from typing import Any
 
-from sim.docs.notebook_digests import ANSWER, METADATA_KEY, answer_picture, digests
+from notebooks.evidence.notebook_digests import ANSWER, METADATA_KEY, answer_picture, digests
 from sim.experiments.examples import DATA
 
 

@@ -11,15 +11,8 @@ from textwrap import dedent
 from typing import Any
 
 import sim
-from sim.docs.entries import (
-    anchor,
-    code,
-    first_sentence,
-    paragraphs,
-    prose,
-    shared_descriptions,
-    table,
-)
+from notebooks.evidence.reference.links import anchor, shared_descriptions
+from sim.docs.entries import code, first_sentence, paragraphs, prose, table
 
 _MEMBERS = (property, cached_property, classmethod, staticmethod)
 

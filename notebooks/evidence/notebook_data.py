@@ -1,6 +1,7 @@
-"""Remake the stored results that the notebooks read: `python -m sim.docs.notebook_data [NAME]...`.
+"""Remake the stored results that the notebooks read.
 
 `python -m notebooks.evidence` calls these functions, and detects when their results are stale.
+`python -m notebooks.evidence.notebook_data [NAME]...` remakes single notebooks and results.
 """
 
 from __future__ import annotations
@@ -17,10 +18,10 @@ from typing import Any
 
 import polars as pl
 
+from notebooks.evidence.notebook_outputs import execute, with_few_colours
 from sim.api.results import Result, open_run
 from sim.api.running import run_study
 from sim.api.scenarios import Scenario, load_scenario
-from sim.docs.notebook_outputs import execute, with_few_colours
 from sim.docs.starters import notebook_files
 from sim.experiments.examples import DATA
 from sim.experiments.validation.systems import growths
@@ -32,7 +33,7 @@ from sim.search.worst.slowdowns.protocols import SHIPPED, worst_slowdowns
 SLOWDOWNS = DATA / "worst_slowdowns.parquet"
 SLOWDOWN_SEARCH: dict[str, Any] = {"validators": 5, "rules": 36, "seeds": 2}
 """The size and the budget of the stored search, which are below the defaults."""
-_SLOWDOWNS_PICTURE = Path(__file__).parent / "images" / "slowdowns.png"
+_SLOWDOWNS_PICTURE = Path(__file__).parents[2] / "sim/docs/images/slowdowns.png"
 
 
 @dataclass(frozen=True, slots=True)

@@ -27,7 +27,7 @@ def test_a_report_reads_and_diagnoses_its_run_once(
     monkeypatch.setattr(page, "can_draw", lambda: False)
     with (
         mock.patch.object(
-            stored_scenario, "load_scenario", wraps=stored_scenario.load_scenario
+            stored_scenario, "stored_values", wraps=stored_scenario.stored_values
         ) as loads,
         mock.patch.object(headlines, "Diagnosis", wraps=headlines.Diagnosis) as diagnoses,
         mock.patch.object(Run, "_rows", autospec=True, side_effect=Run._rows) as reads,

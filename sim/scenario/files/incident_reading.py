@@ -12,7 +12,7 @@ from sim.readers.table.times import TimeReader, lengths_ns, time_column
 from sim.scenario.files.incident_events import Span, event_column, event_spans
 from sim.scenario.files.incident_targets import Cells, IncidentTargets
 from sim.scenario.files.incident_targets import IncidentSetting as IncidentSetting
-from sim.scenario.files.incidents import IncidentRow, IncidentRows, IncidentTable
+from sim.scenario.files.incidents import IncidentRows, IncidentTable, ListedIncident
 from sim.settings.labels import LabelColumns, label_named
 from sim.settings.quantities import DURATION
 from sim.settings.spellings import folded
@@ -91,7 +91,7 @@ def parse_incidents(setting: IncidentSetting) -> IncidentTable:
     firsts_ns = [at for _, at, _ in spans if ends_ns] or [at or 0 for at in begins_ns]
     start_ns = clock.stated_ns("start", source.start, min(firsts_ns))
     incidents = [
-        IncidentRow(
+        ListedIncident(
             at - start_ns, None if end is None else end - start_ns, *effects[row], cells[row]
         )
         for row, at, end in spans

@@ -38,7 +38,7 @@ class IncidentList(NamedTuple):
     """The labels of validators by which they select."""
 
 
-class IncidentRow(NamedTuple):
+class ListedIncident(NamedTuple):
     """One incident, in the table's time since the start of the run."""
 
     begin_ns: int
@@ -52,7 +52,7 @@ class IncidentRows(NamedTuple):
     """The incidents of a table, before their cells are matched with validators."""
 
     columns: dict[str, str]
-    incidents: list[IncidentRow]
+    incidents: list[ListedIncident]
     start: str
 
 

@@ -316,6 +316,7 @@ def test_latest_never_shows_an_old_run_in_silence(latest, caplog):
 
 def test_a_copy_of_the_newest_run_is_still_latest(caplog):
     simulate(load())
+    caplog.clear()  # The first run announces its new key.
     shutil.copytree("results", "copied")
     assert open_run("copied/s/latest").path == Path("copied/s/latest").absolute()
     assert not caplog.text

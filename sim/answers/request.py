@@ -40,7 +40,6 @@ _MAY_NAME_CODE = {
     "curve": ("vary",),
     "live": ("hosts",),
     "plan": ("ranges",),
-    "published": ("overrides",),
     "targets": ("agents", "dht"),
 }
 """The arguments of each kind of search whose text can lead to a class or a command."""

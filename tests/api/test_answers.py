@@ -32,24 +32,17 @@ FILES = {
     "expect: [{metric: delivery_latency_p99, at_most: 250 ms}]\n",
     "standby.yaml": "validators: {count: 4, placement: [aws:us-gov-west-1, aws:us-gov-east-1]}\n"
     "consensus: {min_block_interval: 500 ms}\nclouds: {recovery: {standby: warm}}\n",
-    "points.csv": "offered,committed,latency (ms)\n100,100,420\n200,200,430\n300,300,440\n",
 }
 CASES = {
     "run": "run lab.yaml",
     "capacity": "capacity gateways.yaml --precision 100 --workers 0",
     "curve": "curve lab.yaml --points 3 --replicates 1 --workers 0",
-    "fit": "fit lab.yaml points.csv --cost delay --workers 0",
     "plan": "plan gateways.yaml --survive none --keep-validators --replicates 1 --workers 0",
     "worst": "worst lab.yaml --goal fork --trials 1 --seeds 1 --small 4 --stake 60% "
     "--rules 1 --workers 0",
     "fuzz": "fuzz --protocol pbft --runs 2 --workers 0",
     "explore": "explore pbft --faults 1 --views 1 --budget 1s --workers 0",
-    "flaws": "flaws fab --seeds 1 --budget 2s --workers 0",
-    "phase": "phase --validators 4 --runs 1 --workers 0",
-    "baselines": "baselines --sizes 4 --workers 0",
-    "dht": "dht depth --nodes 1024 --lookups 100 --replicates 2 --workers 0",
     "recovery": "recovery standby.yaml --draws 10 --workers 0",
-    "published": "published comet/10 --set duration=8s --workers 0",
     "resilience": "resilience lab.yaml --no-simulate",
 }
 """A small case of each command that stores an answer."""
@@ -66,7 +59,7 @@ UNSTORED = {
     "calibrate": "calibrate --samples 20",
 }
 """A small case of each command whose answer has no folder of its own."""
-LONG = {"bench", "live", "shrink", "targets"}
+LONG = {"live", "shrink", "targets"}
 """These have an answer too, which their own tests check."""
 WITHOUT_AN_ANSWER = {*GROUPS["Scenarios"], "show", "report", "view", "resume", "compile"}
 FUNCTIONS = {"live": "run_live", "export": "export_plans", "metrics": "export_metrics"}
@@ -146,7 +139,7 @@ def test_every_search_takes_the_same_options(name):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["capacity", "curve", "fit", "plan", "worst"])
+@pytest.mark.parametrize("name", ["capacity", "curve", "plan", "worst"])
 def test_a_spent_budget_claims_nothing_and_resuming_gives_the_whole_answer(name, place):
     cut = invoke(*CASES[name].split(), "--budget", "1 us", "--json")
     printed = json.loads(cut.stdout)
@@ -175,16 +168,10 @@ def test_a_campaign_that_is_cut_short_says_how_many_scenarios_were_asked_for(pla
 
 
 @pytest.mark.integration
-def test_a_flaw_that_is_missed_says_how_much_cpu_time_its_search_got(place):
-    score = sim.flaws("fab", seeds=1, budget="1 ms", mended=True, workers=0, progress=False)
-    assert f"used at least {score.searches[0].cpu_s:.1f} s of CPU time" in repr(score)
-
-
-@pytest.mark.integration
 def test_an_experiment_that_is_cut_short_leaves_no_frame_of_an_earlier_request(place):
     options = {"out": "shared", "workers": 0, "progress": False}
-    assert (sim.baselines([4], **options).path / "baselines.parquet").exists()
-    cut = sim.baselines([5], budget="1 us", **options)
+    assert (sim.recovery("standby.yaml", draws=10, **options).path / "recovery.parquet").exists()
+    cut = sim.recovery("standby.yaml", draws=20, budget="1 us", **options)
     assert [file.name for file in cut.path.glob("*.p*")] == ["so_far.parquet"]
 
 

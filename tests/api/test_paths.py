@@ -48,7 +48,7 @@ def test_a_tilde_means_the_home_directory(home):
     run = sim.run({**NET, "validators": {"file": "~/stakes.csv"}}, out="~/runs")
     assert sim.open_run("~/runs/small/latest").path == run.path
     assert run.view("~/view.html").path == home / "view.html"
-    assert sim.phase(4, runs=1, out="~/phase", budget="0 s", **QUIET).path.parent == home / "phase"
+    assert sim.recovery(NET, out="~/losses", budget="0 s", **QUIET).path.parent == home / "losses"
     assert list(Path().iterdir()) == []
 
 

@@ -13,11 +13,9 @@ from sim.record.folder.naming import write_new_file
 from tests.api.test_answers import CASES, FILES, UNSTORED, invoke
 
 QUIET = {"workers": 0, "progress": False}
-DHT = {"nodes": 1024, "lookups": 100, "replicates": 1, **QUIET}
 SECOND_REQUESTS = (
     "run lab.yaml --seed 2",
-    "dht hierarchy --nodes 1024 --lookups 100 --replicates 1 --workers 0",
-    *(f"{CASES[name]} --seed 2" for name in ("dht", "phase", "baselines", "fuzz", "curve")),
+    *(f"{CASES[name]} --seed 2" for name in ("fuzz", "curve")),
     "recovery standby.yaml --draws 20 --workers 0",
     "resilience lab.yaml --no-simulate --largest 1",
     "resilience lab.yaml --largest 4 --workers 0",
@@ -35,6 +33,11 @@ def _empty_folder(tmp_path, monkeypatch):
 @pytest.fixture
 def _no_figures(monkeypatch):
     monkeypatch.setattr("sim.plots.style.save_figure", lambda *_, **__: [])
+
+
+def recovery(draws=10, **options):
+    Path("standby.yaml").write_text(FILES["standby.yaml"])
+    return sim.recovery("standby.yaml", draws=draws, **QUIET, **options)
 
 
 def contents(folder):
@@ -62,19 +65,17 @@ def test_every_command_leaves_all_earlier_results_intact():
 @pytest.mark.integration
 @pytest.mark.usefixtures("_no_figures")
 def test_each_request_has_a_folder_and_the_newest_is_at_the_released_path():
-    first = sim.dht("depth", **DHT)
+    first = recovery()
     before = contents(first.path)
-    sim.dht("hierarchy", **DHT)
-    assert pl.read_parquet("results/dht/dht_depth.parquet").equals(first.frame())
-    second = sim.dht("depth", seed=2, **DHT)
+    assert pl.read_parquet("results/recovery/recovery.parquet").equals(first.frame())
+    second = recovery(draws=20)
     assert not second.frame().equals(first.frame())
-    assert pl.read_parquet("results/dht/dht_depth.parquet").equals(second.frame())
-    assert Path("results/dht/dht_hierarchy.parquet").exists()
+    assert pl.read_parquet("results/recovery/recovery.parquet").equals(second.frame())
     assert contents(first.path) == before
-    assert sim.open("results/dht").path == second.path
-    assert not Path("results/dht/earlier").exists()
-    shutil.copy(first.path / "dht_depth.parquet", second.path)
-    with pytest.raises(sim.RunError, match=r"dht_depth\.parquet: this file is corrupt"):
+    assert sim.open("results/recovery").path == second.path
+    assert not Path("results/recovery/earlier").exists()
+    shutil.copy(first.path / "recovery.parquet", second.path)
+    with pytest.raises(sim.RunError, match=r"recovery\.parquet: this file is corrupt"):
         sim.open(second.path)
 
 
@@ -82,22 +83,24 @@ def test_each_request_has_a_folder_and_the_newest_is_at_the_released_path():
 @pytest.mark.usefixtures("_no_figures")
 @pytest.mark.parametrize("has_request", [True, False])
 def test_an_answer_of_an_earlier_release_is_saved_before_it_is_replaced(has_request):
-    old = sim.dht("depth", out="old", **DHT)
-    shutil.copytree(old.path, "results/dht")  # Releases stored the answer in that folder itself.
+    old = recovery(out="old")
+    shutil.copytree(
+        old.path, "results/recovery"
+    )  # Releases stored the answer in that folder itself.
     if not has_request:
-        Path("results/dht/search.json").unlink()
-    sim.dht("depth", seed=2, **DHT)
-    assert sim.open("results/dht/earlier").frame().equals(old.frame())
+        Path("results/recovery/search.json").unlink()
+    recovery(draws=20)
+    assert sim.open("results/recovery/earlier").frame().equals(old.frame())
 
 
 @pytest.mark.integration
 @pytest.mark.usefixtures("_no_figures")
 def test_resuming_the_parent_folder_finishes_the_newest_request():
-    cut = sim.dht("depth", budget="0 s", **DHT)
-    whole = sim.resume("results/dht", budget="1 h", **QUIET)
+    cut = recovery(budget="0 s")
+    whole = sim.resume("results/recovery", budget="1 h", **QUIET)
     assert whole.path == cut.path
-    assert pl.read_parquet("results/dht/dht_depth.parquet").equals(whole.frame())
-    assert not Path("results/dht/so_far.parquet").exists()
+    assert pl.read_parquet("results/recovery/recovery.parquet").equals(whole.frame())
+    assert not Path("results/recovery/so_far.parquet").exists()
 
 
 def test_a_finding_never_replaces_another():

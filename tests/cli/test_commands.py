@@ -122,7 +122,7 @@ def test_the_completion_script_is_printed(monkeypatch: pytest.MonkeyPatch) -> No
 @pytest.mark.integration
 @pytest.mark.parametrize(
     "command",
-    ["run", "resume", "check", "show", "compare", "list", "verify", "bench", "calibrate", "schema"],
+    ["run", "resume", "check", "show", "compare", "list", "verify", "calibrate", "schema"],
 )
 def test_every_command_has_help_with_an_example(call: Callable[..., Result], command: str) -> None:
     result = call(command, "--help")
@@ -161,21 +161,20 @@ def test_every_command_has_one_line_in_the_help(
 @pytest.mark.parametrize(
     ("words", "name", "value"),
     [
-        ("dht depth --nodes 1M", "nodes", 10**6),
-        ("dht depth --lookups 2500", "lookups", 2500),
-        ("bench --agents 100k --agents 2.5M", "agents", [10**5, 2_500_000]),
+        ("recovery smoke --draws 2.5M", "draws", 2_500_000),
+        ("recovery smoke --draws 2500", "draws", 2500),
         ("fuzz --runs 1k", "runs", 1000),
     ],
 )
 def test_options_take_short_counts(words: str, name: str, value: object) -> None:
     command, *rest = words.split()
     found = get_command(app).commands[command].make_context(command, rest).params[name]
-    assert (list(found) if isinstance(value, list) else found) == value
+    assert found == value
 
 
-@pytest.mark.parametrize(("text", "said"), [("1m", "ambiguous"), ("0.5k", "below the minimum")])
+@pytest.mark.parametrize(("text", "said"), [("1m", "ambiguous"), ("0", "below the minimum")])
 def test_a_wrong_count_is_refused(call: Callable[..., Result], text: str, said: str) -> None:
-    result = call("dht", "depth", "--nodes", text)
+    result = call("recovery", "smoke", "--draws", text)
     assert (result.exit_code, said in result.stderr) == (2, True)
 
 

@@ -110,3 +110,12 @@ def test_a_counterexample_keeps_the_defaults_of_its_release(answers, commit):
     (file,) = Path("results").glob("explore/*_conflict.yaml")
     lanes = sim.load_scenario(file, run_code=False).network.lanes
     assert lanes == ("shared" if commit == "8924deea" else "isolated")
+
+
+@pytest.mark.parametrize("commit", ["8924deea"])
+def test_an_unfinished_result_of_a_removed_command_opens_but_does_not_go_on(answers):
+    file = Path(answers["phase"]["path"], "search.json")
+    file.write_text(json.dumps(json.loads(file.read_bytes()) | {"state": "unfinished"}), "utf-8")
+    assert sim.open(file.parent).frame().height
+    with pytest.raises(sim.RunError, match="`phase` was removed"):
+        sim.resume(file.parent, trust=True, progress=False)

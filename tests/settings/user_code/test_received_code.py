@@ -159,10 +159,7 @@ SCENARIOS = {"scenario", "scenarios", "protocol", "protocols", "network", "topol
 SCENARIOS |= {"dht_scenario"}
 RESULTS = {"run", "runs", "dht_run", "result", "results", "a", "path", "folder", "threats"}
 """The names of the parameters that take a scenario, and of those that take a folder."""
-TAKE_NEITHER = {
-    *("baselines", "bench", "calibrate", "compile", "dht", "explain", "flaws", "machines"),
-    *("new", "phase", "published", "schema"),
-}
+TAKE_NEITHER = {"calibrate", "compile", "explain", "machines", "new", "schema"}
 SIMULATE = {
     *("capacity", "curve", "explore", "resilience", "run", "shrink", "targets", "worst"),
     *("check", "live", "timeline", "run_live", "run_study", "sweep"),
@@ -172,7 +169,6 @@ MORE_WORDS = {
     "compare": ["received/run"],
     "dht_run": ["--run", "received/run"],
     "export": ["--out", "plans"],
-    "fit": ["--points", "points.csv"],
     "fuzz": ["--runs", 1],
     "replay": WINDOW,
     "show": ["--causes"],
@@ -180,7 +176,6 @@ MORE_WORDS = {
 MORE_ARGUMENTS = {
     "compare": {"b": "received/run"},
     "export_plans": {"out": "plans"},
-    "fit": {"points": "points.csv"},
     "fuzz": {"runs": 1},
     "plot_data": {"name": "latency"},
     "replay": {"start": "0.5 s", "end": "0.51 s"},

@@ -24,7 +24,7 @@ from functools import cache
 from importlib import import_module
 from pathlib import Path
 from types import BuiltinMethodType, FunctionType
-from typing import Any
+from typing import Any, cast
 
 import cloudpickle
 import numpy as np
@@ -193,7 +193,8 @@ class _Memory:
     def __reduce__(self) -> tuple[Any, ...]:
         if len(self._bytes) < _CHUNK or not self._bytes.flags.writeable:
             return np.frombuffer, (bytearray(self._bytes.data), np.uint8)
-        return np.asarray, (pickle.PickleBuffer(self._bytes.data),)
+        # Not a buffer of a memoryview: Python 3.11 crashes when it collects one in a cycle.
+        return np.asarray, (pickle.PickleBuffer(cast("Any", self._bytes)),)
 
 
 def write_image(path: Path, value: Any, *outside: object) -> None:

@@ -1,4 +1,4 @@
-"""`timeline` and `phase`: what they print and write, and their exit codes."""
+"""`timeline`: what it prints and writes, and its exit codes."""
 
 from __future__ import annotations
 

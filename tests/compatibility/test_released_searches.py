@@ -97,8 +97,8 @@ def test_the_scenario_of_a_finding_runs(answers, pattern, verdict):
 def test_a_found_scenario_keeps_its_defaults_in_the_folder_of_its_search(answers, name):
     (file,) = Path("results").glob(f"*/*/{name}")
     assert sim.load_scenario(file, run_code=False).validators.fsync_ns == 0
-    # The first three releases stored neither of these files for `worst` and `fit`.
-    for later in ("search.json", "scenario.yaml"):
+    # The first three releases stored no `search.json`, and a `scenario.yaml` only for a plan.
+    for later in ("search.json", "scenario.yaml")[: 1 if name == "best.yaml" else 2]:
         file.with_name(later).unlink()
         assert sim.load_scenario(file, run_code=False).validators.fsync_ns == 0
     copy = file.with_name("mine.yaml")

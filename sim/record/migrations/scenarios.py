@@ -17,7 +17,7 @@ from sim.scenario.sections.sweep import LEFT_OUT
 from sim.settings.document import NullValue, YamlNode, read_document
 from sim.settings.input_files import copy_name, has_digest
 from sim.settings.quantities import DURATION
-from sim.settings.user_code.own import COPIES
+from sim.settings.user_code.origins import COPIES, origin_of
 from sim.settings.values import tree_of
 
 _OLD_KEY, _NEW_KEY = "small_stakes_last", "members_first"
@@ -34,8 +34,6 @@ _ALWAYS_WRITTEN = {"schema", "name", "title", "question", "seed", "replicates", 
 }
 """The keys of every stored scenario. They tell it from a user's file of the same name."""
 _FOUND = re.compile(r"(attack|rules-\d+|fitted|best(-\w+)?)\.yaml")
-_WITHOUT_SEARCH_FILE = ("answer.txt", "answer.json", "fit.csv")
-"""The answers of `worst`, `plan` and `fit` in the releases that wrote no `search.json`."""
 _COUNTEREXAMPLE = re.compile("# creto-sim (fuzz|explore)")
 _REPEAT_SINCE = (0, 9)
 """The first version in which a trace repeats only if the scenario says so."""
@@ -72,8 +70,7 @@ def migrate(root: YamlNode, file: Path, text: str) -> None:
 
 def _is_finding(file: Path) -> bool:
     """Return whether a file is a finding in its search's folder. A copy elsewhere is a user's."""
-    answers = ("search.json", *_WITHOUT_SEARCH_FILE)
-    return bool(_FOUND.fullmatch(file.name)) and any(file.with_name(e).exists() for e in answers)
+    return bool(_FOUND.fullmatch(file.name)) and origin_of(file.parent) is not None
 
 
 def _format_of_search(folder: Path) -> str | None:

@@ -17,7 +17,8 @@ from sim.scenario.sections.chain import NetworkSettings
 from sim.scenario.sections.protocols import Regional
 from sim.settings.spellings import folded, hint
 from sim.world.network.graphs import Underlay
-from sim.world.network.latency_tables import LatencyTable, read_latencies
+from sim.world.network.latencies import LatencyTable
+from sim.world.network.latency_tables import read_latencies
 from sim.world.network.paths import FIRST_EDITION, KINDS, LATEST_EDITION
 from sim.world.network.regions import point_of
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import PurePath
 from typing import Annotated, Literal
 
-from sim.settings.fields import Flag, OneOf, Text, decimal, duration, settings
+from sim.settings.fields import Flag, OneOf, Text, decimal, settings
 from sim.settings.input_files import InputPath
 from sim.settings.labels import Labels
 from sim.text import ENCODINGS
@@ -70,24 +70,3 @@ class DatedFile(TableFile):
     def simulated_ns(self, elapsed_ns: int) -> int:
         """Return the simulated time for a time in the table that is counted from `start`."""
         return elapsed_ns * 10**6 // (self.speed_micro or 10**6)
-
-
-@settings
-class LoadFile(DatedFile):
-    """The keys that say what the rows of a table of load mean."""
-
-    unit: Literal["/s", "/min", "/h", "/d", "count", "counter", "request"] | None = None
-    """What each value represents: a rate, the `count` of arrivals in its interval, or the reading
-    of a monotonic `counter`. With `request`, each row is one arrival. Default: taken from the
-    cells, header or format, and never guessed."""
-    repeated: Literal["sum", "mean"] | None = None
-    """How rows with the same timestamp are combined. Default: they are rejected."""
-    interval_ns: Annotated[int, duration("1 ms", "366 d")] | None = None
-    """The interval that each row covers, or the bin width for individual requests. Default: the
-    typical spacing of the rows, or 1 s for requests."""
-    gaps: Literal["hold", "zero", "spread"] | None = None
-    """How to fill missing rows: hold the previous rate, assume no load, or spread the previous
-    count over the gap. Default: `zero` for CloudWatch and wherever other series have rows,
-    otherwise `hold`."""
-    interpolation: Literal["step", "linear"] | None = None
-    """Whether a rate holds until the next row, or ramps to that row's rate. Default: `step`."""

@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, fields, is_dataclass, replace
 from typing import Any, TypeAlias
 
+from sim.inputs.load import LoadTable
 from sim.protocol.units import PPM, SECOND_NS
 from sim.scenario import spikes
 from sim.scenario.geography import network_tables
@@ -29,7 +30,7 @@ from sim.world.agents.settings import (
     Lookups,
     Poisson,
 )
-from sim.world.load_tables import LoadTable, read_load
+from sim.world.load_tables import read_load
 
 Varying: TypeAlias = Bursts | Diurnal | LoadTable
 WHOLE = 1_000

@@ -32,13 +32,8 @@ from sim.world.network.graphs import (
     read_graph,
     shortest_paths,
 )
-from sim.world.network.latency_tables import (
-    LatencyTable,
-    filled_paths,
-    locate_place,
-    place_name,
-    read_latencies,
-)
+from sim.world.network.latencies import LatencyTable, place_name
+from sim.world.network.latency_tables import filled_paths, locate_place, read_latencies
 from sim.world.network.paths import KINDS, PlaceMatrix, built_in
 from sim.world.network.regions import Region, custom_region, known_regions, point_of
 from sim.world.network.tables import NetworkTables, tables_of, uniform_tables

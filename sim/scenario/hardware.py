@@ -15,7 +15,8 @@ from sim.scenario.sections.chain import NetworkSettings
 from sim.scenario.sections.validators import Validators
 from sim.world.agents.settings import Agents, EntryGateway
 from sim.world.cloud.deployment import PROVIDERS
-from sim.world.cloud.machines import EVERYWHERE, Machine, machine_named, machine_types, provider_in
+from sim.world.cloud.machine_types import machine_named, machine_types
+from sim.world.cloud.machines import EVERYWHERE, Machine, provider_in
 from sim.world.cloud.settings import entry_at
 from sim.world.network.graphs import Underlay, read_graph
 

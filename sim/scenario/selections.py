@@ -8,13 +8,13 @@ from itertools import chain
 from typing import Any
 
 from sim.faults.kinds import RegionOutage, ZoneOutage
+from sim.inputs.load import LoadTable
 from sim.scenario.sections.chain import NetworkSettings
 from sim.scenario.sections.validators import Validators
 from sim.settings import selection
 from sim.settings.errors import Key, Path
 from sim.settings.fields import Placement
 from sim.settings.walk import inside
-from sim.world.load_tables import LoadTable
 
 SELECTED = ("nodes", "hosts", "gateways", "first_leader")
 """Keys under which consensus, agents, faults and adversaries select validators."""

@@ -35,7 +35,8 @@ from sim.world.cloud.limits import (
     provider_limit,
     volumes_for,
 )
-from sim.world.cloud.machines import GIB, Disk, Machine, machine_types
+from sim.world.cloud.machine_types import machine_types
+from sim.world.cloud.machines import GIB, Disk, Machine
 from sim.world.cloud.settings import Tunnels
 from sim.world.cloud.tunnels import CloudLink, links_between, pair_rates, region_of
 from sim.world.cloud.zones import is_offered

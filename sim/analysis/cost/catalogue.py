@@ -8,7 +8,8 @@ from sim.analysis.card import TextTable
 from sim.analysis.cost.bill import PriceSource, dollars
 from sim.analysis.cost.prices import HOURS_PER_MONTH, price_table
 from sim.settings.spellings import hint
-from sim.world.cloud.machines import GIB, machine_types
+from sim.world.cloud.machine_types import machine_types
+from sim.world.cloud.machines import GIB
 from sim.world.network.regions import known_regions
 
 

@@ -16,7 +16,8 @@ from sim.scenario.hardware import Hardware
 from sim.scenario.model import Scenario
 from sim.scenario.sizing import VOLUME_MARGIN, MachineGroup
 from sim.world.cloud.limits import most_connections, most_volumes
-from sim.world.cloud.machines import Machine, machine_types
+from sim.world.cloud.machine_types import machine_types
+from sim.world.cloud.machines import Machine
 from sim.world.cloud.zones import is_offered
 
 

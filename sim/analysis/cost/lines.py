@@ -8,7 +8,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import cycle, islice
 
-from sim.analysis.cost.prices import HOURS_PER_MONTH, UNITS, Prices, Tiers, mean_usd, price_table
+from sim.analysis.cost.price_rows import UNITS
+from sim.analysis.cost.prices import HOURS_PER_MONTH, Prices, Tiers, mean_usd, price_table
 from sim.analysis.cost.usage import REPLICATION, TO_AGENTS, Usage
 from sim.protocol.units import PPM, SECOND_NS
 from sim.scenario import demand, sizing

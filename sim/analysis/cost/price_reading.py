@@ -8,7 +8,7 @@ from dataclasses import replace
 from decimal import Decimal
 from fractions import Fraction
 
-from sim.analysis.cost.prices import UNITS, Price
+from sim.analysis.cost.price_rows import UNITS, Price
 from sim.inputs.source import TableFile
 from sim.inputs.units import BRACKETS, UNSURE, Notation, notation, size_of
 from sim.inputs.units import HOURS_PER_MONTH as HOURS_PER_MONTH

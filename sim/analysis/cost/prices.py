@@ -17,6 +17,7 @@ from typing import Any, TypeAlias
 
 import polars as pl
 
+from sim.analysis.cost.price_rows import Price
 from sim.inputs.errors import TableErrors
 from sim.inputs.extracts import ExtractForm, extract_account, kept_file
 from sim.inputs.source import TableFile
@@ -27,57 +28,15 @@ from sim.settings.errors import ScenarioError
 from sim.settings.input_files import frame_input
 from sim.settings.reading import read_fields
 from sim.settings.spellings import hint
-from sim.world.cloud.machines import Machine, machine_types
+from sim.world.cloud.machine_types import machine_types
+from sim.world.cloud.machines import Machine
 from sim.world.network.regions import known_regions
 
-UNITS = {
-    "machine": "hour",
-    "zone": "GiB",
-    "region": "GiB",
-    "internet": "GiB",
-    "peering": "GiB",
-    "tunnel": "hour",
-    "attachment": "hour",
-    "transit": "GiB",
-    "cluster": "hour",
-    "endpoint": "hour",
-    "balancer": "hour",
-    "balanced": "GiB",
-    "throughput": "MiB/s-month",
-    "disk": "GiB-month",
-    "backup": "GiB-month",
-    "object": "GiB-month",
-    "write": "10,000 requests",
-    "reserved": "dollar of a machine's list price",
-    "key": "key-month",
-    "signature": "10,000 signatures",
-}
-"""The items of a price table, and the unit that each price is for."""
 COLUMNS = ("item", "type", "from", "to", "above_gib", "usd", "source", "date", "note")
 _MOST_NAMED = 5
 _BUILT_IN = Path(__file__).with_name("prices.csv")
 _CONTINENTS = {"US": "north-america", "CA": "north-america", "EU": "europe"}
 _CONTINENTS |= {"AP": "asia-pacific", "SA": "south-america"}
-
-
-@dataclass(frozen=True, slots=True)
-class Price:
-    """One row of a price table. It applies to the part of a month's amount above `above_gib`."""
-
-    item: str
-    type: str
-    origin: str
-    destination: str
-    above_gib: float
-    usd: float
-    source: str = ""
-    date: str = ""
-    note: str = ""
-
-    @property
-    def is_assumed(self) -> bool:
-        """Whether the price has no source."""
-        return not self.source
 
 
 _EXTRACT = ExtractForm("prices", list[Price])

@@ -9,12 +9,13 @@ import numpy as np
 
 from sim.analysis.diagnosis.service import honest_outcomes
 from sim.analysis.formatting import number_text
+from sim.inputs.load import LoadTable
 from sim.protocol.units import SECOND_NS
 from sim.record.folder.runs import ReplicateResult, Run
 from sim.scenario import demand
 from sim.scenario.model import Scenario
 from sim.world.agents.settings import Bursts
-from sim.world.load_tables import LoadTable, read_load
+from sim.world.load_tables import read_load
 
 _REQUESTS = {
     "message": "messages",

@@ -18,11 +18,11 @@ from sim.engine.events.row_stream import RowStream
 from sim.engine.network import ResolvedNetwork
 from sim.engine.transport.node import Node
 from sim.engine.transport.transport import Transport
+from sim.inputs.load import NS_NHZ
 from sim.protocol.types import Block, EpochParameters, PayloadRef
 from sim.scenario.sections.protocols import ClientBatches, Clients
 from sim.world.agents.kinds import NEVER
 from sim.world.chance import mix
-from sim.world.load_tables import NS_NHZ
 from sim.world.network.tcp import SEGMENT_BYTES
 from sim.world.payload import FinalTx, NoPayload, Payload, next_look_ns
 

@@ -19,13 +19,13 @@ from sim.engine.clients.first_commits import FirstCommits
 from sim.engine.clients.latencies import ClientLatencies, Served
 from sim.engine.clients.submissions import EvenArrivals, PoissonArrivals, Submissions
 from sim.engine.events.row_stream import RowStream
+from sim.inputs.load import NS_NHZ
 from sim.protocol.types import Block, PayloadRef, new_tuple
 from sim.protocol.units import SECOND_NS
 from sim.scenario.sections.chain import Consensus
 from sim.scenario.sections.protocols import Clients
 from sim.world.agents.kinds import GRID_NS, NEVER
 from sim.world.chance import Chance
-from sim.world.load_tables import NS_NHZ
 from sim.world.payload import FinalTx, next_look_ns
 from sim.world.recent import Recent
 

@@ -8,8 +8,8 @@ from typing import NamedTuple
 
 import numpy as np
 
+from sim.inputs.load import NS_NHZ, LoadProfile
 from sim.world.chance import Chance
-from sim.world.load_tables import NS_NHZ, LoadProfile
 
 _RUN = 4_096
 """The number of consecutive Poisson arrivals whose total length is sampled at once."""

@@ -32,7 +32,7 @@ from sim.scenario.sizing import volumes
 from sim.settings.user_code.own import COPIES
 from sim.world.cloud.deployment import CloudDeployment, Site
 from sim.world.cloud.limits import Volumes
-from sim.world.cloud.machines import machine_named, machine_types
+from sim.world.cloud.machine_types import machine_named, machine_types
 
 _VERSION = own_version()
 IMAGE = f"creto-sim-validator:{_VERSION}"

@@ -11,7 +11,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from sim.inputs.errors import some
-from sim.inputs.source import LoadFile
+from sim.inputs.load import LoadFile
 from sim.inputs.units import compound_ns, notation
 from sim.readers.table.files import CellTable, choose
 from sim.readers.table.json_lists import PLUS

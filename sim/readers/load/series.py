@@ -10,7 +10,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from sim.inputs.errors import some
-from sim.inputs.source import LoadFile
+from sim.inputs.load import LoadFile
 from sim.readers.load.rows import (
     ROLES,
     is_cloudwatch,

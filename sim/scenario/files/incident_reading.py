@@ -10,9 +10,9 @@ from sim.readers.table.files import CellTable, choose, read_table
 from sim.readers.table.rows import flow_text
 from sim.readers.table.times import TimeReader, lengths_ns, time_column
 from sim.scenario.files.incident_events import Span, event_column, event_spans
+from sim.scenario.files.incident_rows import IncidentRows, IncidentTable, ListedIncident
 from sim.scenario.files.incident_targets import Cells, IncidentTargets
 from sim.scenario.files.incident_targets import IncidentSetting as IncidentSetting
-from sim.scenario.files.incidents import IncidentRows, IncidentTable, ListedIncident
 from sim.settings.labels import LabelColumns, label_named
 from sim.settings.quantities import DURATION
 from sim.settings.spellings import folded

@@ -11,8 +11,9 @@ from sim.faults.kinds import Crash, Partition, ProviderOutage, RegionOutage, Slo
 from sim.inputs.cache import remembered
 from sim.inputs.errors import TableErrors, error_at
 from sim.inputs.extracts import ExtractForm, Reading, extract_account
-from sim.scenario.files.incident_targets import Cells, IncidentTargets, TargetMatch
+from sim.scenario.files.incident_rows import IncidentRows, IncidentTable
 from sim.scenario.files.incident_targets import IncidentSetting as IncidentSetting
+from sim.scenario.files.incident_targets import IncidentTargets, TargetMatch
 from sim.settings.selection import Ids, IdsEnd
 
 _OUTAGES: dict[str, Any] = {"region": RegionOutage, "zone": ZoneOutage, "provider": ProviderOutage}
@@ -36,34 +37,6 @@ class IncidentList(NamedTuple):
     """The positions of the injections among all incidents of the table."""
     labels: tuple[str, ...]
     """The labels of validators by which they select."""
-
-
-class ListedIncident(NamedTuple):
-    """One incident, in the table's time since the start of the run."""
-
-    begin_ns: int
-    end_ns: int | None
-    effect: str
-    factor_micro: int
-    cells: Cells
-
-
-class IncidentRows(NamedTuple):
-    """The incidents of a table, before their cells are matched with validators."""
-
-    columns: dict[str, str]
-    incidents: list[ListedIncident]
-    start: str
-
-
-class IncidentTable(NamedTuple):
-    """The rows of a table and how it was read. `is_whole` says that it holds nothing else."""
-
-    rows: IncidentRows
-    account: tuple[str, ...]
-    instant: int = 0
-    unused_columns: tuple[str, ...] = ()
-    is_whole: bool = False
 
 
 _EXTRACT = ExtractForm("incidents", IncidentRows, ("start", "time_zone", "dates", "events"))

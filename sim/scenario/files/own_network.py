@@ -13,9 +13,10 @@ from typing import Any
 
 from sim.inputs.errors import TableErrors
 from sim.inputs.source import TableFile
-from sim.scenario.files.roster import read_roster
+from sim.scenario.files.roster_extracts import read_roster
 from sim.settings.spellings import flag
-from sim.world.network.latency_tables import LatencyTable, read_latencies
+from sim.world.network.latencies import LatencyTable
+from sim.world.network.latency_tables import read_latencies
 
 _TEXT = """\
 # creto-sim check FILE shows what was read from the data files, creto-sim run FILE simulates the

@@ -12,7 +12,8 @@ from typing import Any
 from sim.inputs.cache import table_findings
 from sim.inputs.errors import MAX_ERRORS, TableErrors
 from sim.inputs.source import TableFile
-from sim.scenario.files.roster import Roster, RosterEntry, RosterPlacement, read_roster
+from sim.scenario.files.roster import Roster, RosterEntry, RosterPlacement
+from sim.scenario.files.roster_extracts import read_roster
 from sim.scenario.files.stake_units import whole_units
 from sim.scenario.geography import region_named
 from sim.scenario.sections.chain import NetworkSettings
@@ -29,7 +30,7 @@ from sim.settings.labels import label_named
 from sim.settings.reading import MISSING
 from sim.settings.spellings import hint
 from sim.world.network.graphs import STAKE_UNITS, GraphFile, Underlay, read_graph
-from sim.world.network.latency_tables import place_name
+from sim.world.network.latencies import place_name
 from sim.world.network.regions import known_regions, point_name
 
 _SECTION = ("validators",)

@@ -8,21 +8,25 @@ from typing import Any
 
 from sim.faults.kinds import Incidents
 from sim.inputs.extracts import Reading, kept_file
+from sim.inputs.load import LoadTable
 from sim.inputs.source import TableFile
 from sim.scenario.files.incidents import IncidentSetting, incidents_reading, read_incidents
 from sim.scenario.files.placing import table_of_validators
-from sim.scenario.files.roster import RosterPlacement, read_roster, roster_reading
+from sim.scenario.files.roster import RosterPlacement
+from sim.scenario.files.roster_extracts import read_roster, roster_reading
 from sim.scenario.model import Scenario
 from sim.scenario.sections.validators import Validators
 from sim.settings.fields import is_settings
 from sim.settings.input_files import InputPath, as_input
 from sim.settings.labels import label_named
 from sim.settings.walk import inside
-from sim.world.cloud.machines import MachineTable, types_reading
-from sim.world.load_tables import LoadTable, load_reading
-from sim.world.network.graph_content import graph_reading
+from sim.world.cloud.machine_types import types_reading
+from sim.world.cloud.machines import MachineTable
+from sim.world.load_tables import load_reading
+from sim.world.network.graph_extracts import graph_reading
 from sim.world.network.graph_settings import GraphFile
-from sim.world.network.latency_tables import LatencyTable, latency_readings
+from sim.world.network.latencies import LatencyTable
+from sim.world.network.latency_tables import latency_readings
 
 
 def used_labels(scenario: Scenario) -> set[str]:

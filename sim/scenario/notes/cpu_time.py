@@ -20,6 +20,7 @@ from sim.attacks.any_message import AnyMessage
 from sim.attacks.base import ValidatorAttack
 from sim.attacks.flooding import FloodBlocks, InvalidSignatureFlood, PeerFlood, TimeoutSpam
 from sim.attacks.message_rules import MessageRules
+from sim.inputs.load import NS_NHZ
 from sim.scenario.model import Scenario
 from sim.scenario.notes.exposure import WeightRules, ids_of
 from sim.scenario.notes.offered import mean_rate_per_s, offered_requests
@@ -28,7 +29,6 @@ from sim.scenario.sections.dissemination import Coded
 from sim.world.agents.directory_settings import OneHop
 from sim.world.compliance.settings import DataRequest, Withdrawal
 from sim.world.crypto.costs import load_costs
-from sim.world.load_tables import NS_NHZ
 
 
 class CpuCost(NamedTuple):

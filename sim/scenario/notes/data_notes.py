@@ -24,10 +24,11 @@ from sim.scenario.sections.dissemination import Mesh
 from sim.scenario.selections import load_tables
 from sim.scenario.sybils import groups_of
 from sim.settings.quantities import plural
-from sim.world.cloud.machines import read_types
+from sim.world.cloud.machine_types import read_types
 from sim.world.load_tables import load_text, read_load
 from sim.world.network.graphs import GraphFile, LinkGraph, Underlay, read_graph
-from sim.world.network.latency_tables import LatencyTable, read_latencies
+from sim.world.network.latencies import LatencyTable
+from sim.world.network.latency_tables import read_latencies
 from sim.world.network.paths import KINDS, NEARBY_KM, PlaceMatrix
 
 _SLOWEST_NS = 2 * 10**9

@@ -7,11 +7,12 @@ from __future__ import annotations
 
 import math
 
+from sim.inputs.load import LoadTable
 from sim.scenario.geography import region_at
 from sim.scenario.model import Scenario
 from sim.scenario.spikes import run_factor
 from sim.world.agents.settings import Agents, Bursts, ClosedLoop, Diurnal, Poisson, WeibullSessions
-from sim.world.load_tables import LoadTable, read_load
+from sim.world.load_tables import read_load
 
 _NANO = 1e9
 _MICRO = 1e6

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from sim.faults.effects import with_own_classes
+from sim.inputs.load import NS_NHZ
 from sim.protocol.units import PPM
 from sim.protocol.weighted_voting import WeightParameters, effective_cap_ppm
 from sim.scenario.geography import longest_round_trip_ns, mean_round_trip_ns
@@ -26,7 +27,6 @@ from sim.scenario.sizing import machine_warnings
 from sim.settings.quantities import DURATION, SHARE
 from sim.settings.user_code.trust import received_from
 from sim.world.agents.directory_settings import AgentNodes, OneHop
-from sim.world.load_tables import NS_NHZ
 
 SIGMAS = 6
 """A count that is more standard deviations than this above the mean of Poisson arrivals is reached

@@ -8,7 +8,8 @@ from sim.inputs.cache import table_findings
 from sim.scenario.rules.rulebook import Finding, hint, needs
 from sim.scenario.sections.validators import Validators
 from sim.settings.errors import Key, Path
-from sim.world.cloud.machines import EVERYWHERE, Machine, machine_named, machine_types, own_types
+from sim.world.cloud.machine_types import machine_named, machine_types, own_types
+from sim.world.cloud.machines import EVERYWHERE, Machine
 
 _KEY = ("validators", "machine")
 

@@ -32,7 +32,8 @@ from sim.world.network.graphs import (
     nodes_named,
     read_graph,
 )
-from sim.world.network.latency_tables import LatencyTable, read_latencies, read_places
+from sim.world.network.latencies import LatencyTable
+from sim.world.network.latency_tables import read_latencies, read_places
 from sim.world.network.paths import KINDS
 
 _DELAYS = ("network", "delays")

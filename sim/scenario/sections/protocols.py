@@ -8,15 +8,16 @@ from __future__ import annotations
 from dataclasses import fields
 from typing import Annotated, Any, ClassVar, Literal, TypeAlias
 
+from sim.inputs.load import LoadProfile, LoadTable
 from sim.protocol.rules import FaultModel, Rules
 from sim.settings.fields import ByKind, Count, Flag, Text, duration, rate, settings, size
 from sim.settings.selection import Selection
 from sim.settings.user_code.own import ClassName, ClassSettings, load, settings_of
 from sim.world.agents.settings import EXECUTE_NS
 from sim.world.crypto.batch_certificates import BatchCertificates
-from sim.world.load_tables import LoadProfile, LoadTable, read_load
+from sim.world.load_tables import read_load
 from sim.world.network.graphs import Underlay
-from sim.world.network.latency_tables import LatencyTable
+from sim.world.network.latencies import LatencyTable
 from sim.world.network.paths import FIRST_EDITION, LATEST_EDITION, MIXED_EDITION
 
 UNMEASURED = (

@@ -21,7 +21,7 @@ from sim.search.plan.records import Deployment
 from sim.search.plan.sizing import Candidate, provider_of
 from sim.search.plan.variants import deployed, with_edges
 from sim.world.cloud.limits import most_connections
-from sim.world.cloud.machines import machine_types
+from sim.world.cloud.machine_types import machine_types
 
 _AMPLE_EDGES = 1_000
 _CONNECTION_USE = 0.9

@@ -14,12 +14,12 @@ from typing import Any, TypeAlias
 import numpy as np
 from numpy.typing import NDArray
 
+from sim.inputs.load import LoadTable
 from sim.protocol.units import PPM
 from sim.world.agents import settings
 from sim.world.agents.directory_settings import RECORD_BYTES, Directory
 from sim.world.agents.kinds import GRID_NS, KINDS, NEVER
 from sim.world.chance import I64, mix_array
-from sim.world.load_tables import LoadTable
 from sim.world.routing.parameters import RoutingParameters
 
 Workers: TypeAlias = settings.Station | settings.EntryGateway | Directory

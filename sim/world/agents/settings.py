@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import field
 from typing import Annotated, Literal, TypeAlias
 
+from sim.inputs.load import LoadTable
 from sim.settings.fields import (
     ByKind,
     Count,
@@ -22,7 +23,6 @@ from sim.settings.fields import (
 from sim.settings.selection import REGION_NAME, Selection
 from sim.world.agents.directory_settings import DEFAULT_DIRECTORY, Directory
 from sim.world.crypto.batch_certificates import BatchCertificates
-from sim.world.load_tables import LoadTable
 
 AgentRate: TypeAlias = Annotated[int, rate("0 /s", "1000 /s")]
 PayloadSize: TypeAlias = Annotated[int, size("1 B", "1 MiB")]

@@ -17,6 +17,7 @@ from typing import Any, NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
+from sim.inputs.load import LoadTable
 from sim.protocol.units import PPM
 from sim.world.agents import kinds
 from sim.world.agents.changes import Surge
@@ -35,7 +36,7 @@ from sim.world.agents.settings import Bursts, ClosedLoop, Community, Diurnal, Un
 from sim.world.chance import I64, Chance
 from sim.world.kernels.precompile import KernelCall
 from sim.world.kernels.shared import BLOCK, zeros
-from sim.world.load_tables import LoadTable, read_load
+from sim.world.load_tables import read_load
 from sim.world.registry.placement import shards_of
 
 _NHZ_NS = 1e18

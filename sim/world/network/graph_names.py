@@ -15,7 +15,7 @@ from sim.readers.graph.files import GraphTables
 from sim.readers.graph.records import MAX_NODES, TOO_LARGE
 from sim.readers.table.files import CellTable
 from sim.world.network.graph_settings import GraphFile, Underlay
-from sim.world.network.latency_tables import place_name
+from sim.world.network.latencies import place_name
 
 Ends: TypeAlias = Sequence[tuple[int, int] | None]
 """The rows of the source and the target of each edge, or None if one of them is not known."""

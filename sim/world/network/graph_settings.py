@@ -7,7 +7,7 @@ from typing import Annotated, Any, Literal, TypeAlias
 
 from sim.inputs.source import TableFile
 from sim.settings.fields import ByKey, Count, Flag, Text, decimal, settings, share
-from sim.world.network.latency_tables import BANDWIDTH_UNIT, Measures
+from sim.world.network.latencies import BANDWIDTH_UNIT, Measures
 
 
 class _Time(Text):

@@ -23,8 +23,8 @@ from sim.settings.spellings import folded
 from sim.world.network.graph_content import STAKE_UNITS
 from sim.world.network.graph_marks import holds_flags
 from sim.world.network.graph_settings import GraphFile, Underlay
+from sim.world.network.latencies import LOSS
 from sim.world.network.latency_reading import PLACE_ROLES, ROLES, measures_in
-from sim.world.network.latency_tables import LOSS
 
 Values: TypeAlias = list[int | None]
 """A value for each row of a table, or None where it has none."""

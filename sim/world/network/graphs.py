@@ -16,7 +16,8 @@ import numpy as np
 
 from sim.inputs.cache import remembered
 from sim.world.network.dissemination import star_order
-from sim.world.network.graph_content import STAKE_UNITS, read_content
+from sim.world.network.graph_content import STAKE_UNITS
+from sim.world.network.graph_extracts import read_content
 from sim.world.network.graph_settings import GeneratedGraph, GraphFile, PeerSource, Underlay
 from sim.world.network.paths import KINDS, PlaceMatrix
 from sim.world.network.regions import within_region

@@ -18,7 +18,7 @@ from sim.readers.table.settings import STATISTIC_COLUMNS, check_one_setting, sta
 from sim.settings.quantities import BANDWIDTH, DURATION, Dimension
 from sim.settings.spellings import NO, YES, folded
 from sim.world.network.jitter import FIXED_POINT_BITS, shape_table
-from sim.world.network.latency_tables import (
+from sim.world.network.latencies import (
     LOSS,
     Latencies,
     LatencyTable,

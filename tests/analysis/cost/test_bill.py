@@ -22,7 +22,7 @@ from sim.analysis.cost.usage import Usage
 from sim.cli.main import app
 from sim.inputs.errors import TableErrors
 from sim.scenario.sizing import Growth
-from sim.world.cloud.machines import machine_types
+from sim.world.cloud.machine_types import machine_types
 from sim.world.network.regions import known_regions
 
 GOV, OHIO, AZURE = "aws:us-gov-west-1", "aws:us-east-2", "az:eastus"

@@ -11,8 +11,8 @@ import pytest
 
 from sim.engine.clients.submissions import PoissonArrivals
 from sim.engine.probe import Probe
+from sim.inputs.load import LoadProfile
 from sim.world.chance import Chance
-from sim.world.load_tables import LoadProfile
 from tests.engine.worlds import MS, SECOND, scenario
 
 PER_S = 10**9

@@ -14,9 +14,9 @@ from sim.engine.clients import latencies
 from sim.engine.clients.submissions import EvenArrivals
 from sim.engine.clients.work import Intake
 from sim.engine.stations.stage import Stage
+from sim.inputs.load import NS_NHZ, LoadProfile
 from sim.settings.quantities import AtLeast, range_of
 from sim.world.latency_buckets import bucket_of, fine_bucket_of
-from sim.world.load_tables import NS_NHZ, LoadProfile
 from tests.engine.clients.test_network import world
 from tests.engine.worlds import MS, SECOND, Ran, crash, ran
 from tests.engine.worlds import world as built

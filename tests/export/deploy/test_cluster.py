@@ -18,7 +18,7 @@ from sim.export.deploy.dashboards import ONLY_ONCE_SEEN, ONLY_SIMULATED
 from sim.export.deploy.plans import deployment, write
 from sim.live.collect import collect
 from sim.scenario.loading.load import load_scenario
-from sim.world.cloud.machines import machine_types
+from sim.world.cloud.machine_types import machine_types
 from tests.export.deploy.containers import Pods, build_image
 from tests.export.deploy.control_plane import ControlPlane, node
 from tests.export.deploy.large_scenarios import with_table

@@ -22,7 +22,7 @@ from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
 from sim.settings.alerting import METRICS
 from sim.world.cloud.deployment import CloudDeployment
-from sim.world.cloud.machines import machine_types
+from sim.world.cloud.machine_types import machine_types
 from sim.world.cloud.zones import zone_ids
 from sim.world.network.regions import known_regions
 from tests.export.deploy.aws_double import carry_out, read_back

@@ -11,6 +11,7 @@ import polars as pl
 import pytest
 
 import sim
+from sim.inputs.load import NS_NHZ, LoadProfile, LoadTable
 from sim.scenario.demand import rates as mean_rates
 from sim.scenario.notes.data_notes import data_notes
 from sim.scenario.notes.offered import offered_requests
@@ -18,7 +19,7 @@ from sim.scenario.notes.warnings import warnings_of
 from sim.search.capacity.resources import with_amount
 from sim.search.worst.slowdowns.networks import with_load
 from sim.settings.input_files import InputPath
-from sim.world.load_tables import NS_NHZ, LoadProfile, LoadTable, load_reading, read_load
+from sim.world.load_tables import load_reading, read_load
 
 S = 10**9
 STEPS = "time (s),tps\n0,100\n1,0\n2,8000\n3,100\n"

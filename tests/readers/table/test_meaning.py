@@ -19,12 +19,14 @@ from sim.cli.table_keys import advice_as_options, table_keys
 from sim.inputs.errors import TableErrors
 from sim.inputs.source import TableFile
 from sim.readers.table.files import read_table
-from sim.scenario.files.roster import read_roster
+from sim.scenario.files.roster_extracts import read_roster
 from sim.search.curve.measured import read_points
 from sim.settings.quantities import BANDWIDTH, DURATION, RATE, SIZE
 from sim.settings.reading import read_fields
-from sim.world.cloud.machines import MachineTable, own_types
-from sim.world.network.latency_tables import LatencyTable, read_latencies
+from sim.world.cloud.machine_types import own_types
+from sim.world.cloud.machines import MachineTable
+from sim.world.network.latencies import LatencyTable
+from sim.world.network.latency_tables import read_latencies
 
 STAKES = [10, 20, 30, 45]
 LARGE = "name,stake\nAlder,1203\nBirch,2011\nCedar,3107\nElm,4500\n"

@@ -11,7 +11,7 @@ from sim.inputs.errors import TableErrors
 from sim.inputs.source import TableFile
 from sim.readers.validators.exports import chain_exports
 from sim.readers.validators.genesis import DECODERS
-from sim.scenario.files.roster import read_roster
+from sim.scenario.files.roster_extracts import read_roster
 from sim.scenario.notes.stake_notes import file_notes
 from sim.scenario.notes.warnings import warnings_of
 from sim.settings.input_files import InputPath

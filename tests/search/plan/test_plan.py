@@ -36,7 +36,7 @@ from sim.search.plan.variants import (
     with_losses,
     with_shape,
 )
-from sim.world.cloud.machines import machine_types
+from sim.world.cloud.machine_types import machine_types
 from tests.search.plan.small import ASKED, busy_cores
 from tests.support.simple import simple
 from tests.tiers import slow_after

@@ -7,10 +7,10 @@ from itertools import accumulate
 import numpy as np
 from numpy.typing import NDArray
 
+from sim.inputs.load import NS_NHZ, LoadTable, LoadWindow
 from sim.readers.load.rows import ROLES
 from sim.readers.load.series import Spans, load_spans
 from sim.readers.table.files import read_table
-from sim.world.load_tables import NS_NHZ, LoadTable, LoadWindow
 
 
 def parse_window(source: LoadTable) -> tuple[LoadWindow, tuple[str, ...], bool]:

@@ -17,13 +17,11 @@ from notebooks.evidence import fingerprints
 from notebooks.evidence.fingerprints import Fingerprint, Metrics
 from notebooks.evidence.measurement import Measurement
 from sim.compiled.finder import core
-from sim.search.explore import portfolio
-from sim.search.explore.scoring import mutants as scoring
-from sim.search.explore.scoring.flaws import known_flaws
-from sim.search.explore.scoring.mutator import own_kind
-from sim.search.explore.workers import STRATEGIES, Worker
-from sim.search.protocols import parts_of
+from sim.search.explore.workers import Worker
+from tests.search.explore.scoring import mutants as scoring
 from tests.search.explore.scoring import unseen
+from tests.search.explore.scoring.flaws import known_flaws
+from tests.search.explore.scoring.mutator import own_kind
 
 BLIND_SCORES = Path(__file__).with_name("measured") / "planted_bugs.csv"
 """The searches of `tests/search/explore/scoring/planted`, which are not repeated, because only the
@@ -53,7 +51,7 @@ class Target(NamedTuple):
 def _run_searches(targets: Iterator[Target], cpu_s: int) -> pl.DataFrame:
     rows = []
     for target in targets:
-        search = unseen.searched(target.protocol, target.seed, cpu_s)
+        search = scoring.searched(target.protocol, target.seed, cpu_s)
         was_interrupted = search.outcome == scoring.SURVIVED and not search.schedules
         row = {
             **target.columns,
@@ -117,10 +115,7 @@ def _correct() -> Iterator[Target]:
 
 def _of_search(kind: str, schedules: int) -> Metrics:
     """Play the first schedules of the default search, and count what they covered."""
-    asked = {"seed": 1, "paced": False, "faults": None, "epoch_blocks": None}
-    protocol = parts_of({"kind": kind})["protocol"]
-    request = portfolio._request(protocol, None, None, strategies=STRATEGIES, **asked)
-    worker = Worker(request, 0)
+    worker = Worker(scoring.default_request({"kind": kind}, 1), 0)
     worker.sample(lambda: False, schedules)
     covered = worker.covered
     return {

@@ -7,7 +7,12 @@ from pathlib import Path
 import pytest
 
 from sim.compiled.arrays import IS_PACKED
-from sim.experiments.bench import ConsensusSpeed, measure_pbft, measure_validators, run_isolated
+from tests.benchmarks.throughput import (
+    ConsensusSpeed,
+    measure_pbft,
+    measure_validators,
+    run_isolated,
+)
 from tests.engine.worlds import EAST, WEST, scenario
 
 pytestmark = pytest.mark.benchmark

@@ -8,10 +8,10 @@ from dataclasses import replace
 import pytest
 
 from sim.engine.probe import Probe
-from sim.experiments.bench import measure_validators, validators_alone
 from sim.record.tables.recorder import NullRecorder
 from sim.scenario.loading.load import scenario_of
 from sim.world.kernels import pointers
+from tests.benchmarks.throughput import measure_validators, validators_alone
 from tests.engine.worlds import AGENTS, scenario
 
 pytestmark = pytest.mark.benchmark

@@ -4,13 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from sim.experiments.bench import (
+from tests.benchmarks.throughput import (
     AgentModelSpeed,
-    BenchFigure,
     ConsensusSpeed,
-    bench,
     measure_agent_model,
-    measure_beside_bare_loop,
     measure_consensus,
     measure_pbft,
     measure_storm,
@@ -76,19 +73,3 @@ def test_agent_model_against_its_reference() -> None:
         assert a_second == pytest.approx(0.2, rel=0.1)
         assert speed.conserved
         assert speed.messages <= speed.offered * 1.1
-
-
-def test_agent_model_beside_the_bare_loop() -> None:
-    """Target: at most 4 times."""
-    fast, bare = run_isolated(measure_beside_bare_loop, 20)
-    print(f"\na message: {fast.message_ns} ns in the model, {bare.message_ns} in the bare loop")
-    assert bare.messages == 20 * 201_000
-    assert fast.messages == pytest.approx(bare.messages, rel=0.1)
-
-
-def test_all_figures_of_the_command() -> None:
-    figures = list(bench([10_000], seconds=1))
-    assert all(isinstance(figure, BenchFigure) and figure.value > 0 for figure in figures)
-    for figure in figures:
-        print(f"\n{figure.what:<60} {figure.value:>14,} {figure.unit}", end="")
-    assert len({figure.what for figure in figures}) == len(figures) == 11

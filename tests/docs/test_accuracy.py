@@ -9,7 +9,7 @@ from notebooks.evidence import deployments, incidents
 from notebooks.evidence.bug_searches import scored_searches
 from notebooks.evidence.catalogue import MEASUREMENTS
 from notebooks.evidence.measurement import ORIGIN
-from sim.search.explore.scoring.mutants import CAUGHT, OBVIOUS, RAISES, SURVIVED
+from tests.search.explore.scoring.mutants import CAUGHT, OBVIOUS, RAISES, SURVIVED
 from tests.support.figures import unless_outdated, within_tolerance
 
 
@@ -72,18 +72,6 @@ def test_the_explained_incidents_are_those_that_miss() -> None:
     assert explained == set(stored("incidents").filter(is_within=False)["scenario"])
 
 
-def test_the_fit_of_batched_hotstuff_misses_a_knee_that_falls() -> None:
-    knees = stored("fit_batched").filter(quantity="knee")
-    assert knees["measured"].is_sorted(descending=True)
-    assert knees["simulated_low"][-1] > knees["measured"][-1]
-
-
-def test_the_fit_of_bullshark_predicts_crashes_better_than_copying() -> None:
-    unseen = stored("fit_bullshark").filter(seen=False)
-    assert unseen["network"].str.contains(r"^10 validators, \d crashed$").all()
-    assert unseen["within"].sum() > unseen["copied_within"].sum()
-
-
 def test_systems_that_a_scenario_describes_completely_are_close() -> None:
     assert stored("tcp").filter(pl.col("bytes") >= 100_000)["error"].abs().max() < 0.1
     assert stored("etcd")["error"].abs().max() < 0.2
@@ -138,6 +126,7 @@ def test_a_score_leaves_out_what_any_run_shows_and_what_has_its_own_tactic() -> 
 @pytest.mark.slow
 @pytest.mark.replay
 @unless_outdated("published")
-def test_a_new_run_gives_the_stored_latencies() -> None:
-    expected = [within_tolerance(row) for row in published("unbatched/10")]
-    assert deployments.latencies("unbatched/10").to_dicts() == expected
+@pytest.mark.parametrize("name", ["unbatched/10", "comet/10", "2-chain/10"])
+def test_a_new_run_gives_the_stored_latencies(name: str) -> None:
+    expected = [within_tolerance(row) for row in published(name)]
+    assert deployments.latencies(name).to_dicts() == expected

@@ -29,7 +29,7 @@ from sim.search.capacity.bottleneck import UpgradeTest, confirming_test, tests_t
 from sim.search.curve.knee import CurvePoint, is_knee_coarse, knee_of, saturation_flags
 from sim.search.curve.measured import MeasuredCurve
 from sim.search.curve.runs import CurveRuns, Trace
-from sim.search.curve.samples import STATISTICS, WARM_UP_PARTS, Statistic, own_load, significant
+from sim.search.curve.samples import STATISTICS, WARM_UP_PARTS, Statistic, significant
 from sim.settings.fields import to_plain
 from sim.settings.spellings import folded
 
@@ -108,7 +108,7 @@ def cautions(label: str, scenario: Scenario, points: Sequence[CurvePoint]) -> It
         )
     is_program = scenario.protocol.kind == "program"
     if scenario.clients is not None and (is_program or scenario.clients.costs is None):
-        advice = "Add `clients.costs`, or use `creto-sim fit`"
+        advice = "Add `clients.costs`"
         if is_program:
             advice = "An external program's compute time is not simulated"
         yield f"{label}: transactions cost no CPU time, so the knee is too high. {advice}."
@@ -344,9 +344,9 @@ def make_curves(
     traces = []
     for label, each in curves.items():
         runs_each = replicates or (each.replicates if each.replicates > 1 else REPLICATES)
-        traces.append(Trace(label, each, statistic, runs_each, [own_load(each)], points))
+        traces.append(Trace(label, each, statistic, runs_each, points))
     runs = CurveRuns(work, list(curves.values()))
-    runs.complete(traces, is_whole_search=True)
+    runs.complete(traces)
     reliefs = {each.label: runs.test_bottleneck(each) for each in traces}
     notes = [note for each in traces for note in cautions(each.label, each.scenario, each.points)]
     notes += [

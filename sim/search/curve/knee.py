@@ -20,14 +20,12 @@ from sim.search.curve.samples import MOST_PER_S, Sample, Statistic
 
 _IDLE = 0.05
 """The load of the first point of a curve, as a share of the highest throughput."""
-NEAR_KNEE = 0.96
+_NEAR_KNEE = 0.96
 """The share of the highest throughput at which the knee is looked for first."""
 _SHAPE = (0.5, 0.8)
 """The shares of the highest throughput at which a curve gets points for its shape."""
 _OVERLOAD = 1.25
 _LEAST_PER_S = 1.0
-_KNEE_GAP = 1.12
-"""If only the knee is wanted, it is found to within this factor."""
 _COARSE = 1.25
 """A knee is rough if a point in a gap could have this many times its power."""
 _FINEST = 1.03
@@ -154,8 +152,7 @@ def next_loads(points: Sequence[CurvePoint], wanted: int) -> list[float]:
     """Return the loads to simulate after some points, or nothing if the curve is complete.
 
     The search first finds saturation, even if that takes more than `wanted` points. It spends the
-    remaining points on the shape of the curve and then on the knee. With `wanted` of 0, it only
-    finds the knee.
+    remaining points on the shape of the curve and then on the knee.
     """
     loads = [point.load for point in points]
     peak = max(point.committed for point in points)
@@ -186,9 +183,9 @@ def next_loads(points: Sequence[CurvePoint], wanted: int) -> list[float]:
     elif loads[at := behind.index(True)] > 2 * loads[at - 1] > full / _OVERLOAD * 2:
         # Throughput has collapsed somewhere between these two loads.
         return fresh([sqrt(loads[at] * loads[at - 1])], _FINEST)
-    needed = fresh([NEAR_KNEE * full], _FINEST) if any(behind) and _is_vague(points) else []
-    if needed or not wanted:
-        return needed or fresh(_promising(points, _KNEE_GAP), _FINEST)[:1]
+    needed = fresh([_NEAR_KNEE * full], _FINEST) if any(behind) and _is_vague(points) else []
+    if needed:
+        return needed
     idle = [] if loads[0] < 3 * _IDLE * full else fresh([_IDLE * full], 1.5)
     more = idle + fresh([share * full for share in _SHAPE], 1.15)
     return (more or fresh(_promising(points, _FINEST**2), _FINEST)[:1])[

@@ -17,7 +17,7 @@ from sim.answers.work import RESUMED, SearchProgress, Work, Workers, digest_of
 from sim.engine.lifecycle.stopping import graceful_stop
 from sim.scenario.model import Scenario
 from sim.search.explore.counterexample.counterexample import Counterexample
-from sim.search.explore.counterexample.judging import is_real, shrink_schedule
+from sim.search.explore.counterexample.judging import shrink_schedule
 from sim.search.explore.programs.result import ProgramExplored
 from sim.search.explore.programs.search import explore_program
 from sim.search.explore.programs.trials import FEWEST_VALIDATORS
@@ -42,7 +42,6 @@ from sim.search.explore.workers import (
     STRATEGIES,
     ExploreRequest,
     ExploreTask,
-    FoundViolation,
     Worker,
     WorkerCoverage,
     go_on,
@@ -157,22 +156,6 @@ def _run_search(
         search = _PortfolioSearch(request, work, ProgressFile(folder), lambda: stop.requested)
         search.run(workers)
         return search.result(_SHORTENING_S if shorten else 0, folder)
-
-
-def searched_alone(protocol: dict[str, Any], seed: int, cpu_s: float) -> WorkerCoverage:
-    """Run the default search in this process for so much CPU time, and return what it covered.
-
-    If the protocol fails without any fault, the finding has an empty schedule and no strategy.
-    """
-    began_s = time.process_time()
-    asked = {"seed": seed, "paced": False, "faults": None, "epoch_blocks": None}
-    request = _request(protocol, None, None, strategies=STRATEGIES, **asked)
-    network = request.network(request.sizes[0])
-    if (broke := network.outcome(network.execution(()))) and is_real(network, (), broke):
-        return WorkerCoverage(finding=FoundViolation(broke, (), "", network.size))
-    worker = Worker(request, 0)
-    worker.sample(lambda: time.process_time() > began_s + cpu_s)
-    return worker.covered
 
 
 def _with_defaults(asked: dict[str, Any]) -> dict[str, Any]:

@@ -1,4 +1,4 @@
-"""Curves of latency against throughput: measured tables, the choice of loads, and the fit."""
+"""Curves of latency against throughput: measured tables and the choice of loads."""
 
 from __future__ import annotations
 
@@ -20,10 +20,7 @@ from sim.search.curve import runs
 from sim.search.curve.knee import CurvePoint, is_knee_coarse, knee_of, next_loads, saturation_flags
 from sim.search.curve.measured import read_points
 from sim.search.curve.samples import Sample
-from sim.search.curve.testbeds import Testbed as Bed
-from sim.search.curve.testbeds import with_costs
 from sim.search.curve.variants import scenarios_by_label
-from sim.search.curve.window import with_window
 
 NET: dict[str, Any] = {
     "name": "net",
@@ -73,7 +70,7 @@ def test_noise_in_the_latency_does_not_hide_the_knee() -> None:
     points, loads = list[CurvePoint](), [100_000.0, 150_000, 155_000, 254_000, 440_000]
     while loads:
         points = sorted([*points, *map(point, loads)], key=lambda each: each.load)
-        loads = next_loads(points, 0)
+        loads = next_loads(points, 8)
     knee = knee_of(points)
     assert knee is not None
     assert knee.committed == pytest.approx(240_000, rel=0.12)
@@ -96,7 +93,7 @@ def test_a_throughput_that_falls_in_an_overload_does_not_hide_the_knee() -> None
         full = ClassLoad("cpu", "agents", 10**6, 10**6, 10**6, 0, "here")
         return replace(queue(load, 8_000), suspects=(full,))
 
-    knee = knee_of(traced(model, 4_000, 0))
+    knee = knee_of(traced(model, 4_000, 8))
     assert knee is not None
     assert knee.committed == pytest.approx(12_000, rel=0.12)
 
@@ -138,18 +135,9 @@ def test_a_bad_table_gets_all_its_errors(tmp_path: Path) -> None:
     assert places == [(2, 3), (3, 2), (3, 3), (3, 4), (4, 1), (4, 5)]
 
 
-def test_crashed_validators_and_their_load() -> None:
-    (series,) = read_points("published/points.csv", {"system": "two_chain", "crashed": 3})
-    testbed = Bed.of(sim.load_scenario("published/two_chain"), series)
-    assert sim.load_scenario(testbed.scenario).to_dict()["faults"][0]["nodes"]["ids"] == [5, 7, 9]
-    first = Bed.of(sim.load_scenario("published/two_chain"), series, "first").scenario
-    assert sim.load_scenario(first).to_dict()["faults"][0]["nodes"]["ids"] == [0, 2, 4]
-    assert testbed.load(series.points[0]) == 1_000
-
-
 @pytest.fixture
 def formula(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Replace the simulation by arithmetic, in which checking also delays a transaction."""
+    """Replace the simulation by arithmetic."""
 
     def simulate(scenario: Scenario, replicate: int) -> Sample:
         assert scenario.clients is not None
@@ -158,71 +146,9 @@ def formula(monkeypatch: pytest.MonkeyPatch) -> None:
         verify_ns = costs.verify_ns or 0
         cpu_ns = costs.receive_ns / scenario.validators.count + verify_ns
         capacity = min(4e9 / max(cpu_ns, 1), 1e9 / max(costs.execute_ns, 1))
-        process = scenario.validators.process
-        delay_ns = costs.delay_ns + (
-            3 * scenario.validators.count * process.receive_ns if process else 0
-        )
-        return queue(load, capacity, 100 + delay_ns / 1e6 + verify_ns * load / 4e7)
+        return queue(load, capacity)
 
     monkeypatch.setattr(runs, "simulate", simulate)
-
-
-def table_of(receive_us: float, verify_us: float, delay_ms: float) -> pl.DataFrame:
-    rows = []
-    for count in (4, 8):
-        capacity = 4e6 / (receive_us / count + verify_us)
-        for load in (share * capacity for share in (0.1, 0.4, 0.7, 0.96, 1.3)):
-            one = queue(load, capacity, 100 + delay_ms + verify_us * load / 4e4)
-            rows.append((count, load, one.committed, one.latency_ms["mean"]))
-    return pl.DataFrame(rows, ["validators", "offered", "committed", "latency_ms"], orient="row")
-
-
-@pytest.mark.slow
-@pytest.mark.usefixtures("formula")
-@pytest.mark.parametrize("size", [4, [4, 8]])
-def test_the_fit_recovers_three_costs_in_few_runs(tmp_path: Path, size: Any) -> None:
-    names = ["receive", "verify", "delay"]
-    fit = sim.fit(NET, table_of(200, 50, 30), costs=names, size=size, out=tmp_path, **QUIET)
-    wanted = {"receive": 200_000, "verify": 50_000, "delay": 30_000_000}
-    assert fit.costs_ns == pytest.approx(wanted, rel=0.03)
-    assert fit.runs[0] <= 12
-    assert fit.unseen
-    assert all(abs(each.error or 0) < 0.05 and each.within for each in fit.checks)
-    assert sim.load_scenario(fit.path / "fitted.yaml") == fit.scenario
-
-
-def test_a_fit_keeps_only_the_costs_that_a_scenario_states() -> None:
-    """The default cost of execution would cap every fitted knee at 10,000 per second."""
-    unstated = with_costs(sim.load_scenario(NET), {"verify": 5_000}).clients.costs
-    assert (unstated.verify_ns, unstated.execute_ns, unstated.receive_ns) == (5_000, 0, 0)
-    stated = sim.load_scenario(NET, {"clients.costs.execute": "7 us"})
-    assert with_costs(stated, {"verify": 5_000}).clients.costs.execute_ns == 7_000
-
-
-@pytest.mark.integration
-@pytest.mark.usefixtures("formula")
-def test_a_cost_per_message_predicts_a_latency_that_grows_with_the_network(tmp_path: Path) -> None:
-    # Each validator adds three messages of 5 ms to the latency.
-    points = pl.DataFrame({"validators": [4, 20], "tps": [1_000] * 2, "latency_ms": [160, 400]})
-    fit = sim.fit(NET, points, costs="message", out=tmp_path, **QUIET)
-    assert fit.costs_ns == pytest.approx({"message": 5_000_000}, rel=0.06)
-    assert [each.within for each in fit.checks] == [True, True]
-    assert sim.load_scenario(fit.path / "fitted.yaml") == fit.scenario
-    assert not sim.fit(NET, points, costs="delay", out=tmp_path, **QUIET).unseen[0].within
-
-
-@pytest.mark.integration
-def test_equal_knees_do_not_hide_a_capacity_that_is_too_high(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    def simulate(scenario: Any, replicate: int) -> Sample:
-        load, capacity = scenario.clients.rate_nhz / 1e9, 4e9 / scenario.clients.costs.verify_ns
-        return queue(load, capacity, 100 / max(0.05, 1 - load / capacity))
-
-    monkeypatch.setattr(runs, "simulate", simulate)
-    points = table_of(0, 100, 0).filter(validators=4)
-    fit = sim.fit(NET, points, costs="verify", out=tmp_path, **QUIET)
-    assert any("but the testbed at most 40,000/s" in note for note in fit.notes)
 
 
 def test_a_knee_between_distant_points_is_rough() -> None:
@@ -234,49 +160,14 @@ def test_a_knee_between_distant_points_is_rough() -> None:
 
 
 @pytest.mark.integration
-def test_a_solution_that_goes_too_far_is_moved_back(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    def simulate(scenario: Any, replicate: int) -> Sample:
-        load = scenario.clients.rate_nhz / 1e9
-        use = load * scenario.clients.costs.verify_ns / 4e9
-        return queue(load, 1e9, 100 + 20 * use / (1 - use) ** 2)
-
-    monkeypatch.setattr(runs, "simulate", simulate)
-    points = pl.DataFrame({"tps": [1_000, 100_000], "latency_ms": [100, 170]})
-    fit = sim.fit(NET, points, costs="verify", out=tmp_path, **QUIET)
-    assert all(each.within for each in fit.checks)
-
-
-@pytest.mark.slow
-@pytest.mark.usefixtures("formula")
-def test_unseen_points_do_not_change_the_fit_and_show_a_wrong_cost(tmp_path: Path) -> None:
-    points = table_of(400, 0, 30)
-    whole = sim.fit(NET, points, costs="execute", out=tmp_path, **QUIET)
-    alone = sim.fit(NET, points, costs="execute", where={"validators": 4}, out=tmp_path, **QUIET)
-    assert whole.costs_ns == alone.costs_ns == {"execute": 25_000}
-    (knee,) = [each for each in whole.unseen if each.quantity == "knee"]
-    assert knee.error == pytest.approx(-0.5, abs=0.03)
-    assert not knee.within
-
-
-@pytest.mark.integration
 @pytest.mark.parametrize(
     ("words", "message"),
     [
-        ("fit NET POINTS", "the table has points of `two_chain`"),
-        ("fit NET POINTS --where sistem=tusk", "did you mean `system`"),
-        ("fit NET POINTS --where system=paxos", "no row has `paxos` in `system`"),
-        ("fit NET POINTS --where system=tusk --size 7", "use `--size` with 4 or 10 or 50"),
-        ("fit NET POINTS --cost recieve", "did you mean `receive`"),
-        ("fit NET POINTS --cost verify,hash_per_kib", "choose one"),
-        ("fit NET POINTS --cost delay,message", "choose one"),
-        ("fit NET networks/hosted_validators.csv", "`--table columns.committed=HEADER`"),
-        ("fit NET POINTS --cost verify,receive,delay,execute", "1 to 3 costs"),
-        ("fit NET POINTS --where system=mysticeti --cost receive", "affects only the knee"),
-        ("fit NET POINTS --table shet=1", "did you mean `sheet`"),
-        ("fit NET missing.csv", "missing.csv"),
-        ("fit smoke POINTS", "needs a scenario with `clients`"),
+        ("curve NET --beside POINTS --where sistem=tusk", "did you mean `system`"),
+        ("curve NET --beside POINTS --where system=paxos", "no row has `paxos` in `system`"),
+        ("curve NET --beside networks/hosted_validators.csv", "`--table columns.committed=HEADER`"),
+        ("curve NET --beside POINTS --table shet=1", "did you mean `sheet`"),
+        ("curve NET --beside missing.csv", "missing.csv"),
         ("curve NET --beside POINTS", "at most 7 fit"),
         ("curve NET --points 2", "3 to 40 points"),
         ("curve NET --where system=tusk", "requires `beside`"),
@@ -376,27 +267,6 @@ def test_workers_give_the_same_curve_for_agents(tmp_path: Path) -> None:
     assert here.frame()["committed_per_s"].max() == pytest.approx(4 * 20, rel=0.15)
 
 
-@pytest.mark.integration
-@pytest.mark.usefixtures("formula")
-def test_copying_the_seen_curve_is_scored_beside_the_fit(tmp_path: Path) -> None:
-    loads = {"validators": [4, 4, 8, 8], "tps": [1_000, 3_000, 2_000, 5_000]}
-    points = pl.DataFrame(loads | {"latency_ms": [120, 140, 130, 200]})
-    fit = sim.fit(NET, points, costs="delay", out=tmp_path, **QUIET)
-    assert [each.copied for each in fit.checks] == [None, None, 130, 140]
-    assert dict(fit.summary())["naive"].startswith("1 of 2 values within 25 %; median error 15 %")
-    assert not any("weak test" in note or "explains little" in note for note in fit.notes)
-
-
-@pytest.mark.integration
-@pytest.mark.usefixtures("formula")
-def test_a_fit_that_only_adds_a_constant_to_one_curve_says_so(tmp_path: Path) -> None:
-    points = pl.DataFrame({"tps": [1_000, 2_000, 3_000], "latency_ms": [1_000] * 3})
-    fit = sim.fit(NET, points, costs="delay", out=tmp_path, **QUIET)
-    assert all(each.within for each in fit.unseen)
-    assert any("`delay` is 90 % of the lowest measured latency" in note for note in fit.notes)
-    assert any("weak test" in note for note in fit.notes)
-
-
 WINDOWED = NET | {
     "clients": NET["clients"] | {"batches": {"size": "50 kB", "acknowledged": True, "tcp": {}}},
     "duration": "2 s",
@@ -407,39 +277,8 @@ WINDOWED = NET | {
 def test_a_connection_carries_one_window_per_round_trip() -> None:
     """Each of four validators sends 100 kB in 80 ms, in transactions of 512 B."""
     scenario = sim.load_scenario(WINDOWED).set({"duration": "4 s", "clients.rate": "15000 /s"})
-    sample = runs.simulate(with_window(scenario, 100_000), 0)
+    sample = runs.simulate(scenario.set({"clients.batches.tcp.max_window": "100 kB"}), 0)
     assert sample.committed == pytest.approx(4 * 100_000 / 0.08 / 512, rel=0.12)
-
-
-@pytest.mark.integration
-@pytest.mark.parametrize("sizes", [[4], [4, 16]])
-def test_a_window_limits_small_networks_and_the_cpu_large_ones(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, sizes: list[int]
-) -> None:
-    def capacity(count: int, window: int, verify_ns: int) -> float:
-        return min(count * window / 0.1 / 512, 4e9 / max(verify_ns, 1))
-
-    def simulate(scenario: Any, replicate: int) -> Sample:
-        clients, count = scenario.clients, scenario.validators.count
-        most = capacity(count, clients.batches.tcp.max_window_bytes, clients.costs.verify_ns)
-        return queue(clients.rate_nhz / 1e9, most)
-
-    monkeypatch.setattr(runs, "simulate", simulate)
-    rows = [
-        (count, sample.offered, sample.committed, sample.latency_ms["mean"])
-        for count in (4, 6, 16, 32)
-        for most in [capacity(count, 500_000, 40_000)]
-        for sample in [queue(share * most, most) for share in (0.3, 0.7, 0.98, 1.3)]
-    ]
-    table = pl.DataFrame(rows, ["validators", "offered", "committed", "latency_ms"], orient="row")
-    costs = ["window", "verify"][: len(sizes)]
-    fit = sim.fit(WINDOWED, table, costs=costs, size=sizes, out=tmp_path, **QUIET)
-    assert fit.window_bytes == pytest.approx(500_000, rel=0.03)
-    knees = [each.within for each in fit.unseen if each.quantity == "knee"]
-    assert knees == ([True, False, False] if len(sizes) == 1 else [True, True])
-    assert any("one size cannot show by how much" in note for note in fit.notes) == (
-        len(sizes) == 1
-    )
 
 
 @pytest.mark.integration

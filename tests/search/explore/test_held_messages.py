@@ -11,12 +11,12 @@ from sim.search.explore.held.plan import Planner
 from sim.search.explore.rounds import network as networks
 from sim.search.explore.rounds.network import SmallNetwork
 from sim.search.explore.rounds.schedule import BYZANTINE, ONGOING, STABLE, WITHHOLDS, Step, liars_of
-from sim.search.explore.scoring.mutator import own_kind
 from sim.search.explore.tactics.ongoing_attack import Behaviour
 from sim.search.explore.workers import GUIDED, HELD, TIMED, ExploreRequest, Worker
 from sim.search.probe import probe
 from sim.search.protocols import parts_of
 from tests.search.explore.scoring import unseen
+from tests.search.explore.scoring.mutator import own_kind
 from tests.search.explore.test_portfolio import FLAWS
 
 pytestmark = pytest.mark.integration

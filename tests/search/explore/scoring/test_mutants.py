@@ -1,23 +1,18 @@
-"""The mutator makes one mistake at a time, and `explore --mutants` counts those that it catches."""
+"""The mutator makes one mistake at a time, and the search of a mutant has the right outcome."""
 
-import json
 import sys
 import time
-from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
-from typer.testing import CliRunner
 
-import sim
-from sim.cli.main import app
 from sim.protocol.baselines.bullshark import Bullshark
 from sim.protocol.baselines.hotstuff import HotStuff
-from sim.search.explore.scoring import mutants as scoring
-from sim.search.explore.scoring.mutator import Mutator, own_kind
 from sim.search.explore.workers import FoundViolation, WorkerCoverage
 from sim.search.protocols import parts_of
 from sim.settings.user_code.own import OwnKind, load
+from tests.search.explore.scoring import mutants as scoring
+from tests.search.explore.scoring.mutator import Mutator, own_kind
 
 PROTOCOL = """\
 from sim.protocol.baselines.simplex import Simplex
@@ -111,29 +106,29 @@ def test_every_mutant_loads_and_keeps_the_lines_of_the_original(protocol):
 def test_the_search_of_a_mutant_has_the_right_outcome(tmp_path, change, outcome, finding):
     mutator = mutator_of(tmp_path, PROTOCOL[: PROTOCOL.index("class")] + "class Mine(Simplex): ...")
     [mutant] = [each for each in mutator.mutants() if each.change == change]
-    found = scoring._search(scoring._MutantJob({"kind": own_kind(mutant.sources, "Mine")}, 1, 120))
+    found = scoring.searched({"kind": own_kind(mutant.sources, "Mine")}, 1, 120)
     assert (found.outcome, found.finding) == (outcome, finding)
 
 
 def test_a_mutant_in_an_endless_loop_does_not_hold_up_the_others(monkeypatch):
     monkeypatch.setattr(scoring, "_HANGS_AFTER_S", 0.1)
     text = PROTOCOL.replace("super().start()", "while True: pass").encode()
-    job = scoring._MutantJob({"kind": own_kind((("mine.py", text),), "Mine")}, 1, 0.1)
-    assert scoring._search(job).outcome == "raises an exception"
+    protocol = {"kind": own_kind((("mine.py", text),), "Mine")}
+    assert scoring.searched(protocol, 1, 60).outcome == "raises an exception"
 
 
 @pytest.mark.integration
-def test_a_search_that_overruns_its_budget_is_not_taken_for_an_endless_loop(monkeypatch):
-    def confirm_slowly(protocol, seed, cpu_s):
+def test_a_slow_search_is_not_taken_for_an_endless_loop(monkeypatch):
+    def confirm_slowly(protocol, *_):
         rules, end_s = load(protocol["kind"]), time.process_time() + 0.35
         while time.process_time() < end_s:
             rules.on_notarized_chain(SimpleNamespace(lock=0, quorum=3), None)
         return WorkerCoverage(finding=FoundViolation("standstill", ["a fault"], "timed", 4))
 
     monkeypatch.setattr(scoring, "_HANGS_AFTER_S", 0.1)
-    monkeypatch.setattr(scoring, "searched_alone", confirm_slowly)
-    job = scoring._MutantJob({"kind": own_kind((("mine.py", PROTOCOL.encode()),), "Mine")}, 1, 0.01)
-    assert scoring._search(job).outcome == "caught"
+    monkeypatch.setattr(scoring, "_covered", confirm_slowly)
+    protocol = {"kind": own_kind((("mine.py", PROTOCOL.encode()),), "Mine")}
+    assert scoring.searched(protocol, 1, 60).outcome == "caught"
 
 
 @pytest.mark.integration
@@ -141,57 +136,6 @@ def test_a_mutant_does_not_stay_loaded_at_the_cost_of_later_ones(tmp_path):
     mutator = mutator_of(tmp_path)
     before = {name for name in sys.modules if name.startswith("own_")}
     for sources in (mutator.mutants()[0].sources, mutator.sources()):
-        scoring._search(scoring._MutantJob({"kind": own_kind(sources, "Mine")}, 1, 0.01))
+        scoring.searched({"kind": own_kind(sources, "Mine")}, 1, 0.01)
     assert {name for name in sys.modules if name.startswith("own_")} == before
     assert mutator.mutants(), "the protocol itself is still loaded"
-
-
-@pytest.mark.integration
-def test_the_score_leaves_out_what_fails_without_faults_and_is_stored(monkeypatch, tmp_path):
-    searched = []
-
-    def search(protocol, seed, cpu_s):
-        searched.append(text := protocol["kind"].sources[0][1])
-        schedule = ["a fault"] if b"def quorum_of" in text else [] if b"(True)" in text else None
-        found = None if schedule is None else FoundViolation("conflict", schedule, "timed", 4)
-        return WorkerCoverage(finding=found)
-
-    monkeypatch.setattr(scoring, "searched_alone", search)
-    monkeypatch.setattr(scoring.MutantSearch, "holds_for", lambda *_: True)
-    words = ["explore", "simplex", "--mutants", "--workers", "0", "--out", str(tmp_path), "--json"]
-    ran = CliRunner().invoke(app, words, catch_exceptions=False)
-    stored = sim.open(Path(json.loads(ran.stdout)["path"]))
-    outcomes = stored.frame()["outcome"].to_list()
-    assert ran.exit_code == 0
-    assert len(searched) == len(outcomes) + 1
-    assert stored.caught == 6, "three ballots, each with a smaller and a larger quorum"
-    assert stored.survived == len(outcomes) - 6 - outcomes.count("fails without faults")
-    assert stored.score == 6 / (6 + stored.survived)
-    assert len(list(stored.path.glob("survivors/*/simplex.py"))) == stored.survived
-    assert sim.mutants("simplex", workers=0, out=tmp_path, progress=False).score == stored.score
-    assert len(searched) == len(outcomes) + 1
-
-
-def test_a_stored_search_counts_only_if_the_new_budget_gives_the_same_outcome():
-    survivor, late = (scoring.MutantSearch(each, cpu_s=10) for each in ("survived", "caught"))
-    assert [survivor.holds_for(5), survivor.holds_for(20)] == [True, False]
-    assert [late.holds_for(5), late.holds_for(20)] == [False, True]
-
-
-@pytest.mark.integration
-def test_a_broken_protocol_gets_no_score(tmp_path):
-    text = PROTOCOL + "\n    def quorum_of(self, phase):\n        return self.n\n"
-    mutator_of(tmp_path, text)
-    found = sim.mutants(f"{tmp_path}/mine.py:Mine", workers=0, out=tmp_path, progress=False)
-    assert (found.score, found.exit_code) == (None, 1)
-    assert "The protocol itself has a violation" in str(found)
-
-
-@pytest.mark.parametrize(
-    ("words", "message"),
-    [(["creto"], "`Rules` protocol"), (["pbft", "--nodes", "7"], "remove --nodes")],
-)
-def test_what_cannot_be_measured_is_refused(words, message):
-    ran = CliRunner().invoke(app, ["explore", *words, "--mutants"])
-    assert ran.exit_code == 2
-    assert message in ran.output

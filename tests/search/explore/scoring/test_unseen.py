@@ -2,9 +2,10 @@
 
 from itertools import chain, repeat
 
-from sim.search.explore.scoring import mutants as scoring
-from sim.search.explore.scoring.mutants import MutantSearch
+import pytest
+
 from sim.search.explore.workers import FoundViolation, WorkerCoverage
+from tests.search.explore.scoring import mutants as scoring
 from tests.search.explore.scoring import unseen
 
 
@@ -29,17 +30,17 @@ def test_the_judged_mutants_of_the_baselines_still_have_their_numbers() -> None:
         assert row["reason"]
 
 
-def test_a_finding_after_the_budget_is_too_late(monkeypatch) -> None:
-    searches = iter(MutantSearch(scoring.CAUGHT, cpu_s=cpu_s) for cpu_s in (29, 31))
-    monkeypatch.setattr(scoring, "_search", lambda job, overrun_s: next(searches))
-    assert unseen.searched({}, 1, 30).outcome == scoring.CAUGHT
-    assert unseen.searched({}, 1, 30).outcome == unseen.LATE
-
-
-def test_rules_that_the_end_of_the_time_interrupts_have_raised_nothing(monkeypatch) -> None:
-    covered = WorkerCoverage(finding=FoundViolation("error", (), "timed", 4))
-    monkeypatch.setattr(scoring, "searched_alone", lambda *_: covered)
-    for took_s, outcome in ((4, scoring.RAISES), (6, scoring.SURVIVED)):
-        clock = chain([0, 0], repeat(took_s))
-        monkeypatch.setattr(scoring.time, "process_time", clock.__next__)
-        assert unseen.searched({"kind": "pbft"}, 1, 5).outcome == outcome
+@pytest.mark.parametrize(
+    ("broke", "took_s", "outcome"),
+    [
+        ("conflict", 4, scoring.CAUGHT),
+        ("conflict", 6, scoring.LATE),
+        ("error", 4, scoring.RAISES),
+        ("error", 6, scoring.SURVIVED),
+    ],
+)
+def test_a_finding_counts_only_within_the_budget(broke, took_s, outcome, monkeypatch) -> None:
+    covered = WorkerCoverage(finding=FoundViolation(broke, ["a fault"], "timed", 4))
+    monkeypatch.setattr(scoring, "_covered", lambda *_: covered)
+    monkeypatch.setattr(scoring.time, "process_time", chain([0, 0], repeat(took_s)).__next__)
+    assert scoring.searched({"kind": "pbft"}, 1, 5).outcome == outcome

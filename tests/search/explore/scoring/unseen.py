@@ -12,21 +12,16 @@ each of the others. It also covers PBFT, Simplex and Mysticeti, on which the sea
 """
 
 import csv
-from collections.abc import Mapping
-from dataclasses import replace
 from pathlib import Path
-from typing import Any
 
 from sim.scenario.sections.protocols import rules_of
-from sim.search.explore.scoring import mutants as scoring
-from sim.search.explore.scoring.mutator import Mutant, Mutator
 from sim.search.protocols import scenario_of
 from sim.settings.user_code.own import OwnKind, load
+from tests.search.explore.scoring.mutator import Mutant, Mutator
 
 OWN = Path(__file__).parents[4] / "scenarios" / "own"
 BASELINES = ("hotstuff", "tendermint", "streamlet", "bullshark", "tusk")
 """The baseline protocols that were set aside while the search was tuned."""
-LATE = "caught too late"
 
 
 def _rows(name: str) -> list[dict[str, str]]:
@@ -63,10 +58,3 @@ def baseline_mutants(name: str) -> tuple[str, list[Mutant]]:
 def baseline_judgements() -> dict[tuple[str, int], dict[str, str]]:
     """Return the row of each judged mutant of a baseline, by its protocol and its number."""
     return {(row["protocol"], int(row["number"])): row for row in _rows("baseline_mutants.csv")}
-
-
-def searched(protocol: Mapping[str, Any], seed: int, cpu_s: float) -> scoring.MutantSearch:
-    """Search as `explore --mutants` does, but count no finding that comes after the budget."""
-    search = scoring._search(scoring._MutantJob(protocol, seed, cpu_s), overrun_s=0)
-    is_late = search.outcome == scoring.CAUGHT and search.cpu_s > cpu_s
-    return replace(search, outcome=LATE) if is_late else search

@@ -3,28 +3,24 @@
 A speed is counted work divided by the CPU time of all threads, so other processes affect it little.
 Building the simulation and warming it up (loading kernels, filling queues and caches) are not
 timed. The garbage collector runs as in a normal run, and its time counts. Rows are discarded, so
-that the recorder is not measured. Only the measurement of a whole run records its rows and uses the
-wall clock.
+that the recorder is not measured.
 """
 
 from __future__ import annotations
 
-import itertools
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ProcessPoolExecutor
 from dataclasses import dataclass, replace
-from functools import cache, partial
+from functools import cache
 from multiprocessing import get_context
-from operator import sub
 from pathlib import Path
-from tempfile import TemporaryDirectory
-from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
+from typing import Any, ParamSpec, TypeVar
 
 from sim.attacks.leading import DelayProposals
 from sim.engine.agents.parameters import agent_model_inputs
 from sim.engine.probe import Probe
-from sim.engine.run import Progress, rare_collections, run
+from sim.engine.run import rare_collections
 from sim.protocol.units import SECOND_NS
 from sim.record.machine import peak_memory_bytes
 from sim.record.tables.recorder import NullRecorder
@@ -34,10 +30,8 @@ from sim.scenario.sections.chain import Consensus
 from sim.scenario.sections.protocols import PbftSettings
 from sim.scenario.sections.validators import EqualStake
 from sim.settings.selection import Random
+from sim.world.agents.model import AgentModel
 from sim.world.chance import Chance
-
-if TYPE_CHECKING:
-    from sim.world.agents.model import AgentModel
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -46,19 +40,8 @@ GRID_NS = 100_000_000
 """The time step of the agent model, which is the grid of its workload."""
 COMMIT_NS = 500_000_000
 """The simulated time between two commits when agents are measured without validators."""
-SIZES = (10_000, 100_000, 1_000_000, 10_000_000)
 WARM_UP_S = 2
 VALIDATORS = 150
-MAIN_AGENTS = 1_000_000
-
-
-@dataclass(frozen=True, slots=True)
-class BenchFigure:
-    """One measured value, with its label and unit."""
-
-    what: str
-    value: int
-    unit: str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -102,55 +85,10 @@ class AgentModelSpeed(Speed):
     """True if every message offered since the start is accounted for."""
 
 
-def bench(agents: Sequence[int] = SIZES, seconds: int = 10) -> Iterator[BenchFigure]:
-    """Yield all measurements, each taken in a fresh process.
-
-    `agents` lists the populations. `seconds` is the simulated time that is measured after a
-    warm-up. Undisturbed validators get six times as long, because they have little to do and are a
-    tenth slower after a minute than at first.
-    """
-    steady = run_isolated(measure_consensus, 6 * seconds)
-    yield from _consensus_figures("steady", steady)
-    yield from _consensus_figures("view-change storm", run_isolated(measure_storm, seconds))
-    yield from _consensus_figures("PBFT", run_isolated(measure_pbft, seconds))
-    for count in agents:
-        yield from _agent_model_figures(run_isolated(measure_agent_model, count, seconds))
-        if count == MAIN_AGENTS:
-            yield from _bare_figures(*run_isolated(measure_beside_bare_loop, 4 * seconds))
-    count = min(max(agents), MAIN_AGENTS)
-    yield from run_isolated(whole_run_figures, count, 6 * seconds)
-
-
-def _consensus_figures(state: str, speed: ConsensusSpeed) -> Iterator[BenchFigure]:
-    """Yield a consensus benchmark's messages per CPU second and peak memory."""
-    name = f"consensus, {speed.validators} validators, {state}"
-    yield BenchFigure(f"{name}: delivered", speed.messages_per_cpu_s, "messages/CPU-s")
-    yield BenchFigure(f"{name}: peak memory", speed.peak_memory_bytes >> 20, "MiB")
-
-
-def _agent_model_figures(model: AgentModelSpeed) -> Iterator[BenchFigure]:
-    """Yield an agent model benchmark's messages per CPU second and peak memory."""
-    name = f"agent model, {model.agents:,} agents"
-    yield BenchFigure(f"{name}: delivered", model.messages_per_cpu_s, "messages/CPU-s")
-    yield BenchFigure(f"{name}: peak memory", model.peak_memory_bytes >> 20, "MiB")
-
-
-def _bare_figures(model: Speed, bare: Speed) -> Iterator[BenchFigure]:
-    """Yield the CPU time per message in the agent model and in the bare loop, and their ratio."""
-    name = f"a message, {MAIN_AGENTS:,} agents"
-    yield BenchFigure(f"{name}: in the agent model", model.message_ns, "CPU-ns")
-    yield BenchFigure(f"{name}: in the bare loop", bare.message_ns, "CPU-ns")
-    share = 100 * bare.messages_per_cpu_s // max(1, model.messages_per_cpu_s)
-    yield BenchFigure(f"{name}: the agent model costs", share, "% of the loop")
-
-
 def run_isolated(measure: Callable[P, R], *args: P.args, **kwargs: P.kwargs) -> R:
     """Call `measure` in a fresh process, so that the peak memory is its own."""
     with ProcessPoolExecutor(max_workers=1, mp_context=get_context("spawn")) as pool:
         return pool.submit(measure, *args, **kwargs).result()
-
-
-# -- validators ---------------------------------------------------------------------------------
 
 
 class _Tally(NullRecorder):
@@ -226,9 +164,6 @@ def measure_validators(asked: Scenario, seconds: int, warm_up_s: int) -> Consens
     )
 
 
-# -- agents -------------------------------------------------------------------------------------
-
-
 def measure_agent_model(
     agents: int,
     seconds: int = 10,
@@ -240,8 +175,6 @@ def measure_agent_model(
 
     Pending transactions are committed twice per second. `implementation` replaces `AgentModel`.
     """
-    from sim.world.agents.model import AgentModel
-
     streams = Chance(1, 0)
     inputs = agent_model_inputs(_with_agents(agents), streams)
     model = (implementation or AgentModel)(*inputs, streams)
@@ -261,63 +194,11 @@ def measure_agent_model(
     )
 
 
-def measure_beside_bare_loop(seconds: int = 40) -> tuple[Speed, Speed]:
-    """Measure a million agents, and a bare loop with the same draws and memory accesses.
-
-    The two alternate every simulated second, because a shared machine's speed varies by a third
-    from moment to moment. The loop runs twice, the first time to refill the CPU caches.
-    """
-    from sim.world.agents.kernels.bare_loop import bare_state, run_bare_step
-    from sim.world.agents.model import AgentModel
-
-    streams = Chance(1, 0)
-    state = bare_state()
-    cells = itertools.count()
-    model = AgentModel(*agent_model_inputs(_with_agents(MAIN_AGENTS), streams), streams)
-    _drive(model, 0, WARM_UP_S)
-
-    def bare_second() -> None:
-        for cell in itertools.islice(cells, SECOND_NS // GRID_NS):
-            run_bare_step(state, cell)
-
-    before = sum(model.counters().delivered)
-    model_ns = 0
-    bare_ns = 0
-    with rare_collections():
-        for second in range(WARM_UP_S, WARM_UP_S + seconds):
-            model_ns += _cpu_ns(_drive, model, second, second + 1)
-            bare_second()
-            bare_ns += _cpu_ns(bare_second)
-    speed = partial(Speed, simulated_ns=seconds * SECOND_NS, peak_memory_bytes=peak_memory_bytes())
-    delivered = sum(model.counters().delivered) - before
-    looped = int(state.latencies.sum()) // 2
-    return speed(messages=delivered, cpu_ns=model_ns), speed(messages=looped, cpu_ns=bare_ns)
-
-
 def _cpu_ns(work: Callable[..., None], *arguments: Any) -> int:
     """Call `work` and return the CPU time that this process spent on it."""
     start_ns = time.process_time_ns()
     work(*arguments)
     return time.process_time_ns() - start_ns
-
-
-def whole_run_figures(agents: int, seconds: int) -> list[BenchFigure]:
-    """Time validators, agents and the recorder together, from the end of the warm-up."""
-    marks: dict[int, tuple[int, int]] = {}
-
-    def mark(progress: Progress) -> None:
-        marks[progress.simulated_ns] = time.monotonic_ns(), time.process_time_ns()
-
-    end_ns = (WARM_UP_S + seconds) * SECOND_NS
-    with TemporaryDirectory() as out:
-        run(replace(_with_agents(agents), duration_ns=end_ns), out, progress=mark)
-    wall_ns, cpu_ns = map(sub, marks[end_ns], marks[WARM_UP_S * SECOND_NS])
-    name = f"whole run, {agents:,} agents"
-    return [
-        BenchFigure(f"{name}: a simulated minute", wall_ns * 60 // seconds // 10**6, "ms"),
-        BenchFigure(f"{name}: two cores busy", 50 * cpu_ns // wall_ns, "%"),
-        BenchFigure(f"{name}: peak memory", peak_memory_bytes() >> 20, "MiB"),
-    ]
 
 
 def _with_agents(count: int) -> Scenario:
@@ -337,13 +218,10 @@ def _drive(model: AgentModel, from_s: int, to_s: int) -> None:
             model.drain()
 
 
-# -- the measured scenario----------------------------------------------------------------------
-
-
 @cache
 def main_job() -> Scenario:
-    """Load `bench.yaml`: the 150 validators and the agents of `million_agents`, fault-free."""
-    return load_scenario(Path(__file__).with_name("bench.yaml"))
+    """Load `throughput.yaml`: the 150 validators and the agents of `million_agents`, fault-free."""
+    return load_scenario(Path(__file__).with_name("throughput.yaml"))
 
 
 def validators_alone(count: int, **changed: Any) -> Scenario:

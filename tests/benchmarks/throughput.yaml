@@ -1,4 +1,4 @@
-# The world that `creto-sim bench` measures: regions, rates a head and links of
+# The network that the benchmarks measure: regions, rates per agent and links of
 # scenarios/million_agents.yaml, without its faults. Other numbers of validators keep the shares.
 title: Bench
 question: How fast is this machine?

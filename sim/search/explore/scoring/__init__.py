@@ -1,1 +1,0 @@
-"""Measure the search on known flaws and on mutants of a protocol."""

@@ -19,8 +19,6 @@ _LOGARITHMIC = 6
 """The latency axis is logarithmic if its end is more than this multiple of the lowest latency."""
 _LEGEND_CHARACTERS = 60
 """The characters that fit into a row of the legend, where a marker counts as six."""
-_RANGE: dict[str, Any] = {"lw": 4, "alpha": 0.3, "solid_capstyle": "butt", "zorder": 1}
-"""The look of the band that shows the range of a knee."""
 _BOUND: dict[str, Any] = {"marker": r"$\uparrow$", "ms": 7, "mew": 0.2, "ls": "none"}
 """The look of a latency that is only a lower bound."""
 
@@ -44,8 +42,6 @@ class Line(NamedTuple):
     knee: Mark | None
     look: int
     is_measured: bool = False
-    knee_range: tuple[float, float] | None = None
-    """The lowest and highest throughput that the knee may have."""
 
 
 @style()
@@ -61,9 +57,8 @@ def plot_curves(lines: Sequence[Line], statistic: str, ax: Axes | None = None) -
     labels = [line.label for line in lines if line.label]
     columns = max(1, _LEGEND_CHARACTERS // (6 + max(map(len, [*labels, "measured"]))))
     entries = len(labels) + 1 + any(line.is_measured and not line.label for line in lines)
-    ranges = [line.knee_range for line in lines if line.knee_range]
     has_bounds = any(mark.is_bound for line in lines for mark in line.marks)
-    entries += bool(ranges) + has_bounds
+    entries += has_bounds
     rows = -(-entries // columns)
     figure, (axes,) = new_figure("", size=(COLUMN_INCHES, 2.2 + 0.13 * rows), ax=ax)
     highest = max((mark.ms for line in lines for mark in line.marks), default=1.0)
@@ -78,10 +73,7 @@ def plot_curves(lines: Sequence[Line], statistic: str, ax: Axes | None = None) -
         axes.plot([], [], marker="o", ms=8, mew=0.7, label="knee", **key)
     if has_bounds:
         axes.plot([], [], color=SERIES[-1], label="lower bound", **_BOUND)
-    if ranges:
-        axes.plot([], [], color=SERIES[-1], label="knee range", **_RANGE)
-    rates = [mark.per_s for line in lines for mark in line.marks]
-    widest = max([*rates, *(high for _, high in ranges)], default=1.0)
+    widest = max((mark.per_s for line in lines for mark in line.marks), default=1.0)
     lowest = min((mark.ms for line in lines for mark in line.marks), default=top_ms)
     axes.set(xlim=(0, 1.06 * widest or 1), ylim=(0, top_ms / scale))
     axes.locator_params(nbins=6)
@@ -126,9 +118,6 @@ def _draw_curve(axes: Axes, line: Line, scale: float) -> None:
         if line.knee:
             ring: dict[str, Any] = {"marker": "o", "ms": 8, "mfc": "none", "mew": 0.7}
             axes.plot([line.knee.per_s], [line.knee.ms / scale], color=colour, **ring)
-        if line.knee_range:
-            height = (line.knee or line.marks[-1]).ms / scale
-            axes.plot(line.knee_range, [height, height], color=colour, **_RANGE)
     for mark in line.marks:
         if isfinite(mark.ms_range[1]):
             low, high = (end / scale for end in mark.ms_range)

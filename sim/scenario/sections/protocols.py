@@ -398,7 +398,7 @@ class Tcp:
     `TCP_NODELAY`."""
     max_window_bytes: Annotated[int, size("1460 B", "1 GiB")] | None = None
     """Maximum unacknowledged data on one connection, which therefore carries at most this much per
-    round trip. `fit` with `--cost window` estimates it. Default: no limit."""
+    round trip. Default: no limit."""
 
 
 @settings
@@ -429,7 +429,7 @@ CpuTime: TypeAlias = Annotated[int, duration("0 s", "10 s")]
 @settings
 class ClientCosts:
     """The CPU time that a transaction takes on one core. The `validators.workers.agents` workers
-    receive, verify, hash and store it. `creto-sim fit` adjusts these costs to measurements."""
+    receive, verify, hash and store it."""
 
     receive_ns: CpuTime = 1_400
     """Time to receive a transaction from a client, spent only by that client's validator. The

@@ -9,7 +9,7 @@ from typing import Any
 import numpy as np
 import pytest
 
-from sim.experiments.published import measure
+from notebooks.evidence.published import measure
 from sim.world.network.mesh import UNREACHED, PeerGraph
 from sim.world.network.tcp import SEGMENT_BYTES, Connection
 from tests.engine.worlds import MS, SECOND, ran, scenario

@@ -1,8 +1,7 @@
 """Measure the agent model: delivered messages per CPU-second and bytes, at any population.
 
-The figures that are quoted come from `creto-sim bench` (sim.experiments.bench), on
-`million_agents`;
-this is a denser one, for tests of the model alone.
+`tests/benchmarks/throughput.py` measures the load of `million_agents`. This one is denser, for
+tests of the model alone.
 """
 
 from __future__ import annotations

@@ -33,24 +33,17 @@ ON_THE_DESIGN = {
     "worst --quick": "timed.yaml --workers 0 --budget '2 h'",
 }
 """The arguments of each command. Most read the result of `run`, so the order matters."""
-_TWO_CHAIN = "published/two_chain --replicates 1 --workers 0"
 ON_OTHER_INPUTS = {
-    "curve": (_TWO_CHAIN, "--set validators.count=4", "--set validators.count=50"),
-    "fit": (
-        f"{_TWO_CHAIN} published/points.csv --where system=two_chain",
-        "--where validators=10",
-        "--where validators=10,50",
+    "curve": (
+        "published/two_chain --replicates 1 --workers 0",
+        "--set validators.count=4",
+        "--set validators.count=50",
     ),
     "fuzz": ("--workers 0", "--runs 10", "--runs 100"),
     "shrink": ("--out shrunk.yaml", "flaws/fab", "flaws/goibft_replay"),
-    "flaws": ("--workers 0 fab", "--seeds 1", "--seeds 5"),
-    "phase": ("--runs 1", "--validators 4", "--validators 20"),
-    "baselines": ("--workers 0", "--sizes 4", "--sizes 128"),
-    "dht": ("depth --workers 0", "--nodes 10k", "--nodes 1M"),
-    "published": ("--workers 0", "comet/10", "comet"),
 }
 """The arguments of each command for both sizes, and then those for the small and the large one."""
-_WITH_KERNELS = ("run", "recovery", "dht", "fuzz")
+_WITH_KERNELS = ("run", "recovery", "fuzz")
 """These run once in advance, so that no timed command has to compile the agents' kernels."""
 
 
@@ -86,4 +79,4 @@ def _fingerprint() -> Fingerprint:
     return fingerprints.of(design, SIZES, ON_THE_DESIGN, ON_OTHER_INPUTS, runs=runs)
 
 
-MEASUREMENTS = (Measurement("command_times", _rows, _fingerprint, "about 75 CPU-minutes"),)
+MEASUREMENTS = (Measurement("command_times", _rows, _fingerprint, "about 68 CPU-minutes"),)

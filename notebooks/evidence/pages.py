@@ -20,11 +20,9 @@ from notebooks.evidence import (
     ablation,
     bug_searches,
     findings,
-    hour,
     leader_rates,
     service_attacks,
     speed,
-    target_edges,
     targets,
 )
 from notebooks.evidence.catalogue import MEASUREMENTS
@@ -82,8 +80,7 @@ def _row(frame: pl.DataFrame, **values: Any) -> dict[str, Any]:
 
 
 def _origin(frame: pl.DataFrame) -> str:
-    command = frame["command"][0]
-    text = f"`{command}` at commit `{frame['commit'][0]}`"
+    text = f"`{frame['command'][0]}`"
     return f"{text} (now **outdated**)" if _is_outdated(frame) else text
 
 
@@ -121,7 +118,6 @@ def _environment() -> Environment:
         "cost_range": lambda row: cost_range(row["monthly_usd"], row["assumed_usd"]),
         "ablation_cells": ablation.cells,
         "service_table": service_attacks.table,
-        "outside_the_outage": hour.outside_the_outage,
         "other_verdicts": targets.other_verdicts,
         "from_json": json.loads,
         "first_lower": lambda text: text[0].lower() + text[1:],
@@ -134,7 +130,6 @@ def _environment() -> Environment:
         "default_retention_ns": RETENTION_S * SECOND_NS,
         "standby_stream": targets.standby_stream,
         "standby_headroom": targets.standby_headroom,
-        "own_rate": target_edges.OWN_RATE,
         "planted_bugs": pl.read_csv(bug_searches.BLIND_SCORES),
         "left_out": pl.read_csv(bug_searches.LEFT_OUT),
         "jabs": pl.read_csv(speed.BESIDE_JABS),

@@ -30,10 +30,8 @@ def test_every_region_of_the_main_job_is_lost_once() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("point", [0])
-def test_the_main_job_goes_on_without_a_region(point: int, tmp_path: Path) -> None:
-    """The experiment `region_outages` runs all fourteen points."""
-    outcome = run(load_scenario(FILE).points()[point].scenario, tmp_path)
+def test_the_main_job_goes_on_without_a_region(tmp_path: Path) -> None:
+    outcome = run(load_scenario(FILE).points()[0].scenario, tmp_path)
     assert outcome.verdict.outcome == "met", outcome.verdict.evidence
     blocks = open_run(outcome.path).table("blocks").filter(status="committed").collect()
     assert blocks.filter(blocks["proposed_ns"] > 8 * S).height > 5

@@ -195,7 +195,7 @@ class Plant:
     plant: Callable[[Patch], Any]
     caught_by: tuple[str, ...]
     first: int = 0
-    """For a rare bug, a scenario that shows it. The experiment `rare_bugs` finds these numbers."""
+    """For a rare bug, a scenario that shows it. `found_and_shrunk` finds one with 1,000 runs."""
 
 
 PLANTS: dict[str, Plant] = {

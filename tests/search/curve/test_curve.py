@@ -70,7 +70,7 @@ def test_noise_in_the_latency_does_not_hide_the_knee() -> None:
     points, loads = list[CurvePoint](), [100_000.0, 150_000, 155_000, 254_000, 440_000]
     while loads:
         points = sorted([*points, *map(point, loads)], key=lambda each: each.load)
-        loads = next_loads(points, 8)
+        loads = next_loads(points, runs.MOST_POINTS)
     knee = knee_of(points)
     assert knee is not None
     assert knee.committed == pytest.approx(240_000, rel=0.12)

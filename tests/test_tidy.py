@@ -29,6 +29,7 @@ SUITES_ACROSS_PACKAGES = {
     "notebooks",
     "paper",
     "release",
+    "search/explore/scoring",
     "traces",
 }
 

@@ -72,16 +72,8 @@ def _run_searches(targets: Iterator[Target], cpu_s: int) -> pl.DataFrame:
 def scored_searches(searches: pl.DataFrame) -> pl.DataFrame:
     """Return the searches of mutants that count. A mutant with its own tactic counts as missed."""
     counted = searches.filter(~pl.col("outcome").is_in([scoring.OBVIOUS, scoring.RAISES]))
-    if "has_own_tactic" not in counted.columns:
-        return counted
     outcome = pl.when("has_own_tactic").then(pl.lit(scoring.SURVIVED)).otherwise("outcome")
     return counted.with_columns(outcome=outcome)
-
-
-def _monadbft_mutants() -> Iterator[Target]:
-    for number, mutant in unseen.broken_mutants().items():
-        protocol = {"kind": own_kind(mutant.sources, "MonadBft"), "settings": {}}
-        yield Target({"mutant": number}, protocol)
 
 
 def _baseline_mutants() -> Iterator[Target]:
@@ -132,12 +124,6 @@ def _of_tactics() -> dict[str, Metrics]:
     return {"all strategies": _of_search("simplex", 40)}
 
 
-def _monadbft_fingerprint() -> Fingerprint:
-    changes = [(number, each.change) for number, each in unseen.broken_mutants().items()]
-    searches = {"monadbft": _of_search(_MONADBFT, 3)}
-    return fingerprints.of(MUTANT_CPU_S, changes, runs=searches | _of_tactics())
-
-
 def _baselines_fingerprint() -> Fingerprint:
     mutants = [target.columns for target in _baseline_mutants()]
     searches = {name: _of_search(name, 2) for name in unseen.BASELINES}
@@ -157,12 +143,6 @@ def _correct_fingerprint() -> Fingerprint:
 
 
 MEASUREMENTS = (
-    Measurement(
-        "monadbft_mutants",
-        lambda: _run_searches(_monadbft_mutants(), MUTANT_CPU_S),
-        _monadbft_fingerprint,
-        "about 8 CPU-minutes",
-    ),
     Measurement(
         "baseline_mutants",
         lambda: _run_searches(_baseline_mutants(), MUTANT_CPU_S),

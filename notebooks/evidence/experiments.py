@@ -13,8 +13,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any, NamedTuple
 
-from notebooks.evidence import interruptions, slowdown_searches
-from tests.search.worst import test_slowdowns
+from notebooks.evidence import interruptions
 
 
 class Experiment(NamedTuple):
@@ -26,18 +25,6 @@ class Experiment(NamedTuple):
 
 
 EXPERIMENTS = {
-    "published_attacks": Experiment(
-        "the search for rules finds the published performance attacks",
-        2,
-        ["mysticeti", "loaded", "flooded"],
-        test_slowdowns.test_published_attacks_are_found,
-    ),
-    "batch_attacks": Experiment(
-        "the search for rules finds the late-batch attack, but none against Narwhal",
-        3,
-        list(slowdown_searches.CHECKS),
-        lambda name, out: slowdown_searches.CHECKS[name](out),
-    ),
     "interruptions": Experiment(
         "full-size runs that are interrupted twice keep their digests, compiled and interpreted",
         12,

@@ -96,4 +96,4 @@ def _fingerprint() -> Fingerprint:
     return fingerprints.of(design, runs=fingerprints.of_designs(RECOMMENDED))
 
 
-MEASUREMENTS = (Measurement("headroom", _rows, _fingerprint, "about 10 CPU-minutes"),)
+MEASUREMENTS = (Measurement("headroom", _rows, _fingerprint, "about 12 CPU-minutes"),)

@@ -1,4 +1,4 @@
-"""Cheap attacks that slow the recommended design's chain, at full size."""
+"""Six cheap attacks on the recommended design's service, at full size."""
 
 from __future__ import annotations
 
@@ -12,16 +12,29 @@ import sim
 from notebooks.evidence import fingerprints
 from notebooks.evidence.fingerprints import Fingerprint
 from notebooks.evidence.measurement import Measurement
-from notebooks.evidence.targets import RECOMMENDED, SEEDS, side_by_side
+from notebooks.evidence.targets import LYING_HOSTS, RECOMMENDED, SEEDS, side_by_side
 from sim.analysis.formatting import time_text
 from sim.engine.probe import Probe
+from sim.protocol.units import PPM
 from sim.scenario.loading.library import shipped
+
+
+def _percent(ppm: float) -> str:
+    return f"{100 * ppm / PPM:g} %"
+
 
 _TIME = partial(time_text, digits=2)
 _BLOCKS = "blocks_committed"
 _FIGURES: dict[str, tuple[str, Callable[[int], str]]] = {
+    "transactions_served_in_time_ppm": ("Transactions on time", _percent),
+    "commit_latency_p50_ns": ("Median commit latency", _TIME),
+    "lookups_served_in_time_ppm": ("Lookups on time", _percent),
+    "directory_latency_p99_ns": ("Directory p99", _TIME),
+    "agent_recovery_time_ns": ("Time to recover", _TIME),
+    "agents_stranded": ("Agents left without a gateway", "{:,}".format),
     "longest_commit_gap_ns": ("Longest stall", _TIME),
     _BLOCKS: ("Blocks committed", str),
+    "stake_slashed": ("Stake slashed", "{:,}".format),
 }
 
 
@@ -34,12 +47,32 @@ class ServiceAttack(NamedTuple):
 
 
 _FINDINGS = shipped() / "findings"
+_CALM = {"duration": "20 s"}
 _CHAIN = {"duration": "60 s", "agents": None}
+_OUTAGE = {"kind": "region_outage", "regions": ["aws:us-gov-east-1"], "at": "10 s"}
+_LATE = {"message": "batch", "action": "delay", "amount": "600 s"}
+_UNBOND = {"kind": "unbond", "validator": 0, "amount": 1_000_000, "at": "0 s"}
+_QUICK_EPOCHS = {"consensus.epoch_blocks": 10, "validators.stake": {"kind": "equal"}}
 ATTACKS = {
+    "Ten relays with 1.5 % of the stake delay batches by 600 s.": ServiceAttack(
+        {"kind": "message_rules", "nodes": {"stake": "1.5 %", "identities": 10}, "rules": [_LATE]},
+        _CALM,
+        ("transactions_served_in_time_ppm", "commit_latency_p50_ns"),
+    ),
+    "5,000 agents flood registrations during a region outage.": ServiceAttack(
+        {"kind": "registration_flood", "agents": {"random": 5_000}, "rate": "10 /s"},
+        {"duration": "40 s", "faults": [_OUTAGE]},
+        ("agent_recovery_time_ns", "agents_stranded"),
+    ),
     "An attacker silences three validators at a time, and needs 1 s to move.": ServiceAttack(
         {"kind": "adaptive_corruption", "nodes": "all", "budget": 3, "delay": "1 s"},
         _CHAIN,
         ("longest_commit_gap_ns", _BLOCKS),
+    ),
+    "Five registry hosts deny their records.": ServiceAttack(
+        LYING_HOSTS,
+        _CALM,
+        ("lookups_served_in_time_ppm", "directory_latency_p99_ns"),
     ),
     "Leaders with 10 % of the stake spoil their turns.": ServiceAttack(
         {
@@ -48,6 +81,15 @@ ATTACKS = {
         },
         _CHAIN,
         (_BLOCKS,),
+    ),
+    "An offender with 1,000,000 unbonds nine epochs before the evidence.": ServiceAttack(
+        {
+            "kind": f"{_FINDINGS / 'late_evidence.py'}:LateEvidence",
+            "nodes": {"ids": [0]},
+            "start": "20 s",
+        },
+        _CHAIN | _QUICK_EPOCHS | {"duration": "25 s", "operations": [_UNBOND]},
+        ("stake_slashed",),
     ),
 }
 
@@ -97,4 +139,4 @@ def _fingerprint() -> Fingerprint:
     return fingerprints.of(design, inputs, runs=fingerprints.of_designs(RECOMMENDED))
 
 
-MEASUREMENTS = (Measurement("service_attacks", _rows, _fingerprint, "about 8 CPU-minutes"),)
+MEASUREMENTS = (Measurement("service_attacks", _rows, _fingerprint, "about 25 CPU-minutes"),)

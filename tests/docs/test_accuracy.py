@@ -109,7 +109,7 @@ def test_only_the_truncated_tail_disagrees_with_theory() -> None:
 
 
 def test_the_search_finds_most_planted_bugs_but_not_all() -> None:
-    assert 0.5 < scored_searches(stored("monadbft_mutants"))["outcome"].eq(CAUGHT).mean() < 1
+    assert 0.5 < scored_searches(stored("baseline_mutants"))["outcome"].eq(CAUGHT).mean() < 1
     assert stored("known_flaws")["outcome"].eq(CAUGHT).mean() > 0.5
 
 

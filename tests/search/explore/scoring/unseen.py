@@ -1,6 +1,6 @@
 """The mutants on which `explore` is scored, and which of them are broken.
 
-`python -m notebooks.evidence monadbft_mutants baseline_mutants` scores the search on them. All
+`python -m notebooks.evidence baseline_mutants` scores the search on those of the baselines. All
 judgements are model-labelled arguments, and not proofs.
 
 `monadbft_mutants.csv` judges each mutant of `scenarios/own/monadbft.py` as broken or harmless.

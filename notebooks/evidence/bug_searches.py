@@ -17,13 +17,11 @@ from notebooks.evidence import fingerprints
 from notebooks.evidence.fingerprints import Fingerprint, Metrics
 from notebooks.evidence.measurement import Measurement
 from sim.compiled.finder import core
-from sim.search.explore import portfolio
-from sim.search.explore.scoring import mutants as scoring
-from sim.search.explore.scoring.flaws import known_flaws
-from sim.search.explore.scoring.mutator import own_kind
-from sim.search.explore.workers import STRATEGIES, Worker
-from sim.search.protocols import parts_of
+from sim.search.explore.workers import Worker
+from tests.search.explore.scoring import mutants as scoring
 from tests.search.explore.scoring import unseen
+from tests.search.explore.scoring.flaws import known_flaws
+from tests.search.explore.scoring.mutator import own_kind
 
 BLIND_SCORES = Path(__file__).with_name("measured") / "planted_bugs.csv"
 """The searches of `tests/search/explore/scoring/planted`, which are not repeated, because only the
@@ -53,7 +51,7 @@ class Target(NamedTuple):
 def _run_searches(targets: Iterator[Target], cpu_s: int) -> pl.DataFrame:
     rows = []
     for target in targets:
-        search = unseen.searched(target.protocol, target.seed, cpu_s)
+        search = scoring.searched(target.protocol, target.seed, cpu_s)
         was_interrupted = search.outcome == scoring.SURVIVED and not search.schedules
         row = {
             **target.columns,
@@ -74,16 +72,8 @@ def _run_searches(targets: Iterator[Target], cpu_s: int) -> pl.DataFrame:
 def scored_searches(searches: pl.DataFrame) -> pl.DataFrame:
     """Return the searches of mutants that count. A mutant with its own tactic counts as missed."""
     counted = searches.filter(~pl.col("outcome").is_in([scoring.OBVIOUS, scoring.RAISES]))
-    if "has_own_tactic" not in counted.columns:
-        return counted
     outcome = pl.when("has_own_tactic").then(pl.lit(scoring.SURVIVED)).otherwise("outcome")
     return counted.with_columns(outcome=outcome)
-
-
-def _monadbft_mutants() -> Iterator[Target]:
-    for number, mutant in unseen.broken_mutants().items():
-        protocol = {"kind": own_kind(mutant.sources, "MonadBft"), "settings": {}}
-        yield Target({"mutant": number}, protocol)
 
 
 def _baseline_mutants() -> Iterator[Target]:
@@ -117,10 +107,7 @@ def _correct() -> Iterator[Target]:
 
 def _of_search(kind: str, schedules: int) -> Metrics:
     """Play the first schedules of the default search, and count what they covered."""
-    asked = {"seed": 1, "paced": False, "faults": None, "epoch_blocks": None}
-    protocol = parts_of({"kind": kind})["protocol"]
-    request = portfolio._request(protocol, None, None, strategies=STRATEGIES, **asked)
-    worker = Worker(request, 0)
+    worker = Worker(scoring.default_request({"kind": kind}, 1), 0)
     worker.sample(lambda: False, schedules)
     covered = worker.covered
     return {
@@ -135,12 +122,6 @@ def _of_search(kind: str, schedules: int) -> Metrics:
 def _of_tactics() -> dict[str, Metrics]:
     """Run a search that is long enough for every strategy to have its turns."""
     return {"all strategies": _of_search("simplex", 40)}
-
-
-def _monadbft_fingerprint() -> Fingerprint:
-    changes = [(number, each.change) for number, each in unseen.broken_mutants().items()]
-    searches = {"monadbft": _of_search(_MONADBFT, 3)}
-    return fingerprints.of(MUTANT_CPU_S, changes, runs=searches | _of_tactics())
 
 
 def _baselines_fingerprint() -> Fingerprint:
@@ -162,12 +143,6 @@ def _correct_fingerprint() -> Fingerprint:
 
 
 MEASUREMENTS = (
-    Measurement(
-        "monadbft_mutants",
-        lambda: _run_searches(_monadbft_mutants(), MUTANT_CPU_S),
-        _monadbft_fingerprint,
-        "about 8 CPU-minutes",
-    ),
     Measurement(
         "baseline_mutants",
         lambda: _run_searches(_baseline_mutants(), MUTANT_CPU_S),

@@ -24,7 +24,6 @@ from sim.api.running import run_study
 from sim.api.scenarios import Scenario, load_scenario
 from sim.docs.starters import notebook_files
 from sim.experiments.examples import DATA
-from sim.experiments.validation.systems import growths
 from sim.plots.protocol_slowdowns import slowdowns
 from sim.record.folder.store import write_frame, write_json, write_text
 from sim.scenario.loading.library import shipped
@@ -77,13 +76,6 @@ def keep_run(name: str) -> Result:
     return open_run(DATA / name)
 
 
-def keep_growth() -> pl.DataFrame:
-    """Measure the growth of chains under attack, which `measure_validation` reads."""
-    frame = growths()
-    write_frame(DATA / "growth.parquet", frame)
-    return frame
-
-
 def keep_slowdowns(protocols: Sequence[str] = SHIPPED) -> pl.DataFrame:
     """Search rules on some protocols, replace their rows in the frame, and draw all rows."""
     with tempfile.TemporaryDirectory() as out:
@@ -113,7 +105,6 @@ def main(names: Sequence[str]) -> None:
     notebooks = notebook_files().values()
     wholes: dict[str, Callable[[], object]] = {
         **{name: partial(keep_run, name) for name in RUNS},
-        "growth": keep_growth,
         "slowdowns": keep_slowdowns,
         "outputs": partial(keep_outputs, *notebooks),
     }

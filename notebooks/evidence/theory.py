@@ -4,38 +4,32 @@ from __future__ import annotations
 
 import polars as pl
 
-import sim
 from notebooks.evidence import fingerprints
 from notebooks.evidence.fingerprints import Fingerprint
 from notebooks.evidence.measurement import Measurement
-from notebooks.evidence.notebook_data import keep_growth
-from sim.experiments.validation import components, systems
+from tests.paper.theory import components, systems
+from tests.paper.theory.rows import validation_table
 from tests.world.agents import storms
 
-_TOPICS = ("queues", "delays", "races", "protocols", "shortfalls", "registry")
-"""The topic "attacks" is left out, because the measurement `growth` covers it."""
+_COMPARISONS = (
+    components.stations,
+    systems.gateways,
+    components.delays,
+    components.races,
+    systems.steps,
+    systems.clique,
+    components.registry,
+)
 
 
 def _theory_rows() -> pl.DataFrame:
-    return sim.experiments.validation_table(sim.experiments.measure_validation(_TOPICS))
+    return validation_table(pl.concat(compare() for compare in _COMPARISONS))
 
 
 def _theory_fingerprint() -> Fingerprint:
     small = (components.stations(400), components.races(10), systems.steps(sizes=(4,)))
     found = fingerprints.by_position(value for frame in small for value in frame["found"])
-    return fingerprints.of(_TOPICS, runs={"closed forms": found})
-
-
-def _growth_rows() -> pl.DataFrame:
-    return sim.experiments.validation_table(keep_growth())
-
-
-def _growth_fingerprint() -> Fingerprint:
-    short = {
-        attack: {"growth": systems.growth(attack, byzantine=2, blocks=40)[0]}
-        for attack in systems.BAMBOO
-    }
-    return fingerprints.of(systems.GROWTH_BLOCKS, systems.BAMBOO, runs=short)
+    return fingerprints.of([each.__name__ for each in _COMPARISONS], runs={"closed forms": found})
 
 
 def _storm_rows() -> pl.DataFrame:
@@ -57,6 +51,5 @@ def _storm_fingerprint() -> Fingerprint:
 
 MEASUREMENTS = (
     Measurement("theory", _theory_rows, _theory_fingerprint, "about 30 CPU-seconds"),
-    Measurement("growth", _growth_rows, _growth_fingerprint, "about 20 CPU-minutes"),
     Measurement("retry_storms", _storm_rows, _storm_fingerprint, "about 15 CPU-seconds"),
 )

@@ -1,12 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
-title: Five protocols side by side
+title: All protocols side by side
 question: >-
-  How do five protocols compare in latency, messages and bytes per block on the same seven
+  How do the eleven protocols compare in latency, messages and bytes per block on the same seven
   validators? Expected: PBFT and Tendermint commit in three message delays, with quadratic message
   complexity. HotStuff needs seven delays, with linear message complexity, and the main protocol
   five. Both take twice as long as that, because their proposals carry a certificate that exceeds
-  TCP's initial congestion window.
-# `creto-sim baselines` compares the protocols at more sizes.
+  TCP's initial congestion window. Alpenglow's fast path is the quickest, at two delays.
 seed: 1
 duration: 3 s
 
@@ -18,8 +17,20 @@ expect:
   - safety: held
   - liveness: {commit_within: 2 s}
   - {metric: blocks_committed, at_least: 4}
-  - {metric: block_latency_p50, at_least: 60 ms, at_most: 1500 ms}
+  - {metric: block_latency_p50, at_least: 40 ms, at_most: 1500 ms}
 
 sweep:
   grid:
-    protocol.kind: [creto, pbft, hotstuff, tendermint, streamlet]
+    protocol.kind:
+      - creto
+      - pbft
+      - hotstuff
+      - tendermint
+      - streamlet
+      - simplex
+      - alpenglow
+      - autobahn
+      - mysticeti
+      - bullshark
+      - tusk
+    # To compare sizes too, add an axis such as `validators.count: [7, 16, 31]`.

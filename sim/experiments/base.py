@@ -1,24 +1,21 @@
-"""What experiments share: the form of their answer, and of their tables."""
+"""The form of an experiment's answer."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import TYPE_CHECKING, Any
 
 import polars as pl
 
-from sim.analysis.card import Card, TextTable
+from sim.analysis.card import Card
 from sim.answers.answer import MET, Answer
 from sim.plots.simple import note
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
-
-Starmap: TypeAlias = Callable[[Callable[..., Any], Sequence[tuple[Any, ...]]], Iterable[Any]]
-"""`itertools.starmap`, or `ExperimentWork.starmap`, which gives None for a job that did not run."""
 
 
 @dataclass(frozen=True, repr=False)
@@ -48,11 +45,3 @@ class PlainAnswer(Answer):
     def plot(self) -> Figure:
         """Draw the answer, and return the figure."""
         return self.draw()
-
-
-def short_table(
-    data: pl.DataFrame, columns: Mapping[str, Callable[[dict[str, Any]], str]]
-) -> TextTable:
-    """Format each row of `data`. `columns` maps a heading to the function that writes it."""
-    rows = [[text(row) for text in columns.values()] for row in data.to_dicts()]
-    return TextTable(list(columns), rows, labels=2)

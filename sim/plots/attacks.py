@@ -1,4 +1,4 @@
-"""Draw what attacks do: the tree of blocks, the attackers' weight, and the cost of each attack."""
+"""Draw what attacks do: the block tree and the attackers' weight."""
 
 from __future__ import annotations
 
@@ -9,12 +9,10 @@ import numpy as np
 import polars as pl
 
 from sim.analysis.events import disturbances
-from sim.analysis.formatting import number_text
 from sim.analysis.replicate import RunData
-from sim.plots.style import COLOURS, FAINT, HATCHED, INK, PALETTE, literal, new_figure, style
+from sim.plots.style import COLOURS, FAINT, INK, PALETTE, literal, new_figure, style
 from sim.protocol.units import PPM
-from sim.record.folder.runs import Run, restored_metrics
-from sim.settings.quantities import AtLeast
+from sim.record.folder.runs import Run
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -183,90 +181,3 @@ def _entry(data: RunData) -> Mapping[str, Any]:
     """Return the verdict and the metrics of a replicate, from its run's summary."""
     entries: list[Mapping[str, Any]] = data.run.summary["replicates"]
     return next(e for e in entries if (e["point"], e["replicate"]) == (data.point, data.replicate))
-
-
-_EFFECTS = (
-    "blocks_committed",
-    "longest_commit_gap_ns",
-    "timeouts",
-    "forks",
-    "offenders_accused",
-    "offenders_punished",
-    "stake_slashed",
-    "level_max",
-)
-
-
-def attack_table(runs: Mapping[str, RunData]) -> pl.DataFrame:
-    """Return one row per run, with its verdict and the metrics that attacks affect.
-
-    `lower_bounds` names the columns whose true value may be larger, as in the frame of runs.
-    """
-    rows = []
-    for name, data in runs.items():
-        entry = _entry(data)
-        metrics = restored_metrics(entry)
-        effects = {metric: metrics.get(metric) for metric in _EFFECTS}
-        bounds = " ".join(each for each in effects if isinstance(effects[each], AtLeast)) or None
-        rows.append(
-            {"attack": name, "verdict": entry["verdict"], **effects, "lower_bounds": bounds}
-        )
-    types = {**dict.fromkeys(_EFFECTS, pl.Int64), "lower_bounds": pl.String}
-    return pl.DataFrame(rows, schema_overrides=types)
-
-
-def plot_attacks(table: pl.DataFrame) -> Figure:
-    """Plot the result of `measure_attacks`: each attack's slowdown and its cost to the attacker."""
-    seeds = " or ".join(map(str, table["seed"].unique().sort()))
-    return _attack_bars(table, seeds)
-
-
-@style()
-def _attack_bars(table: pl.DataFrame, seed: str) -> Figure:
-    """Draw the bars of each attack beside those of the run without attackers."""
-    panels = [("blocks_per_s", 1, "Blocks per second"), ("gap_ns", 1e6, "Longest commit gap (ms)")]
-    if table["served_percent"].is_not_null().any():
-        panels.append(("served_percent", 1, "Honest requests on time (%)"))
-    panels.append(("lost_percent", 1, "Attackers' stake burned (%)"))
-    rows = table.sort(panels[0][0], "attack")
-    size = (max(9.0, 2.8 * len(panels)), 1.2 + 0.4 * rows.height)
-    figure, axes = new_figure(f"seed {seed}, one run each", 1, len(panels), size, sharey=True)
-    places = np.arange(rows.height)[::-1]
-    runs = (("", PALETTE["attack"], "under attack"), ("calm_", COLOURS[6], "baseline, same period"))
-    for axis, (column, unit, words) in zip(axes, panels, strict=True):
-        shifts = (0.19, -0.19) if f"calm_{column}" in rows.columns else (0.0,)
-        for (prefix, colour, label), shift in zip(runs, shifts, strict=False):
-            values = rows[prefix + column].fill_null(0).to_numpy() / unit
-            bars = axis.barh(places + shift, values, 0.36, color=colour, label=label)
-            axis.bar_label(bars, _bar_labels(rows, prefix + column, unit), padding=2, size=7.5)
-            for bar, row in zip(bars, rows.iter_rows(named=True), strict=True):
-                if _is_lower_bound(row, prefix + column):
-                    bar.set(edgecolor=colour, **HATCHED)
-        axis.set(title=words, xlim=(0, 1.15 * max(1.0, axis.dataLim.x1)))
-        axis.grid(visible=False, axis="y")
-    names = [literal(name.replace("_", " ")) for name in rows["attack"]]
-    sizes = rows.select("attackers", "validators", "weight_percent").rows()
-    names = [f"{name}\n{_attackers_text(*size)}" for name, size in zip(names, sizes, strict=True)]
-    axes[0].set_yticks(places, names)
-    figure.legend(*axes[0].get_legend_handles_labels(), loc="outside upper center", ncols=2)
-    return figure
-
-
-def _bar_labels(rows: pl.DataFrame, column: str, unit: float) -> list[str]:
-    """Return the values of a column as text. A lower bound begins with `>`."""
-    labels = []
-    for row in rows.iter_rows(named=True):
-        text = "" if row[column] is None else number_text(row[column] / unit, 3)
-        labels.append(f"> {text}" if _is_lower_bound(row, column) else text)
-    return labels
-
-
-def _is_lower_bound(row: dict[str, Any], column: str) -> bool:
-    return column in (row.get("lower_bounds") or "").split()
-
-
-def _attackers_text(count: int, validators: int, weight_percent: float) -> str:
-    """Describe how many validators attack, and their share of the voting weight."""
-    if not count:
-        return "agents only, no validators"
-    return f"{count} of {validators} validators, {number_text(weight_percent, 3)} % of the weight"

@@ -1,4 +1,4 @@
-"""Tables and figures of attacks count newcomers, mark lower bounds, and take attacks by agents."""
+"""Tables of attacks count newcomers, and mark lower bounds."""
 
 from __future__ import annotations
 
@@ -14,7 +14,6 @@ from sim.record.metrics.measures import CONTAINED_CAUSES
 from sim.record.metrics.unfinished import longest_wait_ns
 from sim.settings.quantities import AtLeast
 from tests.notebooks.cells import run_cells
-from tests.notebooks.test_figures import words
 
 NETWORK = {
     "duration": "2 s",
@@ -30,23 +29,12 @@ def with_newcomers() -> sim.Scenario:
 
 
 @pytest.mark.integration
-def test_newcomers_are_counted_with_the_weight_of_their_seats() -> None:
-    table = sim.experiments.measure_attacks([with_newcomers()])
-    assert table.select("attackers", "validators").row(0) == (7, 14)
-    # By hand, 0.4 x 10 % + 0.6 x 7/14 = 34 %, less the reputation that the others earned first.
-    assert table["weight_percent"].item() == pytest.approx(33.6, abs=0.05)
-    assert table["lower_bounds"].item() == "longest_commit_gap_ns gap_ns"
-    pace, gap, *_ = sim.experiments.plot_attacks(table).axes
-    assert "7 of 14 validators, 33.6 % of the weight" in words(pace.get_yticklabels())[0]
-    assert [text.startswith(">") for text in words(gap.texts)] == [True, False]
-
-
-@pytest.mark.integration
 def test_the_notebook_of_weights_counts_newcomers(tmp_path: Path) -> None:
     rules = {"weights.combine": ["additive", "stake_multiplied"]}
     study = sim.sweep(with_newcomers(), rules, out=tmp_path, workers=0)
     peaks = run_cells("price_of_a_halt", study, until_tag="own_rule")["at_their_peak"]
     additive, multiplied = peaks["weight_percent"].round(1)
+    # By hand, 0.4 x 10 % + 0.6 x 7/14 = 34 %, less the reputation that the others earned first.
     assert additive == 33.6
     assert multiplied == pytest.approx(10, abs=0.5)
 
@@ -76,20 +64,3 @@ def test_an_open_wait_that_exceeds_the_ended_ones_is_a_lower_bound(
 
 def test_only_incidents_that_a_playbook_contains_wait_for_containment() -> None:
     assert set(CONTAINED_CAUSES) == {cause for cause in PLAYBOOKS if "contain" in PLAYBOOKS[cause]}
-
-
-@pytest.mark.integration
-def test_an_attack_by_agents_is_drawn() -> None:
-    agents = {
-        "count": 40,
-        "workload": {"messages": {"arrivals": {"kind": "poisson", "rate": "2 /s"}}},
-    }
-    spam = sim.load_scenario({**NETWORK, "agents": agents}).with_attack(
-        "agent_spam", agents={"random": 2}, what="messages", rate="20 /s", start="1 s"
-    )
-    table = sim.experiments.measure_attacks([spam])
-    assert table.select("attackers", "validators", "weight_percent").row(0) == (0, 7, 0)
-    axes = sim.experiments.plot_attacks(table).axes
-    assert words(axes[0].get_yticklabels())[0].endswith("agents only, no validators")
-    assert axes[2].get_title(loc="left") == "Honest requests on time (%)"
-    assert table["calm_served_percent"].item() == 100

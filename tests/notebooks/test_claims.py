@@ -125,6 +125,7 @@ def test_finding_agents():
     book = run_cells("finding_agents")
     flat, hierarchical, per_region = book["fast"]["within_10_ms_percent"]
     assert flat < hierarchical < per_region == 100
+    assert (book["hops"].filter(hops=1)["percent"] > 50).to_list() == [True] * 3
     assert book["price"]["write_mb_per_s"].is_sorted()
     flat, hierarchical = book["at_scale"].to_dicts()
     assert min(flat["found_percent"], hierarchical["found_percent"]) > 99.9

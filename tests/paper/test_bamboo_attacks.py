@@ -4,16 +4,16 @@ Gai, Farahbakhsh, Niu, Feng, Beschastnikh, Duan: "Dissecting the Performance of 
 2021, arXiv:2103.00777: chain growth rate, the share of proposed blocks that are committed.
 
 Leaders are drawn, each replica alike, so with a = b / 32 both figures have closed forms, (1 - a)^2
-under forking and 1 - a under silence (`sim.analysis.stats.theory`). What was
-published lies within 0.013 of
-both. The bands are 4.5 standard errors of the closed forms' own laws, known before any run.
+under forking and 1 - a under silence (`tests.paper.theory.closed_forms`). What was published lies
+within 0.013 of both. The bands are 4.5 standard errors of the closed forms' own laws, known before
+any run.
 """
 
 from __future__ import annotations
 
 import pytest
 
-from sim.experiments.validation.systems import (
+from tests.paper.theory.systems import (
     BAMBOO,
     Attacked,
     expected_growth,

@@ -3,7 +3,7 @@
 Chan, Tay, Yen: "A Performance Analysis of BFT Consensus for Blockchains", arXiv:2411.07622: in a
 clique, where a computer takes 1/mu for any message and links take no time, T = (4n - f + 4) / mu.
 The paper gives T for basic HotStuff; which messages make it up, and what becomes of it in the
-chained protocol, is derived here, in `sim.analysis.stats.theory.chained_clique_units`.
+chained protocol, is derived here, in `tests.paper.theory.closed_forms.chained_clique_units`.
 """
 
 from __future__ import annotations
@@ -12,9 +12,9 @@ from pathlib import Path
 
 import pytest
 
-from sim.analysis.stats.theory import chained_clique_units, clique_units
 from sim.engine.transport.verification_cost import Load
-from sim.experiments.validation.systems import (
+from tests.paper.theory.closed_forms import chained_clique_units, clique_units
+from tests.paper.theory.systems import (
     MESSAGE_NS,
     clique_scenario,
     decisions_ns,

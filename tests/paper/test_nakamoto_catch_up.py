@@ -15,8 +15,8 @@ from math import sqrt
 
 import pytest
 
-from sim.analysis.stats.theory import nakamoto, rosenfeld
-from sim.experiments.validation.components import catch_up_share
+from tests.paper.theory.closed_forms import nakamoto, rosenfeld
+from tests.paper.theory.components import catch_up_share
 from tests.tiers import slow_after
 
 TABLE = {(0.1, 1): 0.2045873, (0.1, 2): 0.0509779, (0.3, 5): 0.1773523, (0.3, 10): 0.0416605}

@@ -44,7 +44,7 @@ CLAIMS = {
         "paper/test_hotstuff_clique.py",
         "test_a_decision_takes_what_the_formula_says",
     ),
-    "2q - 1 and 1 - q: quorum limits": ("experiments/test_phase.py", ""),
+    "2q - 1 and 1 - q: quorum limits": ("paper/test_quorum_limits.py", ""),
     "2f + 1 of 3f + 1: the baselines": (
         "protocol/baselines/test_baselines_safety.py",
         "test_f_twins_of_n_cannot_part_the_rest_and_f_plus_one_can",

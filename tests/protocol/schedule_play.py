@@ -17,10 +17,11 @@ from typing import Any, NamedTuple
 from sim.protocol.adaptive_quorum import QuorumParameters, quorum_weight
 from sim.protocol.events import OperationSubmitted
 from sim.protocol.ledger import GenesisAccount, Ledger, LedgerParameters
-from sim.protocol.pacemaker import ConsensusParameters, healing_ns
+from sim.protocol.pacemaker import ConsensusParameters
 from sim.protocol.stake_manager import StakeParameters
 from sim.protocol.state_sync.messages import StateSyncParameters
 from sim.protocol.types import Operation
+from tests.protocol.healing import healing_ns
 from tests.protocol.schedule_hostile import Forger
 from tests.protocol.schedule_watch import Watch, check_cores
 from tests.protocol.schedule_world import MS, Broken, UnderWay, World

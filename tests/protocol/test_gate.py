@@ -30,10 +30,9 @@ MAKE_UP_BLOCKS = (
     "protocol/gate.py",
     "protocol/state_sync/of_chain.py",
     "experiments/scorecard/timings.py",
-    "experiments/validation/components.py",
 )
 """The gate; the installation of a snapshot, whose parts the download has put through gates; and
-studies that drive a block tree by itself."""
+a timing that drives a block tree by itself."""
 
 
 @pytest.mark.integration

@@ -11,11 +11,11 @@ from sim.protocol.pacemaker import (
     ConsensusParameters,
     Pacemaker,
     delay_ns,
-    healing_ns,
     leader,
 )
 from sim.protocol.types import EpochParameters, WeightTable
 from tests.protocol.harness import MS, Network, draw, hash_delay, rules
+from tests.protocol.healing import healing_ns
 from tests.tiers import slow_after
 
 SLOWEST_MS = 60

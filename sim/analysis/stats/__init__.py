@@ -1,1 +1,1 @@
-"""Statistics of studies: intervals, steady state, censored times, rare events, sensitivity."""
+"""Statistics of studies: intervals, steady state, censored times, sensitivity."""

@@ -149,11 +149,6 @@ def tabled_round_trips() -> Mapping[tuple[str, str], RoundTrip]:
     return table
 
 
-def matrix_regions() -> tuple[str, ...]:
-    """Return the regions of the RTT table, in its order."""
-    return tuple(dict.fromkeys(a for a, _ in tabled_round_trips()))
-
-
 @cache
 def _zone_table() -> Mapping[tuple[str, str], RoundTrip]:
     """Return the RTTs inside a region, by (provider, scope)."""

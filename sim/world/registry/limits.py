@@ -12,9 +12,7 @@ refill then goes to those agents. No request says that it is a failover, since a
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import Any
 
 import numpy as np
 from numpy.typing import NDArray
@@ -120,21 +118,6 @@ class RegistrationMeter:
         if whole is not None:
             self.registry_due_ns[0] = whole.taken(whole_due, now_ns)
         return ADMITTED
-
-    def admit_many(
-        self, gateways: Sequence[int] | NDArray[Any], times_ns: I64
-    ) -> NDArray[np.uint8]:
-        """Return the verdicts on many requests of new agents, as `admit` would in that order."""
-        verdicts = np.zeros(len(times_ns), dtype=np.uint8)
-        kernels.admit_registrations(
-            np.asarray(gateways, dtype=np.int64),
-            np.asarray(times_ns, dtype=np.int64),
-            self.gateway_due_ns,
-            self.registry_due_ns,
-            limit_steps(self.limits)[kernels.ABOVE_RESERVE],
-            verdicts,
-        )
-        return verdicts
 
 
 def limit_steps(limits: RegistrationBuckets) -> I64:

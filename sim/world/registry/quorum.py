@@ -4,13 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-import numpy as np
-from numpy.typing import NDArray
-
-from sim.world.registry.kernels import reads as kernels
-
-I64 = NDArray[np.int64]
-
 DOWN_NS = -1
 """The round-trip time that stands for a replica that is down."""
 
@@ -34,11 +27,3 @@ def quorum_wait_ns(round_trips_ns: Sequence[int], replicas: int) -> int | None:
         return 0
     answers = sorted(trip for trip in round_trips_ns if trip != DOWN_NS)
     return answers[needed - 1] if len(answers) >= needed else None
-
-
-def quorum_waits_ns(round_trips_ns: I64, replicas: int) -> I64:
-    """Apply `quorum_wait_ns` to each row of int64[n, others], with -1 in place of None."""
-    trips = np.array(round_trips_ns, dtype=np.int64, order="C")
-    waits = np.zeros(len(trips), dtype=np.int64)
-    kernels.quorum_waits(trips, quorum_size(replicas) - 1, waits)
-    return waits

@@ -168,11 +168,6 @@ def for_another_thread(dht: DhtArrays, lookups: int = 0) -> DhtArrays:
     return dht._replace(**_scratch(len(dht.node), int(constants["k"]), failures))
 
 
-def with_trail(dht: DhtArrays, requests: int = 1 << 16) -> DhtArrays:
-    """Return the DHT with room in `trail` for the next `requests` that its lookups send."""
-    return dht._replace(trail=records(np.zeros(requests, dtype=TRACED)))
-
-
 def own_ids(parameters: RoutingParameters, members: Members, chance: Chance) -> U64:
     """Return the members' random ids, left-aligned. Raises ValueError if ids are too short."""
     check_id_bits(parameters.id_bits, len(members.host))
@@ -607,7 +602,7 @@ class DhtArrays(NamedTuple):
     failures: Any
     """A FAILURE for each silent contact that lookups have met, while there is room."""
     trail: Any
-    """A TRACED for each request, while there is room; empty without `with_trail`."""
+    """A TRACED for each request, while there is room; only tests give it any."""
     stamp: I64
     """For each node, the lookup and path that last queried it."""
     seen: U64

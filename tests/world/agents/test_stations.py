@@ -11,7 +11,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from sim.analysis.stats.theory import wait_m_d_1, wait_m_m_c
 from sim.world.agents.kernels.offered import alias_table
 from sim.world.agents.kernels.outcomes import bucket64
 from sim.world.agents.kernels.stations import Completions, Stations, idle_stations
@@ -26,6 +25,7 @@ from sim.world.kernels import shared as kernels
 from sim.world.kernels.compiler import entry_kernel
 from sim.world.kernels.events import empty_pending, orders
 from sim.world.network.jitter import shape_table
+from tests.paper.theory.closed_forms import wait_m_d_1, wait_m_m_c
 from tests.world.agents.reference.arithmetic import capped_bucket, jittered_ns
 
 ENDS, REFUSED = range(2)

@@ -10,12 +10,12 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from sim.analysis.stats.theory import wait_m_m_c
 from sim.world.chance import Chance
 from sim.world.network.stations import (
     Cpu,
     serialisation_ns,
 )
+from tests.paper.theory.closed_forms import wait_m_m_c
 
 CUSTOMERS = 400_000
 BATCHES = 40

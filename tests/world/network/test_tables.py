@@ -14,8 +14,9 @@ from hypothesis import strategies as st
 from sim.world.chance import Chance, interpolate, mix, mix_array
 from sim.world.network import jitter, regions
 from sim.world.network.tables import NetworkTables, build_tables, uniform_tables
+from tests.world.network.rtt_table import matrix_regions
 
-MATRIX_REGIONS = regions.matrix_regions()
+MATRIX_REGIONS = matrix_regions()
 WORD = 2**64 - 1
 PLAIN = build_tables(MATRIX_REGIONS, edition=2024)
 KEY = Chance(7, 0).key("test/delay")

@@ -17,7 +17,8 @@ from sim.world.registry.limits import (
     RegistrationMeter,
     TokenBucket,
 )
-from sim.world.registry.quorum import DOWN_NS, quorum_size, quorum_wait_ns, quorum_waits_ns
+from sim.world.registry.quorum import DOWN_NS, quorum_size, quorum_wait_ns
+from tests.world.registry.kernel_loops import admit_many, quorum_waits_ns
 
 SECOND_NS = 10**9
 PER_SECOND = 10**9
@@ -41,7 +42,7 @@ def test_one_by_one_and_all_at_once_agree(
     one, many = RegistrationMeter(limits, 3), RegistrationMeter(limits, 3)
     times = np.cumsum([gap for _, gap in gaps]).astype(np.int64)
     single = [one.admit(node, int(time)) for (node, _), time in zip(gaps, times, strict=True)]
-    assert many.admit_many([node for node, _ in gaps], times).tolist() == single
+    assert admit_many(many, [node for node, _ in gaps], times).tolist() == single
     assert many.gateway_due_ns.tolist() == one.gateway_due_ns.tolist()
     assert many.registry_due_ns.tolist() == one.registry_due_ns.tolist()
 
@@ -84,13 +85,13 @@ def test_the_reserve_is_for_registered_agents_within_their_share(scope: str, ref
 
 def test_a_full_reserve_leaves_new_agents_one_token() -> None:
     limits = RegistrationBuckets(registry=TokenBucket(PER_SECOND, 10), reserve_ppm=1_000_000)
-    verdicts = RegistrationMeter(limits, 1).admit_many([0] * 3, np.array([0, 0, SECOND_NS]))
+    verdicts = admit_many(RegistrationMeter(limits, 1), [0] * 3, np.array([0, 0, SECOND_NS]))
     assert verdicts.tolist() == [ADMITTED, REGISTRY_LIMIT, ADMITTED]
 
 
 def test_without_limits_all_are_admitted() -> None:
     meter = RegistrationMeter(RegistrationBuckets(), 1)
-    assert not meter.admit_many([0] * 1_000, np.zeros(1_000, dtype=np.int64)).any()
+    assert not admit_many(meter, [0] * 1_000, np.zeros(1_000, dtype=np.int64)).any()
 
 
 @pytest.mark.parametrize(("rate", "burst"), [(0, 1), (1, 0), (-5, 3)])
@@ -129,8 +130,6 @@ def test_waits_of_many_are_the_waits_of_each(replicas: int, data: st.DataObject)
     row = st.lists(trip, min_size=replicas - 1, max_size=replicas - 1)
     rows = data.draw(st.lists(row, min_size=1, max_size=20))
     trips = np.array(rows, dtype=np.int64).reshape(len(rows), replicas - 1)
-    before = trips.copy()
     waits = [quorum_wait_ns(row, replicas) for row in rows]
     answered = quorum_waits_ns(trips, replicas).tolist()
     assert answered == [-1 if wait is None else wait for wait in waits]
-    assert (trips == before).all()

@@ -7,12 +7,12 @@ import math
 import numpy as np
 import pytest
 
-from sim.analysis.stats.theory import blocked, fastest, hottest
 from sim.world.chance import Chance, mix_array
 from sim.world.registry.agent_registry import AgentRegistry, RegistryParameters
 from sim.world.registry.limits import RegistrationBuckets, RegistrationMeter, TokenBucket
 from sim.world.registry.placement import shard_of, shards_of
-from sim.world.registry.quorum import quorum_waits_ns
+from tests.paper.theory.closed_forms import blocked, fastest, hottest
+from tests.world.registry.kernel_loops import admit_many, quorum_waits_ns
 
 SECOND_NS = 10**9
 
@@ -41,7 +41,7 @@ def test_records_spread_like_balls_over_bins() -> None:
 def test_the_hottest_shard_is_as_hot_as_balls_in_bins_say() -> None:
     """The mean maximum over 200 placements of 60,000 keys on 150 shards.
 
-    See `sim.analysis.stats.theory.hottest`.
+    See `tests.paper.theory.closed_forms.hottest`.
     """
     balls, bins, runs = 60_000, 150, 200
     tops = np.array([loads(balls, bins, seed=seed).max() for seed in range(runs)])
@@ -86,7 +86,7 @@ def test_a_flood_gets_the_burst_and_then_the_rate(burst: int) -> None:
     bucket = TokenBucket(rate_nhz=50 * 10**9, burst=burst)
     meter = RegistrationMeter(RegistrationBuckets(registry=bucket), 1)
     times = np.arange(0, 4 * SECOND_NS, 1_000_000, dtype=np.int64)
-    admitted = np.cumsum(meter.admit_many(np.zeros(len(times), dtype=np.int64), times) == 0)
+    admitted = np.cumsum(admit_many(meter, np.zeros(len(times), dtype=np.int64), times) == 0)
     closed = np.minimum(np.arange(1, len(times) + 1), burst + times // bucket.step_ns)
     assert (admitted == closed).all()
 
@@ -97,7 +97,7 @@ def test_admitted_never_exceed_the_envelope_of_any_interval() -> None:
     meter = RegistrationMeter(RegistrationBuckets(gateway=bucket), 1)
     gaps = np.random.default_rng(2).exponential(SECOND_NS / 150, 2_000).astype(np.int64)
     times = np.cumsum(gaps)
-    passed = times[meter.admit_many(np.zeros(len(times), dtype=np.int64), times) == 0]
+    passed = times[admit_many(meter, np.zeros(len(times), dtype=np.int64), times) == 0]
     assert 500 < len(passed) < len(times)
     index = np.arange(len(passed))
     count = index[None, :] - index[:, None] + 1
@@ -115,7 +115,7 @@ def test_poisson_arrivals_lose_what_erlang_says() -> None:
     gaps = np.random.default_rng(4).exponential(bucket.step_ns / load, arrivals)
     times = np.cumsum(gaps).astype(np.int64)
     meter = RegistrationMeter(RegistrationBuckets(gateway=bucket), 1)
-    refused = (meter.admit_many(np.zeros(arrivals, dtype=np.int64), times) != 0).mean()
+    refused = (admit_many(meter, np.zeros(arrivals, dtype=np.int64), times) != 0).mean()
     expected = blocked(load)
     # Refusals come in runs between renewals: twice the binomial deviation bounds theirs.
     assert abs(refused - expected) < 4 * 2 * math.sqrt(expected * (1 - expected) / arrivals)

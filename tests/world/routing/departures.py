@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import numpy as np
 
-from sim.world.routing.kernels.lookups import route_many
 from sim.world.routing.kernels.records import place_records
 from sim.world.routing.nodes import change_states, with_records
 from sim.world.routing.parameters import FOUND, ITERATIVE
-from tests.world.routing.worlds import SECOND, blank, world
+from tests.world.routing.worlds import SECOND, blank, route_many, world
 
 NODES = 150
 RECORDS = 400

@@ -5,11 +5,10 @@ from __future__ import annotations
 import numpy as np
 import pytest
 
-from sim.analysis.stats.theory import hops_distribution, mean_hops, poisoned_success
-from sim.world.routing.kernels.lookups import route_many
 from sim.world.routing.nodes import DhtArrays, declare
 from sim.world.routing.parameters import FOUND
-from tests.world.routing.worlds import HOUR, blank, full_space
+from tests.paper.theory.closed_forms import hops_distribution, mean_hops, poisoned_success
+from tests.world.routing.worlds import HOUR, blank, full_space, route_many
 
 DEEP = {1: 10.0, 3: 6.4032, 8: 4.6313, 16: 3.8803, 20: 3.7037}
 """Expected hops at 2**20 nodes, by k."""

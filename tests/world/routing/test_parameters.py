@@ -9,7 +9,6 @@ import pytest
 
 from sim.world.chance import Chance
 from sim.world.routing import nodes
-from sim.world.routing.kernels.lookups import route_many
 from sim.world.routing.kernels.records import place_records
 from sim.world.routing.nodes import agents, build, declare, gateways, routers, with_records
 from sim.world.routing.parameters import (
@@ -21,7 +20,7 @@ from sim.world.routing.parameters import (
     RoutingParameters,
     check_id_bits,
 )
-from tests.world.routing.worlds import HOUR, MS, blank, churned, network, set_up, world
+from tests.world.routing.worlds import HOUR, MS, blank, churned, network, route_many, set_up, world
 
 
 @pytest.mark.parametrize(

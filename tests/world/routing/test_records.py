@@ -7,7 +7,6 @@ from statistics import mean
 import numpy as np
 import pytest
 
-from sim.world.routing.kernels.lookups import route_many
 from sim.world.routing.kernels.records import place_records
 from sim.world.routing.nodes import change_states, with_behaviours, with_records
 from sim.world.routing.parameters import (
@@ -22,7 +21,7 @@ from sim.world.routing.parameters import (
 )
 from tests.world.routing import departures
 from tests.world.routing.paths import Paths
-from tests.world.routing.worlds import SECOND, blank, world
+from tests.world.routing.worlds import SECOND, blank, route_many, world
 
 KEY = 0x9E3779B97F4A7C15
 both_styles = pytest.mark.parametrize("style", [RECURSIVE, ITERATIVE])

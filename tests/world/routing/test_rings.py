@@ -9,11 +9,11 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from sim.world.routing.kernels.lookups import closest, route_many
+from sim.world.routing.kernels.lookups import closest
 from sim.world.routing.nodes import DhtArrays, cut_off
 from sim.world.routing.parameters import FOUND, HIERARCHICAL, ITERATIVE, KADEMLIA, REGION, WORLD
 from tests.world.routing.paths import Paths
-from tests.world.routing.worlds import blank, churned, world
+from tests.world.routing.worlds import blank, churned, route_many, world
 
 HOUR = 3_600 * 10**9
 

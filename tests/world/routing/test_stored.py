@@ -11,11 +11,10 @@ import pytest
 from sim.world.chance import Chance
 from sim.world.network.jitter import shape_table
 from sim.world.network.tables import NetworkTables
-from sim.world.routing.kernels.lookups import route_many
 from sim.world.routing.nodes import agents, build
 from sim.world.routing.parameters import FOUND, ITERATIVE, WRITE, RoutingParameters
 from tests.world.routing.stored_kademlia import grown, look_up, mixed
-from tests.world.routing.worlds import HOUR, MS, blank, set_up
+from tests.world.routing.worlds import HOUR, MS, blank, route_many, set_up
 
 pytestmark = pytest.mark.integration
 

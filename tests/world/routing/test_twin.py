@@ -20,7 +20,6 @@ from sim.world.routing.nodes import (
     agents,
     build,
     for_another_thread,
-    with_trail,
 )
 from sim.world.routing.parameters import (
     HIERARCHICAL,
@@ -39,6 +38,7 @@ from tests.world.routing.worlds import (
     churned,
     network,
     set_up,
+    with_trail,
     world,
 )
 

@@ -13,10 +13,13 @@ from sim.world.chance import Chance
 from sim.world.kernels.shared import records
 from sim.world.network.jitter import shape_table
 from sim.world.network.tables import NetworkTables
+from sim.world.routing.kernels.lookups import route_all
 from sim.world.routing.nodes import (
     FAILURE,
     LOOKUP,
     LOOKUP_FIELDS,
+    REQUEST,
+    TRACED,
     DhtArrays,
     agents,
     build,
@@ -174,3 +177,27 @@ def cases(draw: DrawFn) -> Case:
 def set_up(dht: DhtArrays, node: int, up: int, t_ns: int) -> None:
     """Set one node up (1) or down (0) at `t_ns`."""
     change_states(dht, np.array([node]), [up], t_ns)
+
+
+def route_many(
+    dht: DhtArrays, sources: Any, keys: Any, homes: Any, t_ns: int, first_ident: int, out: Any,
+    *, stored: Any = -1, purpose: int = 0,
+) -> None:  # fmt: skip
+    """Look up many keys at `t_ns`, and fill one LOOKUP record of `out` for each.
+
+    `stored` are the keys' rows in `dht.record`. Without them, the records count as just published.
+    """
+    requests = np.zeros(len(sources), dtype=REQUEST)
+    requests["source"] = sources
+    requests["key"] = keys
+    requests["home_region"] = homes
+    requests["t_ns"] = t_ns
+    requests["ident"] = first_ident + np.arange(len(sources))
+    requests["record"] = stored
+    requests["purpose"] = purpose
+    route_all(dht, records(requests), out)
+
+
+def with_trail(dht: DhtArrays, requests: int = 1 << 16) -> DhtArrays:
+    """Return the DHT with room in `trail` for the next `requests` that its lookups send."""
+    return dht._replace(trail=records(np.zeros(requests, dtype=TRACED)))

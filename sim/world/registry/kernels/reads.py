@@ -31,22 +31,6 @@ def admit_registration(
 
 
 @compiled
-def admit_registrations(
-    gateways: Any,
-    times_ns: Any,
-    gateway_due_ns: Any,
-    registry_due_ns: Any,
-    steps: Any,
-    verdicts: Any,
-) -> None:
-    """Write the verdict on each request, in order, to the uint8 array `verdicts`."""
-    for i in range(len(times_ns)):
-        verdicts[i] = admit_registration(
-            gateway_due_ns, registry_due_ns, steps, gateways[i], times_ns[i]
-        )
-
-
-@compiled
 def quorum_wait(trips: Any, count: int, needed: int) -> int:
     """Return the `needed`-th smallest non-negative value of `trips[:count]`, or -1 if too few.
 
@@ -66,13 +50,6 @@ def quorum_wait(trips: Any, count: int, needed: int) -> int:
         trips[place] = trip
         size += 1
     return int(trips[needed - 1]) if size >= needed else -1
-
-
-@compiled
-def quorum_waits(trips: Any, needed: int, waits: Any) -> None:
-    """Write the result of `quorum_wait` for each row of `trips[n, others]` to `waits`."""
-    for i in range(len(waits)):
-        waits[i] = quorum_wait(trips[i], trips.shape[1], needed)
 
 
 @compiled

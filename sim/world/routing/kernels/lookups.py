@@ -26,7 +26,7 @@ from sim.world.routing.nodes import (
 )
 from sim.world.routing.parameters import FOUND, POISONED, TIMED_OUT
 
-__all__ = ["closest", "route", "route_all", "route_many"]
+__all__ = ["closest", "route", "route_all"]
 
 
 def route(
@@ -54,25 +54,6 @@ def routing_kernel(dht: DhtArrays) -> Any:
     """Return the kernel that runs many lookups in this DHT."""
     in_turn = dht.constants["iterative"][0] or dht.constants["disjoint_paths"][0] > 1
     return route_in_turn if in_turn else route_interleaved
-
-
-def route_many(
-    dht: DhtArrays, sources: Any, keys: Any, homes: Any, t_ns: int, first_ident: int, out: Any,
-    *, stored: Any = -1, purpose: int = 0,
-) -> None:  # fmt: skip
-    """Look up many keys at `t_ns`, and fill one LOOKUP record of `out` for each.
-
-    `stored` are the keys' rows in `dht.record`. Without them, the records count as just published.
-    """
-    requests = np.zeros(len(sources), dtype=REQUEST)
-    requests["source"] = sources
-    requests["key"] = keys
-    requests["home_region"] = homes
-    requests["t_ns"] = t_ns
-    requests["ident"] = first_ident + np.arange(len(sources))
-    requests["record"] = stored
-    requests["purpose"] = purpose
-    route_all(dht, records(requests), out)
 
 
 @compiled

@@ -1,7 +1,4 @@
-"""Closed forms and exact recursions for lookups, queues, races, quorums and registries.
-
-The validation compares simulated values with them.
-"""
+"""Closed forms and exact recursions for lookups, queues, races and registries."""
 
 from __future__ import annotations
 
@@ -154,33 +151,6 @@ def silent_growth(bad: float) -> float:
     The votes for a block go to the next leader, so the block survives if that one is honest.
     """
     return 1 - bad
-
-
-# -- quorums ------------------------------------------------------------------------------------
-
-
-def shortfall_in_time(n: int, falls: float, recovers: float, over: int, steps: int) -> float:
-    """Return P(more than `over` of n equal validators are late at some step from 0 to `steps`).
-
-    All begin on time. In each step, each falls behind with probability `falls` and recovers with
-    probability `recovers`, independently. The number of late validators is then a Markov chain, and
-    the result is exact.
-    """
-    rows = np.zeros((over + 1, n + 1))
-    for late in range(over + 1):
-        rows[late] = np.convolve(_binomial_pmf(n - late, falls), _binomial_pmf(late, 1 - recovers))
-    state = np.zeros(over + 1)
-    hit = 0.0
-    state[0] = 1.0
-    for _ in range(steps):
-        after = state @ rows
-        hit += float(after[over + 1 :].sum())
-        state = after[: over + 1]
-    return hit
-
-
-def _binomial_pmf(n: int, p: float) -> list[float]:
-    return [comb(n, k) * p**k * (1 - p) ** (n - k) for k in range(n + 1)]
 
 
 # -- registries ---------------------------------------------------------------------------------

@@ -17,19 +17,9 @@ from typing import Any, Literal
 
 import polars as pl
 
-from sim.analysis.stats import theory
 from sim.attacks.leading import Forking
 from sim.attacks.silence import Silent
 from sim.engine.probe import Probe
-from sim.experiments.protocols import (
-    ProtocolComparison,
-    epoch_ns,
-    measure,
-    measured_commits,
-    scenario,
-)
-from sim.experiments.validation.components import SEED
-from sim.experiments.validation.rows import ComparedValue, frame
 from sim.record.tables.recorder import NullRecorder
 from sim.scenario.model import Scenario
 from sim.scenario.sections.chain import Consensus, Crypto, NetworkSettings
@@ -50,6 +40,16 @@ from sim.settings.fields import Placement
 from sim.settings.selection import Random
 from sim.world.agents.kinds import STATIONS
 from sim.world.agents.settings import Agents, Ingress, Messages, Poisson, Workload
+from tests.paper.theory import closed_forms
+from tests.paper.theory.block_costs import (
+    ProtocolComparison,
+    epoch_ns,
+    measure,
+    measured_commits,
+    scenario,
+)
+from tests.paper.theory.components import SEED
+from tests.paper.theory.rows import ComparedValue, frame
 
 NS = 1_000_000_000
 MS = 1_000_000
@@ -105,12 +105,12 @@ def messages_a_block(kind: str, n: int, late_vote_leaders: int) -> float:
 def steps(sizes: Sequence[int] = STEP_SIZES) -> pl.DataFrame:
     """Measure each protocol's message delays until a block is final, and its messages per block."""
     rows = []
-    plan = ProtocolComparison(sizes=sizes, delay_ns=STEP_NS, seed=SEED)
+    plan = ProtocolComparison(delay_ns=STEP_NS, seed=SEED)
     for protocol, delays in DELAYS:
         for n in sizes:
             found = measure(protocol, n, plan)
-            latency = int(found["latency_ns"])
-            blocks = int(found["blocks"])
+            latency = found["latency_ns"]
+            blocks = found["blocks"]
             if isinstance(protocol, StreamletSettings):
                 latency -= epoch_ns(n, STEP_NS)
             kind = protocol.kind
@@ -119,7 +119,7 @@ def steps(sizes: Sequence[int] = STEP_SIZES) -> pl.DataFrame:
                 ComparedValue("delays a block", kind, n, delays, took, 0.0, blocks, _STEP_SLACK)
             )
             late = scenario(protocol, n, plan).consensus.late_vote_leaders
-            sent = int(found["messages"])
+            sent = found["messages"]
             expected = messages_a_block(kind, n, late)
             # The count is rounded, and the messages of one block may be in flight at each end.
             slack = 1 + expected / blocks
@@ -140,8 +140,8 @@ CLIQUES = (4, 7, 16, 31, 61)
 def clique(sizes: Sequence[int] = CLIQUES) -> pl.DataFrame:
     """Measure chained HotStuff's time to commit when only checking signatures takes time.
 
-    The unit is the time of one check, 1/mu. See `theory.chained_clique_units`. The slack allows for
-    the links.
+    The unit is the time of one check, 1/mu. See `closed_forms.chained_clique_units`.
+    The slack allows for the links.
     """
     with tempfile.TemporaryDirectory() as folder:
         costs = message_costs(Path(folder))
@@ -198,7 +198,7 @@ def _decision(n: int, costs: str) -> ComparedValue:
     taken = decisions_ns(clique_scenario(n, costs))
     f = (n - 1) // 3
     found = sum(taken) / len(taken) / MESSAGE_NS
-    expected = theory.chained_clique_units(n, f)
+    expected = closed_forms.chained_clique_units(n, f)
     return ComparedValue(
         "clique (1/mu)", "chained HotStuff", n, expected, found, 0.0, len(taken), 0.1
     )
@@ -215,7 +215,6 @@ BAMBOO: dict[Attacked, dict[int, float]] = {
 """Chain growth, the share of proposed blocks that are committed, by the number of Byzantine
 replicas of 32. Source: Gai, Farahbakhsh, Niu, Feng, Beschastnikh, Duan, "Dissecting the Performance
 of Chained-BFT", ICDCS 2021, arXiv:2103.00777."""
-GROWTH_BLOCKS = 3_000
 GROWTH_SEED = 5
 _TIMER_NS = 400 * MS
 
@@ -271,34 +270,14 @@ def expected_growth(attack: Attacked, byzantine: int) -> tuple[float, float]:
     """Return the probability that a block is committed, and that two in a row are."""
     bad = byzantine / REPLICAS
     if attack == "forking":
-        return theory.forking_growth(bad), (1 - bad) ** 3
-    return theory.silent_growth(bad), (1 - bad) ** 2
+        return closed_forms.forking_growth(bad), (1 - bad) ** 3
+    return closed_forms.silent_growth(bad), (1 - bad) ** 2
 
 
 def growth_error(attack: Attacked, byzantine: int, blocks: int) -> float:
     """Return the standard error of the share of blocks committed, allowing for correlation."""
     survives, overlap = expected_growth(attack, byzantine)
     return sqrt((survives * (1 - survives) + 2 * (overlap - survives**2)) / blocks)
-
-
-def growths(blocks: int = GROWTH_BLOCKS) -> pl.DataFrame:
-    """Measure chain growth under both attacks. It takes minutes, so the result ships as a file.
-
-    The rows "growth" compare with theory. The rows "growth, published" compare with the paper's
-    values, which have three digits, so half of the last digit is allowed as slack.
-    """
-    rows = []
-    for attack, curve in BAMBOO.items():
-        for byzantine, published in curve.items():
-            found, settled = growth(attack, byzantine, blocks if byzantine else blocks // 10)
-            error = growth_error(attack, byzantine, settled)
-            expected, _ = expected_growth(attack, byzantine)
-            sides = (("growth", expected, 1e-9), ("growth, published", published, 0.0005))
-            for part, should, slack in sides:
-                rows.append(
-                    ComparedValue(part, attack, byzantine, should, found, error, settled, slack)
-                )
-    return frame(rows)
 
 
 # -- gateways of a running network --------------------------------------------------------------
@@ -361,7 +340,7 @@ def _gateway_wait(stations: pl.DataFrame) -> ComparedValue:
     error = spread / sqrt(served.size) / float(served.mean())
     span_ns = (WAIT_SECONDS - SETTLED_SECONDS) * NS * GATEWAYS
     utilisation = float(served.sum()) * INGRESS_NS / span_ns
-    expected = theory.wait_m_d_1(utilisation)
+    expected = closed_forms.wait_m_d_1(utilisation)
     return ComparedValue(
         "gateways", "M/D/1", utilisation, expected, found, error, int(served.sum())
     )

@@ -18,10 +18,6 @@ PART_NAMES = {
     "delays a block": "message delays per block",
     "messages a block": "messages per block",
     "clique (1/mu)": "HotStuff as a queue",
-    "growth": "chain growth, against theory",
-    "growth, published": "chain growth, against the paper",
-    "shortfall, tilting": "quorum shortfall, by tilting",
-    "shortfall, splitting": "quorum shortfall, by splitting",
     "registry: refused": "registry: refused requests",
     "registry: quorum": "registry: wait for a quorum",
     "registry: hottest": "registry: fullest shard",
@@ -42,7 +38,7 @@ COLUMNS = {
 class ComparedValue(NamedTuple):
     """A value that was found beside the expected one, both in the unit that `part` names.
 
-    `x` is its position in the figure. `error` is the standard error of `found`, or 0 if nothing is
+    `x` is the varied quantity. `error` is the standard error of `found`, or 0 if nothing is
     random. `slack` is a known difference, which is explained where the row is made. `n` counts the
     draws, jobs or trials.
     """
@@ -93,7 +89,7 @@ def table(*frames: pl.DataFrame) -> pl.DataFrame:
 
 
 def validation_table(data: pl.DataFrame) -> pl.DataFrame:
-    """Summarise the result of `measure_validation` in one row per kind of comparison.
+    """Return `table` with the names that the evidence page and the notebook use.
 
     A value agrees if it is within 4.5 standard errors of the expected value, plus a stated slack.
     `furthest_standard_errors` is the largest deviation. `tolerance_percent` is the widest tolerance

@@ -5,27 +5,28 @@ from __future__ import annotations
 import polars as pl
 import pytest
 
-from sim.analysis.stats import theory
 from sim.engine.agents.parameters import agent_model_inputs
-from sim.experiments.validation import components, plots, systems
-from sim.experiments.validation.rows import COLUMNS, SIGMAS, ComparedValue, frame, judged, table
+from sim.scenario.sections.protocols import CRETO
 from sim.world.agents.model import AgentModel
 from sim.world.agents.settings import Ingress
 from sim.world.chance import Chance
+from sim.world.crypto.suites import SIGNATURE_BYTES
+from tests.paper.theory import closed_forms, components, systems
+from tests.paper.theory.block_costs import ProtocolComparison, measure
+from tests.paper.theory.rows import COLUMNS, SIGMAS, ComparedValue, frame, judged, table
 from tests.world.agents import scripts
 from tests.world.agents.reference.model import Reference
 
 
 def test_closed_forms_have_their_textbook_values() -> None:
-    assert theory.erlang_c(1, 0.7) == pytest.approx(0.7)  # M/M/1: the utilisation
-    assert theory.erlang_c(2, 1.0) == pytest.approx(1 / 3)
-    assert theory.wait_m_m_c(1, 0.5) == pytest.approx(1.0)
-    assert theory.wait_m_d_1(0.5) == pytest.approx(0.5)  # half of M/M/1's
-    assert theory.clique_units(4, 1) == 19
-    assert theory.chained_clique_units(4, 1) == 26
-    assert theory.blocked(1.0) == 0.5
-    assert theory.fastest(3, 3) == pytest.approx(1 + 1 / 2 + 1 / 3)
-    assert theory.shortfall_in_time(1, 0.25, 1.0, 0, 2) == pytest.approx(1 - 0.75**2)
+    assert closed_forms.erlang_c(1, 0.7) == pytest.approx(0.7)  # M/M/1: the utilisation
+    assert closed_forms.erlang_c(2, 1.0) == pytest.approx(1 / 3)
+    assert closed_forms.wait_m_m_c(1, 0.5) == pytest.approx(1.0)
+    assert closed_forms.wait_m_d_1(0.5) == pytest.approx(0.5)  # half of M/M/1's
+    assert closed_forms.clique_units(4, 1) == 19
+    assert closed_forms.chained_clique_units(4, 1) == 26
+    assert closed_forms.blocked(1.0) == 0.5
+    assert closed_forms.fastest(3, 3) == pytest.approx(1 + 1 / 2 + 1 / 3)
 
 
 def row(expected: float, found: float, error: float, slack: float = 0.0) -> ComparedValue:
@@ -51,7 +52,6 @@ def test_stations_meet_their_laws_and_no_others() -> None:
     assert judged(found)["holds"].all()
     swapped = found.filter(case="M/D/1").with_columns(expected=2 * pl.col("expected"))
     assert not judged(swapped)["holds"].any()
-    assert plots.draw_waits(found, found.filter(case="M/D/1")).axes
 
 
 def test_the_tail_that_is_cut_is_the_only_delay_that_is_off() -> None:
@@ -59,7 +59,6 @@ def test_the_tail_that_is_cut_is_the_only_delay_that_is_off() -> None:
     assert found.height == 240
     assert found.filter(~pl.col("holds"))["part"].to_list() == ["delays, cut"]
     assert not judged(found.select(*COLUMNS).with_columns(pl.col("expected") * 1.2))["holds"].any()
-    assert plots.draw_delays(found).axes
 
 
 @pytest.mark.integration
@@ -67,7 +66,6 @@ def test_the_registry_meets_its_laws() -> None:
     found = components.registry()
     assert judged(found)["holds"].all()
     assert set(found["part"]) == {"registry: refused", "registry: quorum", "registry: hottest"}
-    assert plots.draw_registry(found).axes
 
 
 @pytest.mark.integration
@@ -77,7 +75,6 @@ def test_a_block_takes_the_papers_delays_and_messages() -> None:
     assert found.height == 2 * len(systems.DELAYS)
     longer = found.filter(part="delays a block").with_columns(pl.col("expected") + 1)
     assert not judged(longer)["holds"].any()
-    assert plots.draw_steps(found, systems.clique((4, 7))).axes
 
 
 @pytest.mark.slow
@@ -95,23 +92,6 @@ def test_columns_and_one_process_a_message_give_the_same_rows() -> None:
     assert tables[0]["samples"].total() > 3_000
 
 
-@pytest.mark.integration
-def test_figures_say_n_and_seed() -> None:
-    said = []
-    for figure in (plots.draw_races(components.races(40)), plots.draw_all(components.registry())):
-        said.append(" ".join(text.get_text() for text in figure.texts))
-        said[-1] += figure.get_supxlabel()
-    assert all("n = " in text and f"seed {components.SEED}" in text for text in said)
-
-
-def test_growth_under_attack_is_compared_with_both_theory_and_paper() -> None:
-    rows = [
-        ComparedValue(part, attack, b, published, published, 0.01, 900)
-        for part in ("growth", "growth, published")
-        for attack, curve in systems.BAMBOO.items()
-        for b, published in curve.items()
-    ]
-    assert len(plots.draw_growth(frame(rows)).axes) == 2
-    assert systems.expected_growth("forking", 8) == (0.75**2, 0.75**3)
-    with pytest.raises(KeyError):
-        systems.messages_a_block("raft", 7, 3)
+def test_each_message_carries_at_least_a_signature() -> None:
+    block = measure(CRETO, 4, ProtocolComparison())
+    assert block["bytes"] > block["messages"] * SIGNATURE_BYTES > 0

@@ -1,7 +1,7 @@
 """Drive single components of the simulator, and compare them with closed forms.
 
-The components are queues (stations), the block tree, the estimators of rare events, link delays and
-the registry. Each function takes seconds, is deterministic, and returns the frame of `rows`.
+The components are queues (stations), the block tree, link delays and the registry. Each function
+takes seconds, is deterministic, and returns the frame of `rows`.
 """
 
 from __future__ import annotations
@@ -15,25 +15,23 @@ import numpy as np
 import polars as pl
 from numpy.typing import NDArray
 
-from sim.analysis.stats import theory
-from sim.analysis.stats.intervals import t_quantile
-from sim.analysis.stats.rare import exact_shortfall, quorum_shortfall
-from sim.analysis.stats.splitting import LateWeight, split
 from sim.engine.events.loop import Loop
 from sim.engine.links.lanes import Lane
 from sim.engine.links.transfers import CallbackTransfer
-from sim.experiments.validation.rows import ComparedValue, frame
 from sim.protocol.fork_detector import BlockTree
 from sim.protocol.gate import VerifiedBlock, VerifiedQC, genesis
 from sim.protocol.types import QC, Block
 from sim.world.chance import I64, Chance, mix_array
 from sim.world.network.paths import FIRST_EDITION
-from sim.world.network.regions import matrix_regions, round_trip
+from sim.world.network.regions import round_trip
 from sim.world.network.stations import Cpu, serialisation_ns
 from sim.world.network.tables import build_tables
 from sim.world.registry.limits import RegistrationBuckets, RegistrationMeter, TokenBucket
 from sim.world.registry.placement import shards_of
-from sim.world.registry.quorum import quorum_waits_ns
+from tests.paper.theory import closed_forms
+from tests.paper.theory.rows import ComparedValue, frame
+from tests.world.network.rtt_table import matrix_regions
+from tests.world.registry.kernel_loops import admit_many, quorum_waits_ns
 
 SEED = 1
 UTILISATIONS = (0.3, 0.5, 0.7, 0.8, 0.9)
@@ -70,7 +68,7 @@ def _station_rows(customers: int) -> Iterator[ComparedValue]:
             arrivals = np.cumsum(gaps).astype(np.int64)
             ends = _finish_times(arrivals, services.tolist(), Cpu(workers).serve)
             waits = (ends - arrivals - services) / SERVICE_NS
-            expected = theory.wait_m_m_c(workers, utilisation)
+            expected = closed_forms.wait_m_m_c(workers, utilisation)
             yield _compare_wait(f"M/M/{workers}", utilisation, expected, waits)
         service_ns = serialisation_ns(SIGNATURE_BYTES, LANE_BITS_PER_S)
         rng = Chance(SEED, 0).stream(f"validation/m_d_1/{place}")
@@ -78,7 +76,7 @@ def _station_rows(customers: int) -> Iterator[ComparedValue]:
         arrivals = np.cumsum(gaps).astype(np.int64)
         ends = _departure_times(arrivals, SIGNATURE_BYTES)
         waits = (ends - arrivals - service_ns) / service_ns
-        yield _compare_wait("M/D/1", utilisation, theory.wait_m_d_1(utilisation), waits)
+        yield _compare_wait("M/D/1", utilisation, closed_forms.wait_m_d_1(utilisation), waits)
 
 
 def _departure_times(arrivals: I64, size_bytes: int) -> I64:
@@ -160,8 +158,8 @@ class Race:
 def attack(q: float, z: int, rng: np.random.Generator, *, poisson: bool) -> bool:
     """Mine z honest blocks and the attacker's blocks of that time, then race to the end.
 
-    With `poisson`, the z blocks take their expected time, as in `theory.nakamoto`. Otherwise both
-    branches grow at random, as in `theory.rosenfeld`.
+    With `poisson`, the z blocks take their expected time, as Nakamoto assumes. Otherwise both
+    branches grow at random, as in Rosenfeld's model.
     """
     race = Race()
     if poisson:
@@ -188,55 +186,13 @@ def catch_up_share(q: float, z: int, trials: int, *, poisson: bool) -> float:
 def races(trials: int = TRIALS) -> pl.DataFrame:
     """Drive the block tree with two miners, and compare with Nakamoto's and Rosenfeld's results."""
     rows = []
-    for name, law in (("Nakamoto", theory.nakamoto), ("Rosenfeld", theory.rosenfeld)):
+    for name, law in (("Nakamoto", closed_forms.nakamoto), ("Rosenfeld", closed_forms.rosenfeld)):
         for q, z in CATCH_UPS:
             found = catch_up_share(q, z, trials, poisson=name == "Nakamoto")
             expected = law(q, z)
             error = sqrt(expected * (1 - expected) / trials)
             case = f"{name}, q = {q}"
             rows.append(ComparedValue("races", case, z, expected, found, error, trials))
-    return frame(rows)
-
-
-# -- quorums that fall short --------------------------------------------------------------------
-
-VALIDATORS = 150
-THIRD = 50
-LATE = (0.10, 0.118, 0.14, 0.18, 0.22, 0.26, 0.30, 0.34)
-DRAWS = 100_000
-CHAINS = ((8, 3), (10, 5), (12, 8))
-"""Pairs of the number of validators and the number that may be late at the same time."""
-_FALLS = 0.003
-_RECOVERS = 0.05
-_STEPS = 200
-
-
-def shortfalls(draws: int = DRAWS) -> pl.DataFrame:
-    """Estimate how often too much voting weight is late, by importance sampling and splitting."""
-    rows = []
-    ones = [1] * VALIDATORS
-    for late in LATE:
-        probabilities = [late] * VALIDATORS
-        streams = Chance(SEED, round(late * 1000))
-        found = quorum_shortfall(ones, probabilities, THIRD, chance=streams, draws=draws).interval
-        error = found.half_width / t_quantile(0.975, draws - 1)
-        expected = exact_shortfall(ones, probabilities, THIRD)
-        rows.append(
-            ComparedValue(
-                "shortfall, tilting", "tilting", late, expected, found.estimate, error, draws
-            )
-        )
-    for n, over in CHAINS:
-        process = LateWeight([1] * n, _FALLS, _RECOVERS)
-        found = split(process, over, _STEPS, chance=Chance(SEED, n), effort=500).interval
-        error = found.half_width / t_quantile(0.975, found.n - 1)
-        expected = theory.shortfall_in_time(n, _FALLS, _RECOVERS, over, _STEPS)
-        case = f"more than {over} of {n}"
-        rows.append(
-            ComparedValue(
-                "shortfall, splitting", case, over, expected, found.estimate, error, found.n
-            )
-        )
     return frame(rows)
 
 
@@ -307,8 +263,8 @@ def _refusal_rows() -> Iterator[ComparedValue]:
         rng = Chance(SEED, 0).stream(f"validation/bucket/{place}")
         times = np.cumsum(rng.exponential(bucket.step_ns / load, ARRIVALS)).astype(np.int64)
         meter = RegistrationMeter(RegistrationBuckets(gateway=bucket), 1)
-        refused = meter.admit_many(np.zeros(ARRIVALS, dtype=np.int64), times) != 0
-        expected = theory.blocked(load)
+        refused = admit_many(meter, np.zeros(ARRIVALS, dtype=np.int64), times) != 0
+        expected = closed_forms.blocked(load)
         found = float(refused.mean())
         yield ComparedValue(
             "registry: refused", "burst 1", load, expected, found, _error(refused), ARRIVALS
@@ -323,7 +279,7 @@ def _quorum_rows() -> Iterator[ComparedValue]:
         trips = rng.exponential(unit_ns, (ROWS, replicas - 1)).astype(np.int64)
         waits = quorum_waits_ns(trips, replicas) / unit_ns
         error = float(waits.std(ddof=1)) / sqrt(ROWS)
-        expected = theory.fastest(replicas - 1, replicas // 2)
+        expected = closed_forms.fastest(replicas - 1, replicas // 2)
         yield ComparedValue(
             "registry: quorum", "wait", replicas, expected, float(waits.mean()), error, ROWS, 1e-6
         )
@@ -339,7 +295,7 @@ def _hottest() -> Iterator[ComparedValue]:
             tops.append(int(held.max()))
         most = np.array(tops) / (records / SHARDS)
         error = float(most.std(ddof=1)) / sqrt(PLACEMENTS)
-        expected = theory.hottest(records, SHARDS) / (records / SHARDS)
+        expected = closed_forms.hottest(records, SHARDS) / (records / SHARDS)
         yield ComparedValue(
             "registry: hottest", "shard", records, expected, float(most.mean()), error, PLACEMENTS
         )

@@ -1,1 +1,0 @@
-"""Compare the simulator with theory and with published results."""

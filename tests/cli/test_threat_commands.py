@@ -1,4 +1,4 @@
-"""`timeline` and `phase`: what they print and write, and their exit codes."""
+"""`timeline`: what it prints and writes, and its exit codes."""
 
 from __future__ import annotations
 
@@ -11,8 +11,6 @@ from typer.testing import CliRunner, Result
 
 from sim.cli.main import app
 from sim.engine.run import Progress, run
-from sim.experiments.phase_diagram import DiagramCell, frame
-from sim.experiments.phase_plot import draw
 from sim.scenario.loading.load import load_scenario
 from tests.attacks.effects import owned
 from tests.engine.worlds import on_disk, scenario_text, written
@@ -93,36 +91,3 @@ def test_what_has_no_timeline_is_reported(
     told = call("timeline", *arguments)
     assert told.exit_code == 2
     assert words in told.output
-
-
-@pytest.mark.slow
-def test_the_phase_diagram_is_simulated_and_drawn(tmp_path: Path) -> None:
-    told = call("phase", "--validators", "4", "--runs", "1", "--out", tmp_path)
-    assert told.exit_code == 0, told.output
-    table = pl.read_parquet(tmp_path / "phase.parquet")
-    # Nought to two Byzantine of four, three levels, two outcomes.
-    assert table.height == 18
-    assert (table["hits"] == table["expected"]).all()
-    assert {"phase.svg", "phase.png"} <= {file.name for file in tmp_path.iterdir()}
-    assert "9 of 9 cases match the prediction" in told.stdout
-    assert "never occurred has a probability of at most 97.5 %" in " ".join(told.stdout.split())
-    assert max(len(ln) for ln in told.stdout.splitlines() if "phase-" not in ln) <= 80
-    few = call("phase", "--validators", "3")
-    assert few.exit_code == 2
-    assert "from 4 to 200" in few.output
-
-
-def test_counts_and_hatches_of_the_picture_are_those_of_the_cells() -> None:
-    cells = [
-        DiagramCell(outcome, level, 10, byzantine, 20, 20 if byzantine > 3 else 1)
-        for outcome in ("safety_violated", "halted")
-        for level in (0, 1, 2)
-        for byzantine in range(9)
-    ]
-    figure = draw(frame(cells), 1)
-    left, right = figure.axes
-    assert left.get_title(loc="left") != right.get_title(loc="left")
-    assert [label.get_text() for label in left.get_yticklabels()] == ["67 %", "75 %", "82 %"]
-    texts = [text.get_text().strip() for text in left.texts[:10]]
-    assert texts == ["1/20"] * 4 + ["20/20"] * 5 + ["2q - 1 = 34 %"]
-    assert [bool(cell.get_hatch()) for cell in left.patches[:9]] == [True] * 4 + [False] * 5

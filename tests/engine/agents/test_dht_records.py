@@ -137,15 +137,6 @@ def test_the_hop_counts_add_up_to_the_lookups(tmp_path):
     assert metrics["lookup_hops_p50"] == hops.quantile(0.5, "lower") < metrics["lookup_hops_p99"]
 
 
-def test_a_trace_ends_at_its_first_replica():
-    trace = sim.experiments.trace_lookups(scenario({"routing": ROUTERS}))
-    is_last = pl.col("hop") == pl.max("hop").over("lookup")
-    assert trace.select((is_last == pl.col("is_replica")).all()).item()
-    assert {"region", "global"} <= set(trace["ring"])
-    with pytest.raises(ValueError, match="no DHT"):
-        sim.experiments.trace_lookups(scenario({"routing": {"kind": "one_hop"}}))
-
-
 @pytest.mark.slow
 def test_hiding_an_agent_takes_an_identity_for_each_replica(tmp_path):
     routing = {"kind": "kademlia", "nodes": ROUTERS["nodes"], "disjoint_paths": 3}

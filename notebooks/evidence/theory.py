@@ -50,6 +50,6 @@ def _storm_fingerprint() -> Fingerprint:
 
 
 MEASUREMENTS = (
-    Measurement("theory", _theory_rows, _theory_fingerprint, "about 30 CPU-seconds"),
+    Measurement("theory", _theory_rows, _theory_fingerprint, "about 1 CPU-minute"),
     Measurement("retry_storms", _storm_rows, _storm_fingerprint, "about 15 CPU-seconds"),
 )

@@ -1,11 +1,12 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
-title: All protocols side by side
+title: Five protocols side by side
 question: >-
-  How do the eleven protocols compare in latency, messages and bytes per block on the same seven
+  How do five protocols compare in latency, messages and bytes per block on the same seven
   validators? Expected: PBFT and Tendermint commit in three message delays, with quadratic message
   complexity. HotStuff needs seven delays, with linear message complexity, and the main protocol
   five. Both take twice as long as that, because their proposals carry a certificate that exceeds
-  TCP's initial congestion window. Alpenglow's fast path is the quickest, at two delays.
+  TCP's initial congestion window.
+# `all_protocols` adds the other six.
 seed: 1
 duration: 3 s
 
@@ -17,20 +18,8 @@ expect:
   - safety: held
   - liveness: {commit_within: 2 s}
   - {metric: blocks_committed, at_least: 4}
-  - {metric: block_latency_p50, at_least: 40 ms, at_most: 1500 ms}
+  - {metric: block_latency_p50, at_least: 60 ms, at_most: 1500 ms}
 
 sweep:
   grid:
-    protocol.kind:
-      - creto
-      - pbft
-      - hotstuff
-      - tendermint
-      - streamlet
-      - simplex
-      - alpenglow
-      - autobahn
-      - mysticeti
-      - bullshark
-      - tusk
-    # To compare sizes too, add an axis such as `validators.count: [7, 16, 31]`.
+    protocol.kind: [creto, pbft, hotstuff, tendermint, streamlet]

@@ -82,7 +82,7 @@ def test_an_attack_succeeds_from_its_limit_on(attack: str, level: int, fewest: i
     assert succeeds(attack, 7, level, fewest)
 
 
-@pytest.mark.parametrize(("level", "votes"), enumerate((101, 113, 123)))
+@pytest.mark.parametrize(("level", "votes"), [(0, 101), (1, 113), (2, 123)])
 def test_the_votes_that_150_equal_validators_need(level: int, votes: int) -> None:
     unit = 10**9 // 150
     assert -(-quorum_weight(150 * unit, level) // unit) == votes_needed(150, level) == votes

@@ -204,9 +204,6 @@ VALIDATOR_WORLDS: dict[str, World] = {
     "protocols": World(
         "baselines/side_by_side",
         {
-            "sweep": {
-                "grid": {"protocol.kind": ["creto", "pbft", "hotstuff", "tendermint", "streamlet"]}
-            },
             "duration": "2 s",
             "network.delays": {"kind": "normal", "mean": "20 ms", "deviation": "3 ms"},
             "faults": [during("crash", "800 ms", "1200 ms", nodes={"ids": [1]})],

@@ -92,5 +92,6 @@ def test_serial_requests_wait_for_each_dead_contact() -> None:
     parallel, _ = under_churn(alpha=3, **settings)
     serial, _ = under_churn(alpha=1, **settings)
     patient, _ = under_churn(alpha=1, rpc_timeout_ns=5 * SECOND, **settings)
-    assert serial["rounds"].sum() > parallel["rounds"].sum()
-    assert patient["delay_ns"].sum() > serial["delay_ns"].sum()
+    assert serial["rounds"].sum() == serial["rpcs"].sum()
+    assert parallel["rounds"].sum() < parallel["rpcs"].sum()
+    assert parallel["delay_ns"].sum() < serial["delay_ns"].sum() < patient["delay_ns"].sum()

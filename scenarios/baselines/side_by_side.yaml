@@ -6,7 +6,7 @@ question: >-
   complexity. HotStuff needs seven delays, with linear message complexity, and the main protocol
   five. Both take twice as long as that, because their proposals carry a certificate that exceeds
   TCP's initial congestion window.
-# `creto-sim baselines` compares the protocols at more sizes.
+# `all_protocols` adds the other six.
 seed: 1
 duration: 3 s
 

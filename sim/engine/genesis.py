@@ -15,9 +15,8 @@ from sim.protocol.ledger import GenesisAccount, Ledger
 from sim.protocol.units import PPM
 from sim.scenario.hardware import hardware_of
 from sim.scenario.model import Scenario
-from sim.scenario.notes.exposure import genesis_stakes
-from sim.scenario.notes.stake_notes import voting_weights
 from sim.scenario.sections.validators import DEALT_STAKES, Validators
+from sim.scenario.stakes import genesis_stakes, voting_weights
 from sim.scenario.sybils import with_newcomers
 from sim.settings.labels import LabelColumns, ids_with_labels
 from sim.settings.selection import (

@@ -20,7 +20,6 @@ from sim.scenario.files.placing import complete_validators
 from sim.scenario.formats import filling
 from sim.scenario.formats.defaults import SWITCHES
 from sim.scenario.formats.region_case import with_defined_case
-from sim.scenario.notes.exposure import genesis_weights
 from sim.scenario.sections.alerts import Alerts, block_interval_ns, rules_in_force
 from sim.scenario.sections.chain import (
     Consensus,
@@ -47,6 +46,7 @@ from sim.scenario.sections.recording import STANDARD, Record
 from sim.scenario.sections.sweep import LEFT_OUT, Sweep, set_path, value_text, values_at
 from sim.scenario.sections.until import Until
 from sim.scenario.sections.validators import Validators
+from sim.scenario.stakes import genesis_weights
 from sim.settings.alerting import AlertRule
 from sim.settings.document import yaml_text
 from sim.settings.errors import Finding, Path

@@ -13,8 +13,8 @@ from functools import cached_property
 
 from sim.scenario.geography import peer_source, peers_of
 from sim.scenario.model import Scenario
-from sim.scenario.notes.exposure import genesis_stakes
 from sim.scenario.sections.validators import DEALT_STAKES
+from sim.scenario.stakes import genesis_stakes
 from sim.scenario.sybils import groups_of, seats_taken
 from sim.settings.labels import ids_with_labels
 from sim.settings.quantities import plural

@@ -514,7 +514,7 @@ def scenario_field_counts(kind: type[Any], module: str) -> bool:
         "StateSyncSettings",
         "WithLabel",
     ):
-        named = ("hardware", "sybils", "validators", "state_sync", "roster", "exposure")
+        named = ("hardware", "sybils", "validators", "state_sync", "roster", "stakes")
         if (
             module.startswith("sim.scenario.")
             and module.rpartition(".")[2] in named
@@ -522,7 +522,7 @@ def scenario_field_counts(kind: type[Any], module: str) -> bool:
         ):
             return True
     elif kind.__name__ in STAKES + PLACES:
-        beside = "sim.scenario.notes.exposure"
+        beside = "sim.scenario.stakes"
     elif module == "sim.scenario.coalitions":
         return True  # It decides for the engine which attacks cooperate.
     elif kind.__module__.startswith(("sim.attacks", "sim.faults", "sim.settings.", "sim.world.")):

@@ -12,7 +12,7 @@ from sim.engine.faults.resolve import ends, members_of
 from sim.engine.genesis import Census, census_of, held_by_cap
 from sim.scenario.coalitions import simultaneous_twins
 from sim.scenario.model import Scenario
-from sim.scenario.notes.stake_notes import voting_weights
+from sim.scenario.stakes import voting_weights
 from sim.settings.selection import End, IdsEnd
 from sim.world.chance import Chance
 

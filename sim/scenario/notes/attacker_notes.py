@@ -14,10 +14,11 @@ from sim.faults.places import members
 from sim.protocol.units import PPM
 from sim.scenario.coalitions import are_allied, differ_only_in_nodes, overlap_in_time
 from sim.scenario.model import Scenario
-from sim.scenario.notes.exposure import WeightRules, genesis_stakes, ids_of
+from sim.scenario.notes.exposure import ids_of
 from sim.scenario.notes.notable import differs
-from sim.scenario.notes.stake_notes import knows_weights, voting_weights
+from sim.scenario.notes.stake_notes import knows_weights
 from sim.scenario.sections.validators import DEALT_STAKES
+from sim.scenario.stakes import WeightRules, genesis_stakes, voting_weights
 from sim.scenario.sybils import groups_of, seats_taken, stakes_of
 from sim.settings.quantities import SHARE
 from sim.settings.selection import (

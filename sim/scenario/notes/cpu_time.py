@@ -21,10 +21,11 @@ from sim.attacks.base import ValidatorAttack
 from sim.attacks.flooding import FloodBlocks, InvalidSignatureFlood, PeerFlood, TimeoutSpam
 from sim.attacks.message_rules import MessageRules
 from sim.scenario.model import Scenario
-from sim.scenario.notes.exposure import WeightRules, ids_of
+from sim.scenario.notes.exposure import ids_of
 from sim.scenario.notes.offered import mean_rate_per_s, offered_requests
 from sim.scenario.sections import protocols
 from sim.scenario.sections.dissemination import Coded
+from sim.scenario.stakes import WeightRules
 from sim.world.agents.directory_settings import OneHop
 from sim.world.compliance.settings import DataRequest, Withdrawal
 from sim.world.crypto.costs import load_costs

@@ -6,11 +6,7 @@ counts, so a scenario is refused only if every replicate would exceed a limit.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import replace
-from math import exp
-from statistics import NormalDist
-from typing import Any, NamedTuple
+from typing import Any
 
 from sim.attacks.base import ValidatorAttack
 from sim.attacks.patience import LevelThenSilence
@@ -18,19 +14,13 @@ from sim.attacks.sybils import Sybils
 from sim.faults.effects import NOT_RUNNING, NOT_SIGNING, FaultEffect, lasts_for_good, stated_effects
 from sim.faults.kinds import Outage
 from sim.faults.places import in_place, places_of
-from sim.protocol.membership import seated_stakes
-from sim.protocol.types import WeightTable
-from sim.protocol.weighted_voting import WeightParameters, weight_table
-from sim.scenario.custom_rules import weight_rule
+from sim.protocol.units import PPM
 from sim.scenario.sections.chain import LedgerSettings, Weights
-from sim.scenario.sections.protocols import Protocol
 from sim.scenario.sections.validators import (
     DEALT_STAKES,
-    EqualStake,
-    ListedStake,
     Validators,
-    ZipfStake,
 )
+from sim.scenario.stakes import WeightRules, genesis_stakes, genesis_weights
 from sim.settings.labels import ids_with_labels
 from sim.settings.selection import (
     ByCount,
@@ -47,41 +37,6 @@ from sim.settings.selection import (
     measured_by,
     up_to_share,
 )
-from sim.settings.user_code.own import is_executed
-
-_WHOLE = 1_000_000
-
-
-class WeightRules(NamedTuple):
-    """The rules that turn stakes into voting weights. Without a ledger, everybody is a member."""
-
-    weights: Weights
-    ledger: LedgerSettings | None
-
-    @classmethod
-    def of(
-        cls, protocol: Protocol | None, weights: Weights, ledger: LedgerSettings | None
-    ) -> WeightRules:
-        """Return the rules of a protocol. One without a formula counts stake alone."""
-        if protocol is None or protocol.has_weight_formula:
-            return cls(weights, ledger)
-        return cls(Weights(stake_ppm=_WHOLE, reputation_ppm=0, uptime_ppm=0, cap_ppm=_WHOLE), None)
-
-    def are_known(self, validators: Validators) -> bool:
-        """Return whether the weights can be computed without executing a user's file.
-
-        Reading a stored run must execute none. Loading reports a rule that fails.
-        """
-        if self.weights.rule is None:
-            return True
-        try:
-            return is_executed(self.weights.rule.kind) and bool(self.at_genesis(validators))
-        except Exception:  # A user's class may raise anything.
-            return False
-
-    def at_genesis(self, validators: Validators) -> tuple[int, ...]:
-        """Return the weights that belong to `genesis_stakes`."""
-        return genesis_weights(validators, self.weights, ledger=self.ledger).weights
 
 
 def byzantine_ppm(
@@ -145,67 +100,6 @@ def unavailable_ppm(
     return _least_share(validators, weights, bad, ledger)
 
 
-def genesis_stakes(validators: Validators) -> list[int]:
-    """Return the genesis stakes. Zipf and lognormal stakes are sorted, not yet assigned at
-    random."""
-    rule = validators.stake
-    count = validators.count
-    if isinstance(rule, EqualStake):
-        return [rule.amount] * count
-    if isinstance(rule, ListedStake):
-        return list(rule.amounts)[:count] + [0] * (count - len(rule.amounts))
-    if isinstance(rule, ZipfStake):
-        exponent = rule.exponent_micro / _WHOLE
-        return [max(1, int(rule.largest / (rank + 1) ** exponent)) for rank in range(count)]
-    normal = NormalDist()
-    sigma = rule.sigma_micro / _WHOLE
-    drawn = (
-        max(1, round(rule.median * exp(sigma * normal.inv_cdf((rank + 0.5) / count))))
-        for rank in range(count)
-    )
-    return [min(stake, rule.maximum or stake) for stake in drawn]
-
-
-def genesis_weights(
-    validators: Validators,
-    weights: Weights,
-    stakes: Sequence[int] | None = None,
-    ledger: LedgerSettings | None = None,
-) -> WeightTable:
-    """Return the voting weights at genesis for `stakes`, which default to `genesis_stakes`.
-
-    With a `ledger`, only validators that have its minimum stake and a seat get weight. A custom
-    rule is executed.
-    """
-    stakes = genesis_stakes(validators) if stakes is None else stakes
-    if ledger is not None:
-        bonded = [stake if stake >= ledger.min_stake else 0 for stake in stakes]
-        stakes = seated_stakes(bonded, [0] * len(bonded), ledger.max_seats)
-    return weight_table(
-        stakes,
-        [validators.initial_reputation_ppm] * len(stakes),
-        [validators.initial_uptime_ppm] * len(stakes),
-        replace(formula_of(weights), rule=weight_rule(weights.rule)),
-    )
-
-
-def formula_of(weights: Weights) -> WeightParameters:
-    """Return the parameters of the built-in formula for weights, without any custom rule.
-
-    If its three shares do not add up to 100 %, which another rule reports, only stake counts.
-    """
-    parts = (weights.stake_ppm, weights.reputation_ppm, weights.uptime_ppm)
-    stake_ppm, reputation_ppm, uptime_ppm = parts if sum(parts) == _WHOLE else (_WHOLE, 0, 0)
-    return WeightParameters(
-        stake_ppm=stake_ppm,
-        reputation_ppm=reputation_ppm,
-        uptime_ppm=uptime_ppm,
-        cap_ppm=weights.cap_ppm,
-        combine=weights.combine,
-        one_vote_each=bool(weights.one_vote_each),
-    )
-
-
 def ids_of(selection: Any, validators: Validators, weight_rules: WeightRules) -> list[int] | None:
     """Return the validators that a selection chooses, or None if a draw or a rollout decides."""
     if isinstance(selection, RunningVersion | Sybils):
@@ -245,7 +139,7 @@ def _least_share(
         else:
             settled.update(dict.fromkeys(chosen))
     owned = sum(table.weights[index] for index in settled)
-    return max(owned, least) * _WHOLE // max(1, table.total)
+    return max(owned, least) * PPM // max(1, table.total)
 
 
 def _fewest(

@@ -22,9 +22,10 @@ from sim.protocol.rules import FaultModel
 from sim.scenario.files.incidents import IncidentSetting, injections_of
 from sim.scenario.geography import network_tables
 from sim.scenario.model import Scenario
-from sim.scenario.notes.exposure import WeightRules, genesis_stakes, ids_of
-from sim.scenario.notes.stake_notes import knows_weights, voting_weights
+from sim.scenario.notes.exposure import ids_of
+from sim.scenario.notes.stake_notes import knows_weights
 from sim.scenario.sections.protocols import ProgramSettings, rules_of
+from sim.scenario.stakes import WeightRules, genesis_stakes, voting_weights
 from sim.settings.quantities import DURATION, plural
 from sim.settings.user_code.trust import received_from
 from sim.world.network.links import CORRUPT, DELAY, DROP, LinkRule

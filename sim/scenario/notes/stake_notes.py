@@ -14,22 +14,15 @@ from sim.inputs.errors import some
 from sim.protocol.units import PPM
 from sim.scenario.files.roster import Roster, RosterPlacement
 from sim.scenario.model import Scenario
-from sim.scenario.notes.exposure import WeightRules, genesis_stakes, genesis_weights
 from sim.scenario.notes.notable import is_notable, is_reweighted
 from sim.scenario.sections.chain import Weights
 from sim.scenario.sections.validators import ListedStake, Validators
+from sim.scenario.stakes import WeightRules, genesis_stakes, voting_weights
 from sim.settings.labels import fold_label
 from sim.settings.quantities import SHARE, plural
 
 BY_STAKE = "weights: {stake: 100 %, reputation: 0 %, uptime: 0 %, cap: 100 %}"
 """The setting with which voting weight is stake and nothing else."""
-
-
-def voting_weights(scenario: Scenario, stakes: Sequence[int]) -> Sequence[int]:
-    """Return the weights that the scenario's protocol gives to these stakes at genesis."""
-    if not scenario.protocol.has_weight_formula:
-        return stakes
-    return genesis_weights(scenario.validators, scenario.weights, stakes, scenario.ledger).weights
 
 
 def knows_weights(scenario: Scenario) -> bool:

@@ -15,14 +15,15 @@ from sim.scenario.geography import longest_round_trip_ns, mean_round_trip_ns
 from sim.scenario.model import Scenario
 from sim.scenario.notes.attacker_notes import attacker_warnings
 from sim.scenario.notes.data_notes import graph_warnings, latency_warnings
-from sim.scenario.notes.exposure import WeightRules, byzantine_ppm, genesis_stakes, unavailable_ppm
+from sim.scenario.notes.exposure import byzantine_ppm, unavailable_ppm
 from sim.scenario.notes.fault_model import fault_model_of, fault_model_warnings
 from sim.scenario.notes.notable import is_reweighted
 from sim.scenario.notes.offered import offered_requests
-from sim.scenario.notes.stake_notes import knows_weights, stake_warnings, voting_weights
+from sim.scenario.notes.stake_notes import knows_weights, stake_warnings
 from sim.scenario.sections.chain import Weights
 from sim.scenario.sections.checks import CountCheck, LivenessCheck, Safety
 from sim.scenario.sizing import machine_warnings
+from sim.scenario.stakes import WeightRules, genesis_stakes, voting_weights
 from sim.settings.quantities import DURATION, SHARE
 from sim.settings.user_code.trust import received_from
 from sim.world.agents.directory_settings import AgentNodes, OneHop

@@ -21,11 +21,12 @@ from sim.faults.kinds import AgentFault, MassDisconnect, OverloadBurst, ShardLos
 from sim.faults.places import members
 from sim.scenario.coalitions import overlap_in_time, simultaneous_twins
 from sim.scenario.gateways import dht_nodes, gateways_and_regions
-from sim.scenario.notes.exposure import WeightRules, genesis_stakes, ids_of
+from sim.scenario.notes.exposure import ids_of
 from sim.scenario.rules.agents import flows_of
 from sim.scenario.rules.rulebook import Finding, each, hint, needs
 from sim.scenario.sections.chain import Consensus, LedgerSettings
 from sim.scenario.sections.validators import LEAST_VALIDATORS, Validators
+from sim.scenario.stakes import WeightRules, genesis_stakes
 from sim.scenario.sybils import groups_of, seats_taken, stakes_of
 from sim.settings import selection
 from sim.settings.errors import Path

@@ -11,11 +11,12 @@ from sim.faults.effects import FaultEffect, stated_effects
 from sim.faults.kinds import KmsThrottle
 from sim.protocol.adaptive_quorum import quorum_weight
 from sim.scenario.geography import genesis_regions, placed_regions
-from sim.scenario.notes.exposure import WeightRules, genesis_weights, ids_of
+from sim.scenario.notes.exposure import ids_of
 from sim.scenario.rules.faults import unknown_figure
 from sim.scenario.rules.rulebook import Finding, expecting, hint, needs
 from sim.scenario.sections.checks import needing
 from sim.scenario.sections.validators import DEALT_STAKES, Validators
+from sim.scenario.stakes import WeightRules, genesis_weights
 from sim.settings.quantities import DURATION, SHARE
 from sim.world.cloud.deployment import PROVIDERS, default_blocks, has_enough_addresses, partition_of
 from sim.world.cloud.settings import (

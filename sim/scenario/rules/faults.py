@@ -15,10 +15,11 @@ from sim.faults.effects import NOT_RUNNING, FaultEffect, sample_nodes, stated_ef
 from sim.faults.kinds import LinkFault, Outage, Partition
 from sim.faults.places import in_place, members, names_of, places_of
 from sim.faults.rollout import Rollout
-from sim.scenario.notes.exposure import WeightRules, ids_of
+from sim.scenario.notes.exposure import ids_of
 from sim.scenario.rules.rulebook import Finding, each, hint, needs
 from sim.scenario.sections.alerts import rules_in_force, shipped_rules
 from sim.scenario.sections.validators import Validators
+from sim.scenario.stakes import WeightRules
 from sim.settings.alerting import METRIC
 from sim.settings.distributions import BuiltInDistribution, figures
 from sim.settings.errors import Path

@@ -11,7 +11,6 @@ from typing import Any
 
 from sim.attacks.base import OwnAttack, ValidatorAttack
 from sim.attacks.triggers import ByHeights, ByProbability, ByViews
-from sim.scenario.notes.exposure import genesis_stakes
 from sim.scenario.rules.rulebook import Finding, needs
 from sim.scenario.sections.chain import (
     Consensus,
@@ -34,6 +33,7 @@ from sim.scenario.sections.protocols import (
     rules_of,
 )
 from sim.scenario.sections.validators import Validators
+from sim.scenario.stakes import genesis_stakes
 from sim.settings.fields import yaml_key
 from sim.settings.quantities import DURATION
 from sim.world.crypto.schemes import figures_of

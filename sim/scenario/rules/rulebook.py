@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Container, Iterator, Mapping
 from typing import Any, TypeAlias
 
-from sim.scenario.notes.exposure import WeightRules
+from sim.scenario.stakes import WeightRules
 from sim.settings.errors import Finding, Path
 from sim.settings.spellings import hint
 

@@ -8,7 +8,6 @@ from typing import Any
 
 from sim.faults.kinds import DelayRule
 from sim.scenario.geography import region_named, region_names
-from sim.scenario.notes.exposure import genesis_stakes
 from sim.scenario.rules.faults import empty_place, nobody_there, which_links
 from sim.scenario.rules.rulebook import Finding, each, hint, needs
 from sim.scenario.sections import chain as sections
@@ -22,6 +21,7 @@ from sim.scenario.sections.validators import (
     Validators,
 )
 from sim.scenario.selections import SELECTED, named_regions, selecting_settings
+from sim.scenario.stakes import genesis_stakes
 from sim.settings import selection
 from sim.settings.errors import Key, Path
 from sim.settings.fields import to_plain

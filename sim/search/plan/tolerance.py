@@ -9,11 +9,10 @@ from typing import NamedTuple
 
 from sim.protocol.units import PPM
 from sim.scenario.model import Scenario
-from sim.scenario.notes.exposure import genesis_stakes
 from sim.scenario.notes.fault_model import fault_model_of
 from sim.scenario.notes.fault_model import fault_tolerance as fault_tolerance
-from sim.scenario.notes.stake_notes import voting_weights
 from sim.scenario.sections.validators import DEALT_STAKES
+from sim.scenario.stakes import genesis_stakes, voting_weights
 from sim.search.plan import obstacles
 from sim.search.plan.records import Survive
 from sim.settings.quantities import SHARE

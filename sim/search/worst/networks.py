@@ -21,10 +21,10 @@ from sim.scenario.formats.defaults import DEFAULTS
 from sim.scenario.geography import peer_source
 from sim.scenario.model import Scenario, validate
 from sim.scenario.notes.estimate import view_s
-from sim.scenario.notes.exposure import genesis_stakes
 from sim.scenario.sections.chain import Weights
 from sim.scenario.sections.protocols import LIGHT_CLIENTS, may_idle
 from sim.scenario.selections import load_tables
+from sim.scenario.stakes import genesis_stakes
 from sim.scenario.sybils import evenly, groups_of, honest_stake, seats_taken, stakes_of
 from sim.search.worst.plans import CORRUPTS, EVERYBODY, VICTIM, AttackSpace, Plan
 from sim.settings.fields import is_settings, to_plain, yaml_key

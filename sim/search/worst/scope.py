@@ -10,7 +10,7 @@ from sim.analysis.formatting import clock, plural, time_text
 from sim.engine.genesis import held_by_cap
 from sim.protocol.units import PPM
 from sim.scenario.model import Scenario
-from sim.scenario.notes.exposure import genesis_stakes
+from sim.scenario.stakes import genesis_stakes
 from sim.search.worst.dht import DHT_MOVES
 from sim.search.worst.known import goals_of
 from sim.search.worst.networks import IDENTITIES_PER_VALIDATOR, omitted_parts

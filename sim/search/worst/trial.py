@@ -34,8 +34,8 @@ from sim.engine.transport.node import Chained
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.tables.recorder import NullRecorder
 from sim.scenario.model import Scenario
-from sim.scenario.notes.exposure import genesis_stakes
 from sim.scenario.sections.chain import OperationSettings
+from sim.scenario.stakes import genesis_stakes
 from sim.search.worst.halting import HALTING_VIEWS, counts_as_halt, halting_gap_ns
 from sim.settings.quantities import DURATION, SHARE, share_at_best
 

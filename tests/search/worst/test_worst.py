@@ -12,7 +12,7 @@ from typer.testing import CliRunner
 import sim
 from sim.cli.main import app
 from sim.engine.probe import Probe
-from sim.scenario.notes.exposure import genesis_stakes
+from sim.scenario.stakes import genesis_stakes
 from sim.search.worst import catalogue
 from sim.search.worst.networks import BaselineNetwork, full_network, small_network, with_load_of
 from sim.search.worst.plans import EVERYBODY, VICTIM, AttackSpace, alone, space_of

@@ -22,8 +22,7 @@ from sim.protocol.policies import Member
 from sim.protocol.units import PPM
 from sim.protocol.weighted_voting import Phase7Weights, capped_table
 from sim.scenario.model import Scenario
-from sim.scenario.notes.exposure import formula_of
-from sim.scenario.notes.stake_notes import voting_weights
+from sim.scenario.stakes import formula_of, voting_weights
 from sim.scenario.sybils import honest_stake, seats_taken
 from sim.search.worst.networks import IDENTITIES_PER_VALIDATOR
 from sim.settings.selection import MAX_VALIDATORS

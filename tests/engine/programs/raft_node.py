@@ -72,6 +72,8 @@ class Server:
 
     def on_vote(self, sender, last_term, length):
         is_current = (last_term, length) >= (self.term_at(len(self.log)), len(self.log))
+        if self.flaw == "vote_ignores_term":
+            is_current = length >= len(self.log)
         if is_current and self.vote in (None, sender):
             self.enter(self.term, self.role, sender)
             self.wait()
@@ -101,7 +103,8 @@ class Server:
         self.role = "follower"
         self.wait()
         for index, entry in enumerate(entries, known + 1):
-            if index > len(self.log) or self.term_at(index) != entry[0]:
+            checks_term = self.flaw != "append_ignores_term"
+            if index > len(self.log) or (checks_term and self.term_at(index) != entry[0]):
                 self.log[index - 1 :] = [entry]
         if entries:
             self.save()

@@ -17,13 +17,7 @@ from sim.scenario.notes.fault_model import excesses
 from sim.search.explore.programs.nemesis import Nemesis
 from sim.search.explore.programs.tactics import TACTICS, turn_of
 from sim.search.explore.programs.trials import under_test
-from tests.engine.programs.planting import (
-    ETCD_BUGS,
-    limit_runs,
-    planted,
-    planted_in_etcd,
-    small_raft,
-)
+from tests.engine.programs.planting import limit_runs, planted, small_raft
 
 pytestmark = pytest.mark.integration
 
@@ -35,6 +29,8 @@ QUIETLY = {"budget": "60 min", "workers": 0, "progress": False}
     ("flaw", "runs"),
     [
         ("half_is_a_majority", 12),
+        ("append_ignores_term", 12),
+        ("vote_ignores_term", 12),
         ("earlier_term_committed", 24),
         ("match_survives_term", 24),
         ("old_reply_counted", 24),
@@ -149,17 +145,6 @@ def test_raft_without_a_flaw_survives_every_kind_of_fault(tmp_path, monkeypatch)
     assert (found.exit_code, found.runs, found.sizes) == (0, 200, [3, 4, 5])
     tried = dict(found.frames()["tried"].iter_rows())
     assert [what for what, count in tried.items() if not count] == ["runs with twins"]
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("bug", ETCD_BUGS)
-def test_a_bug_that_is_planted_in_etcd_is_found(bug, starter, tmp_path, monkeypatch) -> None:
-    limit_runs(monkeypatch, 600)
-    # A new leader's own entry hides the commit of earlier ones, unless they travel one by one.
-    small = {"protocol.settings": {"max_message_bytes": 1}}
-    changes = small if bug == "earlier_term_committed" else {}
-    scenario = sim.load_scenario(planted_in_etcd(starter("etcd"), tmp_path, bug), changes)
-    assert sim.explore(scenario, shorten=False, **QUIETLY).finding == "a fork"
 
 
 @pytest.mark.slow

@@ -21,19 +21,20 @@ from sim.engine.attacks import carried
 from sim.engine.attacks.on_agents import turning_points
 from sim.engine.attacks.twins_cut import conditional_twins
 from sim.engine.availability.in_votes import VotedAgentPayload
-from sim.engine.availability.of_agents import AgentBatchStore, CertifiedAgentPayload
+from sim.engine.availability.of_agents import CertifiedAgentPayload
 from sim.engine.availability.of_clients import CertifiedClientPayload
-from sim.engine.availability.stated import certificate_costs, certificates_of
-from sim.engine.clients.batches import client_payload
+from sim.engine.availability.stated import certificates_of
+from sim.engine.clients.batches import BatchedPayload
 from sim.engine.clients.clients import ClientPayload
-from sim.engine.clients.payload import AgentPayload
-from sim.engine.clients.queues import QueuedPayload
+from sim.engine.clients.queues import InlinePayload
 from sim.engine.clouds.services import CloudServices
 from sim.engine.clouds.tunnels import TunnelTraffic
 from sim.engine.events.row_stream import RowStream
 from sim.engine.faults.injector import FaultInjector, change_times, fault_recorder
 from sim.engine.faults.on_agents import AgentModelFaults
-from sim.engine.machines.lending import Lending
+from sim.engine.faults.resolve import link_rules
+from sim.engine.payload.base import Payload
+from sim.engine.payload.of_agents import AgentPayload
 from sim.engine.programs.clients import ProgramClients
 from sim.engine.protocol_parameters import consensus_parameters, ledger_parameters
 from sim.engine.recording.chain_rows import ChainRows
@@ -42,7 +43,6 @@ from sim.engine.recording.machine_rows import MachineRows
 from sim.engine.resolved import ResolvedScenario
 from sim.engine.rollouts import turning_points as rollout_points
 from sim.engine.standby.failover import Standby
-from sim.engine.stations.rows import StationRows, stations_of
 from sim.engine.transport.accounts import MessageTrace
 from sim.engine.transport.node import Chained, Node, state_machine_of
 from sim.engine.transport.order import MessageOrder
@@ -51,7 +51,6 @@ from sim.engine.transport.paths import NetworkPaths
 from sim.engine.transport.traffic import ConsensusTraffic
 from sim.engine.transport.transport import Transport
 from sim.engine.validators.driver import Driver
-from sim.engine.validators.execution_gate import ExecutionGate
 from sim.engine.validators.lockstep import LockstepValidator
 from sim.engine.validators.peer_limits import limits_of, strangers_of
 from sim.engine.validators.processes import ProcessTransport
@@ -62,7 +61,6 @@ from sim.monitor.base import MonitorContext, OffenceRules
 from sim.monitor.monitors import Monitors
 from sim.protocol.events import OperationSubmitted, Restarted
 from sim.protocol.invariant import Invariant
-from sim.protocol.messages import Sizes
 from sim.protocol.packets import MOST_CONNECTIONS
 from sim.protocol.types import Operation
 from sim.protocol.units import PPM
@@ -72,19 +70,15 @@ from sim.scenario.model import Scenario
 from sim.scenario.notes.fault_model import fault_model_of
 from sim.scenario.sections.alerts import rules_in_force
 from sim.scenario.sections.checks import LivenessCheck
-from sim.scenario.sections.connections import PLAIN
-from sim.scenario.sections.dissemination import Coded
 from sim.scenario.sections.protocols import may_idle
 from sim.scenario.sizing import cloud_links
 from sim.scenario.sybils import count_newcomers
 from sim.settings.user_code.own import instance
 from sim.world.agents.kinds import NEVER
-from sim.world.crypto import schemes
 from sim.world.crypto.checks import self_check
 from sim.world.crypto.signer import RealSigner
 from sim.world.crypto.signing import Signatures
 from sim.world.crypto.suites import suite
-from sim.world.payload import Payload
 
 if TYPE_CHECKING:
     from sim.engine.compliance.runtime import ComplianceRuntime
@@ -111,42 +105,36 @@ def build_payload(
     agent_model: AgentModel | None,
     untouched: Callable[[int], int],
 ) -> Payload:
-    """Return the source of the transactions: the agents, or else the clients."""
+    """Return the source of the transactions: the agents, the clients, a script or none."""
     scenario = resolved.scenario
+    clients = scenario.clients
     certificates = certificates_of(scenario)
+    epoch_of = chain_rows.epoch_rows.epoch_of
     if agent_model is not None and certificates is not None:
         kind = VotedAgentPayload if certificates.in_votes else CertifiedAgentPayload
-        return kind(agent_model, untouched, resolved, chain_rows.epoch_rows.epoch_of)
-    if agent_model is not None and scenario.agents is not None:
-        return AgentPayload(agent_model, untouched, resolved, scenario.agents.pull_after_ns)
-    if certificates is not None and scenario.clients is not None:
-        return CertifiedClientPayload(
-            scenario.clients, resolved, rows, chain_rows.epoch_rows.epoch_of
-        )
-    if (batches := _scripted_batches(scenario)) is not None:
-        return batches
-    if resolved.program is not None and scenario.clients is not None:
-        given = scenario.clients, scenario.consensus, resolved.regions, rows, resolved.streams
-        return ProgramClients(*given)
-    return client_payload(resolved, rows, chain_rows.epoch_rows.epoch_of)
-
-
-def build_station_rows(
-    resolved: ResolvedScenario, rows: RowStream, payload: Payload
-) -> StationRows:
-    """Return the recorder of the validators' stations. Clients record their own."""
-    sums = stations_of(resolved.nodes)
-    if isinstance(payload, AgentPayload):
-        sums += payload.execution.station_sums()
-    return StationRows(rows, sums)
+        return kind(agent_model, untouched, resolved, rows, epoch_of)
+    if agent_model is not None:
+        return AgentPayload(agent_model, untouched, resolved, rows)
+    if clients is None:
+        return _scripted_batches(scenario) or Payload()
+    if certificates is not None:
+        return CertifiedClientPayload(clients, resolved, rows, epoch_of)
+    if resolved.program is not None:
+        return ProgramClients(clients, resolved, rows)
+    if clients.batches:
+        return BatchedPayload(clients, clients.batches, resolved, rows, epoch_of)
+    if clients.costs or clients.mempool:
+        return InlinePayload(clients, resolved, rows)
+    given = clients, scenario.consensus, resolved.regions, rows, resolved.streams
+    return ClientPayload(*given, chained=resolved.chained)
 
 
 def build_machine_rows(
     resolved: ResolvedScenario, rows: RowStream, payload: Payload, chain_rows: ChainRows
 ) -> MachineRows:
     """Return the recorder of whole machines and of the work of leaders."""
-    received = payload.received_bytes if isinstance(payload, ClientPayload) else None
-    machine_rows = MachineRows(rows, resolved.nodes, received, _top_shares_ppm(resolved.scenario))
+    shares_ppm = _top_shares_ppm(resolved.scenario)
+    machine_rows = MachineRows(rows, resolved.nodes, payload.received_bytes, shares_ppm)
     if resolved.chained:
         chain_rows.blocks.first_proposals.append(machine_rows.leaders.on_proposed)
     return machine_rows
@@ -164,15 +152,34 @@ def _top_shares_ppm(scenario: Scenario) -> tuple[int, int]:
 
 
 def build_tunnels(
-    resolved: ResolvedScenario, agent_model: AgentModel | None, driver: Driver, rows: RowStream
+    resolved: ResolvedScenario, agent_model: AgentModel | None, rows: RowStream
 ) -> TunnelTraffic | None:
-    """Route the traffic between clouds through their links, if they are limited."""
+    """Return the links between clouds, or None if they are not limited."""
     if not (links := cloud_links(resolved.scenario, resolved.regions)):
         return None
     # The rows bypass the stream's listeners, which expect only the stations of validators.
-    tunnels = TunnelTraffic(links, resolved, agent_model, rows.recorder)
-    driver.transport.paths.route_through(tunnels.routes, resolved.env.queue)
-    return tunnels
+    return TunnelTraffic(links, resolved, agent_model, rows.recorder)
+
+
+def build_paths(
+    resolved: ResolvedScenario, entries: list[Injection], tunnels: TunnelTraffic | None
+) -> NetworkPaths:
+    """Return the paths between the validators, with their link rules, tunnels and peer graph."""
+    scenario = resolved.scenario
+    queue = resolved.env.queue
+    how = scenario.consensus.dissemination
+    graph = peers_of(how, scenario.validators, count_newcomers(scenario.adversaries))
+    key = resolved.streams.key("validators/relays")
+    limit = scenario.network.flow_limit_bits_per_s
+    return NetworkPaths(
+        resolved.nodes,
+        resolved.tables,
+        link_rules(scenario, resolved.census, entries),
+        resolved.regions,
+        queue,
+        None if tunnels is None else tunnels.routes,
+        None if graph is None else lambda paths: Overlay(queue, paths, how, graph, key, limit),
+    )
 
 
 def build_idle_periods(
@@ -205,16 +212,6 @@ def schedule_agents(
     faults.follow_links(resolved.env)
     for when_ns in faults.change_times(resolved.scenario.duration_ns):
         resolved.env.at(when_ns, faults.apply_link_rules, when_ns, URGENT)
-
-
-def schedule_lending(
-    resolved: ResolvedScenario, agent_model: AgentModel | None, faults: AgentModelFaults | None
-) -> None:
-    """Let the lanes of each link borrow from one another, if the scenario shares them."""
-    if resolved.scenario.network.lanes == "shared":
-        lending = Lending(resolved, agent_model)
-        if faults is not None:
-            faults.lending = lending
 
 
 def agent_change_times(
@@ -286,106 +283,49 @@ def build_monitors(resolved: ResolvedScenario, chain_rows: ChainRows) -> Monitor
 
 def build_driver(
     resolved: ResolvedScenario,
+    rows: RowStream,
     payload: Payload,
     chain_rows: ChainRows,
     monitors: Monitors,
-    traffic: ConsensusTraffic,
     paths: NetworkPaths,
     signer: RealSigner | None,
 ) -> Driver:
-    """Return the driver of the validators, connected to its transport and to `payload`."""
+    """Return the driver of the validators, with its transport."""
     scenario = resolved.scenario
     nodes = resolved.nodes
-    # A process waits for its own storage, and a round may be shorter than a write.
-    waits_for_fsync = scenario.validators.process is None and scenario.lockstep is None
-    driver = Driver(
+    stakes = resolved.census.stakes
+    for node in nodes:
+        if isinstance(node.validator, LockstepValidator):
+            node.validator.received = monitors.on_received
+    if (host := resolved.program) is None:
+        order = MessageOrder(len(nodes))
+    else:
+        order = MessageOrder(len(nodes), MOST_CONNECTIONS, host.program.ordered)
+        host.decided = lambda block: chain_rows.blocks.on_decided(block, resolved.env.now)
+    process = scenario.validators.process
+    transport_to = partial(
+        Transport if process is None else partial(ProcessTransport, process),
         env=resolved.env,
-        nodes=nodes,
+        scenario=scenario,
+        stakes=[*stakes, *[0] * (len(nodes) - len(stakes))],
+        costs=resolved.costs,
+        paths=paths,
+        streams=resolved.streams,
+        traffic=ConsensusTraffic(rows, resolved.tables.regions),
+        trace=_message_trace(scenario, rows),
+        limits=limits_of(resolved),
+        bounds=monitors.peers,
+        order=order,
+        has_bulk_traffic=has_bulk_traffic(scenario),
+    )
+    return Driver(
+        resolved=resolved,
         payload=payload,
         signatures=Signatures(signer, resolved.owned, kept=_statements_kept(scenario, len(nodes))),
         monitors=monitors,
         chain_rows=chain_rows,
-        certificate_costs=certificate_costs(scenario, resolved.costs),
-        fsync_ns=scenario.validators.fsync_ns if waits_for_fsync else 0,
+        transport_to=transport_to,
     )
-    for node in nodes:
-        if isinstance(node.validator, LockstepValidator):
-            node.validator.received = monitors.on_received
-    sizes, costs, aggregate_ns = schemes.sizes_and_costs(scenario.signatures, resolved.costs)
-    kind: Callable[..., Transport] = Transport
-    if (process := scenario.validators.process) is not None:
-        costs = costs.scaled(process.sign_ns, process.verify_ns)
-        kind = partial(ProcessTransport, process)
-    host = resolved.program
-    order = MessageOrder(len(nodes), 1 if host is None else MOST_CONNECTIONS)
-    if host is not None:
-        order.is_strict = host.program.ordered
-        order.may_overtake = not host.program.ordered
-        host.decided = lambda block: chain_rows.blocks.on_decided(block, resolved.env.now)
-    driver.transport = kind(
-        env=resolved.env,
-        order=order,
-        costs=costs,
-        aggregate_ns=aggregate_ns,
-        paths=paths,
-        dissemination=scenario.consensus.dissemination,
-        streams=resolved.streams,
-        traffic=traffic,
-        receiver=driver,
-        limits=limits_of(resolved),
-        bounds=monitors.peers,
-        connections=scenario.network.connections or PLAIN,
-    )
-    _configure_transport(resolved, driver.transport, sizes)
-    driver.gate = _execution_gate(resolved, driver, chain_rows)
-    if isinstance(payload, ClientPayload):
-        payload.connect(driver.transport, resolved.streams.key("clients/batches"))
-    elif isinstance(payload, AgentBatchStore):
-        payload.connect(driver.transport)
-    if isinstance(payload, VotedAgentPayload):
-        driver.on_vote = payload.on_vote
-    return driver
-
-
-def _execution_gate(
-    resolved: ResolvedScenario, driver: Driver, rows: ChainRows
-) -> ExecutionGate | None:
-    """Return the gate that stops validators from signing while execution lags, or None."""
-    lag = resolved.scenario.consensus.execution_lag
-    payload = driver.payload
-    if lag is None or not isinstance(payload, AgentPayload | QueuedPayload):
-        return None
-    if resolved.scenario.lockstep is not None or not payload.execution.stages:
-        return None
-    width = 1 if resolved.chained else len(resolved.nodes)
-    timer_ns = resolved.scenario.consensus.timer_base_ns
-    return ExecutionGate(driver, payload.execution, rows, lag, width, timer_ns)
-
-
-def _configure_transport(resolved: ResolvedScenario, transport: Transport, sizes: Sizes) -> None:
-    """Configure the transport's erasure coding, graph of peers and order of sending."""
-    scenario = resolved.scenario
-    nodes = resolved.nodes
-    how = scenario.consensus.dissemination
-    if (outages := transport.connections.outages) is not None:
-        outages.are_all_busy = has_bulk_traffic(scenario)
-    key = resolved.streams.key("validators/relays")
-    if isinstance(how, Coded):
-        stakes = resolved.census.stakes
-        signs_slices = how.signs_slices(scenario.protocol.kind)
-        transport.enable_coding(how, stakes, sizes, key, signs_slices=signs_slices)
-    graph = peers_of(how, scenario.validators, count_newcomers(scenario.adversaries))
-    if graph is not None:
-        paths = transport.paths
-        paths.overlay = overlay = Overlay(transport.queue, paths, how, graph, key)
-        paths.floods = overlay.floods
-        overlay.limit_flows(scenario.network.flow_limit_bits_per_s)
-    if scenario.network.sending == "by_stake":
-        stakes = resolved.census.stakes
-        transport.broadcasts.priorities = [*stakes, *[0] * (len(nodes) - len(stakes))]
-    transport.inbound.splits_certificates = scenario.validators.parallel_verification
-    if scenario.lockstep is None:  # Rounds have an order of their own, which scripts rely on.
-        transport.inbound.ties.key = resolved.streams.key("validators/ties")
 
 
 def has_bulk_traffic(scenario: Scenario) -> bool:
@@ -393,7 +333,7 @@ def has_bulk_traffic(scenario: Scenario) -> bool:
     return scenario.agents is not None or certificates_of(scenario) is not None
 
 
-def build_message_trace(scenario: Scenario, rows: RowStream) -> MessageTrace | None:
+def _message_trace(scenario: Scenario, rows: RowStream) -> MessageTrace | None:
     """Return the recorder of single messages for the run or its window, if one is needed."""
     if not rows.keeps("messages"):
         return None
@@ -485,14 +425,6 @@ def build_signer(scenario: Scenario, identities: int) -> RealSigner | None:
     return RealSigner(suite(scenario.crypto.suite), identities, scenario.seed)
 
 
-def build_agent_faults(
-    resolved: ResolvedScenario, agent_model: AgentModel | None, paths: NetworkPaths
-) -> AgentModelFaults | None:
-    """Return the agent model's fault handler, or None for a scenario without agents."""
-    tcp = resolved.scenario.network.connections or PLAIN
-    return None if agent_model is None else AgentModelFaults(agent_model, paths, tcp)
-
-
 def build_injector(
     resolved: ResolvedScenario,
     rows: RowStream,
@@ -530,8 +462,7 @@ def _restart_handler(driver: Driver, monitors: Monitors) -> Callable[[Node, bool
             # Only the main protocol hands its stored state to the driver. The others keep theirs.
             state_machine_of(node).erase()
         driver.handle(node, Restarted(node.persisted))
-        if isinstance(driver.payload, ProgramClients):
-            driver.payload.submit(node.id)
+        driver.payload.on_restart(node)
 
     return revive
 

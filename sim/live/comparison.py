@@ -21,7 +21,6 @@ from sim.engine.clients.clients import ClientPayload
 from sim.engine.events.row_stream import RowStream
 from sim.engine.genesis import validator_regions
 from sim.engine.probe import Probe
-from sim.engine.recording.fine_latency import record_client_latencies
 from sim.live.launch import run_live
 from sim.live.plan import LiveError, LivePlan, obstacles
 from sim.live.process import PACE_NS, ProcessReport
@@ -222,7 +221,7 @@ def commit_transactions(
             at_ns, height, refs = carried.pop()
             clients.commit(Block(0, 0, height, 0, b"", QC(0, 0, b"", 0), None, refs), at_ns)
         clients.close_second(second_ns)
-    record_client_latencies(rows, clients, scenario.record.step_s)
+    clients.fine_latencies.write(rows, scenario.record.step_s)
 
 
 def real(scenario: Scenario, reports: Sequence[ProcessReport]) -> Figures:

@@ -15,6 +15,7 @@ from typing import Any
 
 from sim.engine.clients.clients import ClientPayload
 from sim.engine.events.row_stream import RowStream
+from sim.engine.payload.base import Payload
 from sim.engine.resolved import ResolvedScenario
 from sim.live.codec import MESSAGE, STATE, Codec, Malformed, decode, encode, kind_in
 from sim.live.line import CONNECT_S, Connection, PeerQueue, hang_up
@@ -51,7 +52,6 @@ from sim.world.agents.kinds import NEVER
 from sim.world.crypto.signer import Signer
 from sim.world.crypto.signing import Signatures
 from sim.world.network.dissemination import star_order
-from sim.world.payload import NoPayload, Payload
 
 HOST = "127.0.0.1"
 _ENCODING_FACTOR = 2
@@ -77,7 +77,7 @@ def payload_of(resolved: ResolvedScenario, kind: type[ClientPayload] = ClientPay
     scenario = resolved.scenario
     rows = RowStream(NullRecorder())
     if not scenario.clients:
-        return NoPayload()
+        return Payload()
     given = (scenario.clients, scenario.consensus, resolved.regions, rows, resolved.streams)
     return kind(*given, chained=resolved.chained)
 

@@ -16,7 +16,6 @@ from functools import partial
 from multiprocessing.connection import Connection
 from typing import IO, Any
 
-from sim.engine.clients.clients import ClientPayload
 from sim.engine.faults.resolve import fault_injections, link_rules
 from sim.engine.resolved import ResolvedScenario
 from sim.engine.transport.paths import NetworkPaths
@@ -86,10 +85,7 @@ class ProcessNode(LiveNode):
         rules = link_rules(resolved.scenario, resolved.census, injections)
         self._paths = NetworkPaths(resolved.nodes, resolved.tables, rules, resolved.regions)
         self._downtimes = downtimes(resolved)
-        if isinstance(process.payload, ClientPayload):
-            process.payload.apply_faults(
-                self._paths, self._is_up, resolved.streams.key("clients/batches")
-            )
+        process.payload.apply_faults(self._paths, self._is_up)
         self._booked_ns = 0
 
     def _is_up(self, node: int, now_ns: int) -> bool:

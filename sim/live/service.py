@@ -26,6 +26,7 @@ import sim.protocol
 from sim.compiled.finder import core as kind_of_core
 from sim.engine.lifecycle.own_code import own_modules
 from sim.engine.lifecycle.stopping import ending_signals
+from sim.engine.payload.base import Payload
 from sim.engine.resolved import ResolvedScenario, resolve
 from sim.engine.validators.peer_limits import limits_of
 from sim.live import line
@@ -59,7 +60,6 @@ from sim.scenario.model import Scenario
 from sim.settings.user_code import own_state
 from sim.world.chance import Chance
 from sim.world.crypto.signing import Signatures
-from sim.world.payload import Payload
 
 log = logging.getLogger("creto-sim.validator")
 

@@ -471,7 +471,7 @@ def scenario_field_counts(kind: type[Any], module: str) -> bool:
     """Count reads by who carries a scenario out, not by who loads or prints it.
 
     Expectations are judged by the monitors, with helpers that stand beside their definition;
-    so are alert rules; stakes are dealt by the engine from amounts that the limits on exposure need
+    so are alert rules; stakes are dealt by the engine from amounts that the scenario's checks need
     too; so are places, distributions of faults and plans of rollouts. Nobody else asks for them
     once a scenario is loaded.
     """

@@ -241,7 +241,7 @@ def every_relief_of_hardware_doubles_all_of_it(patch: Patch) -> None:
 
 @caught_by("no_transaction_of_a_client_crosses_a_cut", 55)
 def leaders_hear_every_client(patch: Patch) -> None:
-    patch.setattr(ClientPayload, "apply_faults", lambda self, links, is_up, key: None)
+    patch.setattr(ClientPayload, "apply_faults", lambda self, links, is_up: None)
 
 
 def _blame(patch: Patch, chosen: Callable[[list[Cause], tuple[Cause, ...]], list[Cause]]) -> None:

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from sim.engine.genesis import leader_seed
+from sim.engine.payload.base import Payload
 from sim.live.node import LiveNode, NodeEnvironment, seconds
 from sim.live.plan import MAX_LIMIT_NS
 from sim.protocol.effects import (
@@ -29,7 +30,6 @@ from sim.world.chance import Chance
 from sim.world.crypto.signer import RealSigner, Signer
 from sim.world.crypto.signing import Signatures
 from sim.world.crypto.suites import SIGNATURE_BYTES, suite
-from sim.world.payload import NoPayload, Payload
 from tests.support.signers import ModelledSigner
 
 MAX_IDENTITIES = 16
@@ -108,7 +108,7 @@ class Cluster(NodeEnvironment):
         self.plan, self._defences = plan, defences or {}
         network = plan.new_ledger().genesis_block.id
         order_key = Chance(plan.seed, 0).key("live/broadcast-order")
-        super().__init__(network, len(plan.genesis), order_key, payload or NoPayload())
+        super().__init__(network, len(plan.genesis), order_key, payload or Payload())
         self.sent = sent
         self.commits: list[list[Committed]] = [[] for _ in plan.genesis]
         self.ended = False

@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from sim.engine.payload.base import Payload
 from sim.live.codec import encode
 from sim.live.line import CONNECT_S, PeerQueue
 from sim.live.node import HOST
@@ -27,7 +28,6 @@ from sim.protocol.state_sync.messages import StateSyncParameters
 from sim.protocol.types import Block, Evidence, PayloadRef, Vote
 from sim.world.crypto.signer import RealSigner, Signer
 from sim.world.crypto.suites import SIGNATURE_BYTES, suite
-from sim.world.payload import NoPayload
 from tests.live.cluster import Cluster, ClusterPlan, ClusterRun, run_cluster
 from tests.protocol.harness import MS, accounts, rules
 from tests.protocol.harness import settings as consensus
@@ -335,7 +335,7 @@ def test_more_callers_than_there_can_be_are_turned_away() -> None:
 # -- the driver itself ------------------------------------------------------------------------
 
 
-class Broken(NoPayload):
+class Broken(Payload):
     def commit(self, block: Block, now_ns: int) -> None:
         raise LookupError("the store is gone")
 
@@ -345,7 +345,7 @@ def test_an_exception_ends_the_run_and_is_raised() -> None:
         run_cluster(plan(), Broken(), height=50)
 
 
-class Late(NoPayload):
+class Late(Payload):
     """Everyone brings in one reference; it takes longer to reach the others than a view lasts."""
 
     def __init__(self) -> None:

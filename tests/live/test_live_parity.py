@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 
 from sim.engine.build import build
+from sim.engine.payload.base import Payload
 from sim.engine.protocol_parameters import consensus_parameters, ledger_parameters
 from sim.protocol.effects import Committed, Observation, Rejected, ViewChanged
 from sim.protocol.ledger import GenesisAccount
@@ -39,7 +40,7 @@ def golden_leaders(monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setattr(f"{module}.leader_seed", lambda chance: None)
 
 
-class Script:
+class Script(Payload):
     """Transactions by who asks and how often: validator i brings in those of gateway i.
 
     Each reply follows the one before without gap. Odd voters hold what others bring in only after

@@ -18,6 +18,7 @@ from sim.engine.attacks.attach import TimedAttack
 from sim.engine.attacks.waits import HonestWaits
 from sim.engine.faults.resolve import ends
 from sim.engine.network import ResolvedNetwork
+from sim.engine.payload.base import Payload
 from sim.engine.recording.chain_rows import ChainRows
 from sim.engine.transport.node import Chained
 from sim.monitor.base import NOBODY
@@ -28,7 +29,6 @@ from sim.protocol.units import PPM
 from sim.record.metrics.in_time import Timeliness, in_time_ppm
 from sim.record.metrics.summary import Metrics
 from sim.settings.quantities import AtLeast
-from sim.world.payload import Payload
 
 if TYPE_CHECKING:
     from sim.world.agents.model import AgentModel
@@ -86,7 +86,7 @@ class Victims:
         """The waits of the transactions that enter at censored gateways."""
         if self._gateways and (agent_model is not None or resolved.scenario.clients is not None):
             others = set(range(len(resolved.nodes))) - self._gateways
-            self._at_gateways = HonestWaits(others, chain, payload, agent_model)
+            self._at_gateways = HonestWaits(others, chain, payload)
         self._blocks_by = Counter[int]()
         """The number of committed blocks of each proposer."""
         if self._validators:
@@ -94,7 +94,7 @@ class Victims:
         self.waits: HonestWaits | None = None
         """The waits of honest users. Only a run with the attack `message_rules` measures them."""
         if any(isinstance(each, MessageRules) for each in resolved.scenario.adversaries):
-            self.waits = HonestWaits(attackers, chain, payload, agent_model)
+            self.waits = HonestWaits(attackers, chain, payload)
         if self._agents:
             # The agent model forgets who sent a transaction as soon as it learns of the commit.
             chain.first_commits.insert(0, self._count_victim_transactions)

@@ -5,19 +5,13 @@ An attacker can always keep its own users waiting, so only the other gateways co
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterator
-from typing import TYPE_CHECKING
+from collections.abc import Container
 
-from sim.engine.clients.clients import ClientPayload
-from sim.engine.clients.submissions import Submissions
+from sim.engine.payload.base import Payload, Submissions
 from sim.engine.recording.chain_rows import ChainRows
 from sim.monitor.base import NOBODY
-from sim.protocol.types import Block, PayloadRef
+from sim.protocol.types import Block
 from sim.settings.quantities import AtLeast
-from sim.world.payload import Payload
-
-if TYPE_CHECKING:
-    from sim.world.agents.model import AgentModel
 
 _UNFINISHED = 0.05
 """The mean is a lower bound if unfinished waits make up more than this share of it."""
@@ -26,16 +20,9 @@ _UNFINISHED = 0.05
 class HonestWaits:
     """The waits of the transactions that enter at any validator but the `attackers`."""
 
-    def __init__(
-        self,
-        attackers: Container[int],
-        chain: ChainRows,
-        payload: Payload,
-        agent_model: AgentModel | None,
-    ) -> None:
+    def __init__(self, attackers: Container[int], chain: ChainRows, payload: Payload) -> None:
         self._attackers = attackers
         self._payload = payload
-        self._agent_model = agent_model
         self._next_tx: dict[int, int] = {}
         """By gateway, the first transaction that is not yet counted. A DAG may repeat a batch."""
         self.committed = 0
@@ -47,14 +34,6 @@ class HonestWaits:
         # The source of the transactions forgets their times as soon as it learns of the commit.
         chain.first_commits.insert(0, self._add_committed_waits)
 
-    def _submissions(self, ref: PayloadRef) -> Iterator[Submissions]:
-        """Yield when the transactions of an uncommitted batch were submitted."""
-        if self._agent_model is not None:
-            for _, sent_ns in self._agent_model.transactions(ref):
-                yield Submissions(sent_ns, sent_ns, 1)
-        elif isinstance(self._payload, ClientPayload):
-            yield from self._payload.submissions(ref)
-
     def _add_committed_waits(self, block: Block, now_ns: int) -> None:
         """Add the waits of the honest transactions that a block is the first to commit."""
         for ref in block.payload:
@@ -63,22 +42,16 @@ class HonestWaits:
             if ref.gateway in self._attackers or is_repeated:
                 continue
             self._next_tx[ref.gateway] = ref.last + 1
-            for sent in self._submissions(ref):
+            for sent in self._payload.submissions(ref):
                 self.committed += sent.transactions
                 self.waited_ns += sent.transactions * now_ns - sent.sum_ns
                 self.longest_ns = max(self.longest_ns, now_ns - sent.first_ns)
                 self.submitted_ns += sent.sum_ns
 
-    def _pending_submissions(self) -> Iterator[Submissions]:
-        """Yield when the transactions that still wait were submitted."""
-        if self._agent_model is not None:
-            for ref in self._agent_model.uncommitted():
-                if ref.gateway not in self._attackers:
-                    yield from self._submissions(ref)
-        elif isinstance(self._payload, ClientPayload):
-            for gateway, sent in self._payload.uncommitted():
-                if gateway not in self._attackers:
-                    yield sent
+    def _pending_submissions(self) -> list[Submissions]:
+        """Return when the transactions that still wait were submitted."""
+        waiting = self._payload.uncommitted()
+        return [sent for gateway, sent in waiting if gateway not in self._attackers]
 
     def ages_ns(self, now_ns: int) -> list[int]:
         """Return how long the uncommitted transactions have waited, once for each submission."""
@@ -86,7 +59,7 @@ class HonestWaits:
 
     def mean_ns(self, now_ns: int) -> int | None:
         """Return the mean wait in a run that has ended, with the age of those that still wait."""
-        waiting = list(self._pending_submissions())
+        waiting = self._pending_submissions()
         count = self.committed + sum(sent.transactions for sent in waiting)
         ages_ns = sum(max(0, sent.transactions * now_ns - sent.sum_ns) for sent in waiting)
         if not count:

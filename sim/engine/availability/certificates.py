@@ -6,7 +6,7 @@ together, at the end of each time step and whenever a leader proposes.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from itertools import islice
 
 import numpy as np
@@ -23,29 +23,40 @@ _FIRST_ROWS = 64
 
 
 class CertificateTable:
-    """One row for each uncommitted batch. `weights` are those of the validators."""
+    """One row for each uncommitted batch. `weights` are those of the validators.
+
+    `take_closed` simulates the copies up to a time, and returns the batches that have closed since
+    its last call, each gateway's in order.
+    """
 
     def __init__(
-        self, store: BatchStore, transport: Transport, sites: list[str], weights: I64, key: int
+        self,
+        store: BatchStore,
+        take_closed: Callable[[int], list[PayloadRef]],
+        transport: Transport,
+        weights: I64,
+        key: int,
     ) -> None:
         self._store = store
+        self._take_closed = take_closed
         self._nodes = transport.nodes
+        count = len(self._nodes)
         self.weights = weights
         self._acknowledgements = Outbox(ACKNOWLEDGEMENT, transport.paths, mix(key, 0))
         self._certificates = Outbox(BATCH_CERTIFICATE, transport.paths, mix(key, 1))
         self.rows: dict[PayloadRef, int] = {}
-        self._by_gateway: list[dict[PayloadRef, int]] = [{} for _ in sites]
+        self._by_gateway: list[dict[PayloadRef, int]] = [{} for _ in range(count)]
         self._uncertified: dict[int, PayloadRef] = {}
         self._free: list[int] = []
         self._gateway = np.zeros(0, np.int64)
         self._certified_ns = np.zeros(0, np.int64)
-        self._has_signed = np.zeros((0, len(sites)), np.bool_)
-        self._acknowledged_ns = np.zeros((0, len(sites)), np.int64)
+        self._has_signed = np.zeros((0, count), np.bool_)
+        self._acknowledged_ns = np.zeros((0, count), np.int64)
         """When each validator's acknowledgement reaches the gateway."""
-        self._known_ns = np.zeros((0, len(sites)), np.int64)
+        self._known_ns = np.zeros((0, count), np.int64)
         """From when each validator has the certificate."""
         self._updated_ns = 0
-        self._was_up = np.ones(len(sites), np.bool_)
+        self._was_up = np.ones(count, np.bool_)
 
     def review_links(self, now_ns: int) -> None:
         """Apply the rules that hold now to the messages that are sent from now on."""
@@ -54,7 +65,7 @@ class CertificateTable:
 
     def update(self, now_ns: int) -> None:
         """Send the acknowledgements and the certificates that have become due by now."""
-        for ref in self._store.take_closed(now_ns):
+        for ref in self._take_closed(now_ns):
             self._add_batch(ref)
         is_up = np.array([node.is_running for node in self._nodes])
         has_run = is_up & self._was_up

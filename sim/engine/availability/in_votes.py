@@ -12,17 +12,18 @@ from typing import TYPE_CHECKING, NamedTuple, cast
 
 import numpy as np
 
-from sim.engine.availability.fetching import BatchFetches, fetches_of
-from sim.engine.availability.of_agents import AgentBatchStore
-from sim.engine.clients.first_commits import FirstCommits
+from sim.engine.availability.fetching import fetches_of
 from sim.engine.events.loop import LAST
+from sim.engine.events.row_stream import RowStream
 from sim.engine.network import ResolvedNetwork
+from sim.engine.payload.base import FinalTx
+from sim.engine.payload.first_commits import FirstCommits
+from sim.engine.payload.of_agents import AgentPayload
 from sim.engine.transport.node import Chained
 from sim.engine.transport.transport import Transport
 from sim.protocol.types import QC, Block, BlockId, EpochParameters, PayloadRef
 from sim.world.agents.kinds import GRID_NS, NEVER
 from sim.world.chance import I64
-from sim.world.payload import FinalTx
 
 if TYPE_CHECKING:
     from sim.world.agents.model import AgentModel
@@ -76,7 +77,7 @@ class Watermarks:
         return {batches.refs[row]: holders[row].copy() for row in rows}
 
 
-class VotedAgentPayload(AgentBatchStore):
+class VotedAgentPayload(AgentPayload):
     """A `Payload` whose batches are certified by the QC that a leader builds on."""
 
     def __init__(
@@ -84,9 +85,11 @@ class VotedAgentPayload(AgentBatchStore):
         agent_model: AgentModel,
         horizon: Callable[[int], int],
         resolved: ResolvedNetwork,
+        rows: RowStream,
         epoch_of: Callable[[int], EpochParameters | None],
     ) -> None:
-        super().__init__(agent_model, horizon, resolved, epoch_of)
+        super().__init__(agent_model, horizon, resolved, rows)
+        self._epoch_of = epoch_of
         count = len(resolved.nodes)
         self._watermarks = Watermarks(count)
         self._certified: dict[PayloadRef, I64] = {}
@@ -96,22 +99,20 @@ class VotedAgentPayload(AgentBatchStore):
         """The last result of `_uncommitted`, and how far the agent model had run then."""
         self._unexecuted: deque[tuple[BlockId, tuple[PayloadRef, ...], I64]] = deque()
         """The committed blocks that wait for fetches, with their batches and epochs' weights."""
-        self._fetches: BatchFetches
+        self._fetches = fetches_of(agent_model, resolved)
 
     def connect(self, transport: Transport) -> None:
         """Begin to fetch committed batches. The watermarks need no transport of their own."""
-        self._fetches = fetches_of(self, self._resolved)
-        self._resolved.env.at(0, self._on_step, 0, LAST)
+        self._env.at(0, self._on_step, 0, LAST)
 
     def _on_step(self, now_ns: int) -> None:
         """Advance the agent model, send due fetches, retry held blocks, and reschedule."""
         self._agent_model.advance(now_ns, self._horizon(now_ns))
         self._fetches.send_requests(now_ns)
-        env = self._resolved.env
         if self._unexecuted:
             # A second that ends now may be closed already, and can then count no further response.
-            env.at(now_ns + 1, self._execute_held_blocks, now_ns + 1)
-        env.at(now_ns + GRID_NS, self._on_step, now_ns + GRID_NS, LAST)
+            self._env.at(now_ns + 1, self._execute_held_blocks, now_ns + 1)
+        self._env.at(now_ns + GRID_NS, self._on_step, now_ns + GRID_NS, LAST)
 
     def _uncommitted(self, now_ns: int) -> UncommittedBatches:
         """Return the oldest uncommitted batches of each gateway. All voters of a step share it."""
@@ -153,6 +154,9 @@ class VotedAgentPayload(AgentBatchStore):
         certified = self._watermarks.certified_by(qc, self._epoch_weights(qc.epoch), batches)
         self._certified = certified | self._certified
         return (*self.committed_elsewhere(validator, now_ns, final_tx), *certified)
+
+    def give_back(self, validator: int, refs: tuple[PayloadRef, ...]) -> None:
+        """Ignore batches that a validator returns, as all certified ones are offered again."""
 
     def ready_ns(self, validator: int, refs: tuple[PayloadRef, ...], now_ns: int) -> int:
         """Return `now_ns` if all batches are certified or committed, and otherwise NEVER."""

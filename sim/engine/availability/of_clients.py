@@ -14,11 +14,11 @@ from sim.engine.clients.batches import BatchedPayload
 from sim.engine.clients.copies import ClientBatch
 from sim.engine.events.row_stream import RowStream
 from sim.engine.network import ResolvedNetwork
+from sim.engine.payload.base import FinalTx
 from sim.engine.transport.transport import Transport
 from sim.protocol.types import Block, EpochParameters, PayloadRef
 from sim.scenario.sections.protocols import Clients
 from sim.world.chance import I64
-from sim.world.payload import FinalTx
 
 
 class CertifiedClientPayload(BatchedPayload):
@@ -42,9 +42,10 @@ class CertifiedClientPayload(BatchedPayload):
         """The time and the batches of each commit whose batches are still kept."""
         self._quorum_store: QuorumStore
 
-    def connect(self, transport: Transport, key: int) -> None:
-        super().connect(transport, key)
-        self._quorum_store = QuorumStore(self, self._resolved, transport, self._epoch_of)
+    def connect(self, transport: Transport) -> None:
+        super().connect(transport)
+        given = self._take_closed, self._resolved, transport, self._epoch_of
+        self._quorum_store = QuorumStore(self, *given)
 
     def _cut_batch(self, gateway: int, end: int, now_ns: int) -> ClientBatch:
         """Close a batch, charge its gateway's CPU for a check, and queue it for certification."""
@@ -85,7 +86,7 @@ class CertifiedClientPayload(BatchedPayload):
             for ref in self._commits.popleft()[1]:
                 self._kept.pop(ref, None)
 
-    def take_closed(self, now_ns: int) -> list[PayloadRef]:
+    def _take_closed(self, now_ns: int) -> list[PayloadRef]:
         """Return the batches that have closed since the previous call."""
         new = self._new
         self._new = []

@@ -10,9 +10,9 @@ from sim.engine.availability.certificates import CertificateTable
 from sim.engine.availability.fetching import fetches_of
 from sim.engine.availability.stated import certificate_costs
 from sim.engine.availability.store import BatchStore
-from sim.engine.clients.first_commits import FirstCommits
 from sim.engine.events.loop import LAST
 from sim.engine.network import ResolvedNetwork
+from sim.engine.payload.first_commits import FirstCommits
 from sim.engine.stations.servers import Servers
 from sim.engine.transport.transport import Transport
 from sim.protocol.types import Block, EpochParameters, PayloadRef
@@ -25,6 +25,7 @@ class QuorumStore:
     def __init__(
         self,
         store: BatchStore,
+        take_closed: Callable[[int], list[PayloadRef]],
         resolved: ResolvedNetwork,
         transport: Transport,
         epoch_of: Callable[[int], EpochParameters | None],
@@ -41,7 +42,7 @@ class QuorumStore:
         self._commits = FirstCommits(len(nodes))
         key = resolved.streams.key("batches/certificates")
         weights = np.array(resolved.first.weights.weights, np.int64)
-        self._table = CertificateTable(store, transport, list(resolved.regions), weights, key)
+        self._table = CertificateTable(store, take_closed, transport, weights, key)
         self._fetches = fetches_of(store, resolved)
         self._env.at(0, self._update, 0, LAST)
 

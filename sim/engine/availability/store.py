@@ -10,13 +10,7 @@ from sim.world.chance import I64
 
 
 class BatchStore(Protocol):
-    """The batches of a run, and the links that carry their copies."""
-
-    def take_closed(self, now_ns: int) -> list[PayloadRef]:
-        """Simulate the copies up to now. Return the batches that have closed since the last call.
-
-        Each gateway's batches come in their order.
-        """
+    """The batches of a run, and the links that carry their copies: the agent model, or clients."""
 
     def held_ns(self, refs: Sequence[PayloadRef]) -> I64:
         """Return from when each validator holds each batch, by [batch, validator].

@@ -10,12 +10,12 @@ from __future__ import annotations
 from collections.abc import Callable
 from operator import itemgetter
 
-from sim.engine.clients.clients import ClientPayload
 from sim.engine.clients.copies import BatchCopies, ClientBatch
 from sim.engine.clients.flooding import FloodedCopies
-from sim.engine.clients.queues import InlinePayload, QueuedPayload
+from sim.engine.clients.queues import QueuedPayload
 from sim.engine.events.row_stream import RowStream
 from sim.engine.network import ResolvedNetwork
+from sim.engine.payload.base import FinalTx, next_look_ns
 from sim.engine.transport.node import Node
 from sim.engine.transport.transport import Transport
 from sim.protocol.types import Block, EpochParameters, PayloadRef
@@ -24,7 +24,6 @@ from sim.world.agents.kinds import NEVER
 from sim.world.chance import mix
 from sim.world.load_tables import NS_NHZ
 from sim.world.network.tcp import SEGMENT_BYTES
-from sim.world.payload import FinalTx, NoPayload, Payload, next_look_ns
 
 _RETRY_NS = 50_000_000
 """The longest pause before a gateway tries again to close a full batch that is held up."""
@@ -53,8 +52,9 @@ class BatchedPayload(QueuedPayload):
         self._next_close_ns = [0] * len(self._nodes)
         self._copies: BatchCopies
 
-    def connect(self, transport: Transport, key: int) -> None:
+    def connect(self, transport: Transport) -> None:
         """Send the batches over a simulated network, and schedule each validator's first one."""
+        key = self._key
         kind = BatchCopies if transport.paths.overlay is None else FloodedCopies
         self._copies = kind(transport, self._batches.tcp, key, self._check)
         for node in self._nodes:
@@ -194,18 +194,3 @@ class BatchedPayload(QueuedPayload):
                 batches = self._missing_batches(gateway, final_tx)
                 refs += [each.ref for each in batches if each.held_ns[validator] <= now_ns]
         return tuple(refs)
-
-
-def client_payload(
-    resolved: ResolvedNetwork, rows: RowStream, epoch_of: Callable[[int], EpochParameters | None]
-) -> Payload:
-    """Return the source of transactions of a scenario without agents."""
-    clients = resolved.scenario.clients
-    if clients is None:
-        return NoPayload()
-    if clients.batches:
-        return BatchedPayload(clients, clients.batches, resolved, rows, epoch_of)
-    if clients.costs or clients.mempool:
-        return InlinePayload(clients, resolved, rows)
-    given = clients, resolved.scenario.consensus, resolved.regions, rows, resolved.streams
-    return ClientPayload(*given, chained=resolved.chained)

@@ -15,10 +15,12 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
-from sim.engine.clients.first_commits import FirstCommits
 from sim.engine.clients.latencies import ClientLatencies, Served
-from sim.engine.clients.submissions import EvenArrivals, PoissonArrivals, Submissions
+from sim.engine.clients.submissions import EvenArrivals, PoissonArrivals
 from sim.engine.events.row_stream import RowStream
+from sim.engine.payload.base import FinalTx, Payload, Submissions, next_look_ns
+from sim.engine.payload.first_commits import FirstCommits
+from sim.engine.payload.waiting import record_waiting_clients
 from sim.protocol.types import Block, PayloadRef, new_tuple
 from sim.protocol.units import SECOND_NS
 from sim.scenario.sections.chain import Consensus
@@ -26,7 +28,6 @@ from sim.scenario.sections.protocols import Clients
 from sim.world.agents.kinds import GRID_NS, NEVER
 from sim.world.chance import Chance
 from sim.world.load_tables import NS_NHZ
-from sim.world.payload import FinalTx, next_look_ns
 from sim.world.recent import Recent
 
 if TYPE_CHECKING:
@@ -62,7 +63,7 @@ class _Pace(NamedTuple):
     capacity_bytes: int
 
 
-class ClientPayload:
+class ClientPayload(Payload):
     """The transactions of clients, and their rows in `traffic` and `latency`."""
 
     def __init__(
@@ -111,28 +112,20 @@ class ClientPayload:
         """The transactions of the current second, by region and outcome."""
         self._genuine = Recent(_GENUINE_KEPT)
         """The payloads that are known to consist of real batches. All voters ask the same."""
-        self._faults: tuple[NetworkPaths, Callable[[int, int], bool], int] | None = None
+        self._faults: tuple[NetworkPaths, Callable[[int, int], bool]] | None = None
         """The arguments of `apply_faults`; None if every leader hears every gateway."""
+        self._key = chance.key("clients/batches")
+        """Seeds the random draws on the way between validators."""
         self._outages: ConnectionOutages | None = None
         self._paces: dict[int, _Pace] = {}
         """The validators whose transactions wait for the downlink."""
 
-    def apply_faults(
-        self, paths: NetworkPaths, is_up: Callable[[int, int], bool], key: int
-    ) -> None:
-        """Make link rules and crashes delay or block transactions on their way to a leader.
+    def apply_faults(self, paths: NetworkPaths, is_up: Callable[[int, int], bool]) -> None:
+        self._faults = paths, is_up
 
-        `is_up` says whether a validator runs at a time. `key` seeds the draws of the rules.
-        """
-        self._faults = paths, is_up, key
-
-    def connect(self, transport: Transport, key: int) -> None:
-        """Make the transactions cross a simulated network. `key` seeds their random draws."""
-        self.apply_faults(transport.paths, partial(_is_running, transport.nodes), key)
+    def connect(self, transport: Transport) -> None:
+        self.apply_faults(transport.paths, partial(_is_running, transport.nodes))
         self._outages = transport.connections.outages
-
-    def on_crash(self, node: Node) -> None:
-        """Drop the transactions that a validator is sending or receiving when it crashes."""
 
     def _gateways_of(self, proposer: int) -> Sequence[int]:
         """Return the gateways whose transactions the blocks of a proposer may hold."""
@@ -143,7 +136,8 @@ class ClientPayload:
         gateways = self._gateways_of(proposer)
         if self._faults is None:
             return [(gateway, now_ns) for gateway in gateways]
-        (paths, is_up, key) = self._faults
+        paths, is_up = self._faults
+        key = self._key
         running = [gateway for gateway in gateways if is_up(gateway, now_ns)]
         if paths.overlay is not None:
             delays_ns = paths.routes_ns(None, running, proposer, key, now_ns)
@@ -314,9 +308,6 @@ class ClientPayload:
         """Return when clients have submitted `count` transactions in total, at most 1 ns late."""
         return self._arrivals.time_ns(count) + 1
 
-    def give_back(self, validator: int, refs: tuple[PayloadRef, ...]) -> None:
-        """Ignore batches that a validator returns, as all uncommitted ones are offered again."""
-
     def _sent_ns(self, gateway: int, number: int) -> int:
         """Return when a gateway's `number`-th transaction was submitted, counting refused ones."""
         return self._arrivals.time_ns(self._global_index(gateway, number) + 1)
@@ -326,7 +317,6 @@ class ClientPayload:
         return self._sent_ns(gateway, number)
 
     def submissions(self, ref: PayloadRef) -> list[Submissions]:
-        """Return when the transactions of an uncommitted reference were submitted."""
         first = self._global_index(ref.gateway, ref.first)
         return self._arrivals.submissions(first, ref.tx_count, 1)
 
@@ -374,6 +364,10 @@ class ClientPayload:
         """Return the transactions whose clients still wait, in the form of `uncommitted`."""
         return self.uncommitted()
 
+    def finish(self, step_s: int, now_ns: int) -> None:
+        record_waiting_clients(self._rows, self.unanswered(), self._regions, now_ns)
+        self.fine_latencies.write(self._rows, step_s)
+
     def _received_count(self, gateway: int, submitted: int, now_ns: int) -> int:
         """Return how many of a gateway's first `submitted` transactions have crossed its link."""
         if (pace := self._paces.get(gateway)) is None:
@@ -390,7 +384,6 @@ class ClientPayload:
         return [count * self._clients.size_bytes for count in self._received_by_each(now_ns)]
 
     def link_backlogs(self, now_ns: int) -> list[tuple[int, int]]:
-        """Return for each validator the bytes that wait for its link, and their longest wait."""
         found = [(0, 0)] * len(self._regions)
         for gateway, submitted in enumerate(self._submitted_to_each(now_ns)):
             received = self._received_count(gateway, submitted, now_ns)
@@ -401,7 +394,6 @@ class ClientPayload:
         return found
 
     def pace(self, behind_bytes: list[int], capacity_bytes: list[int], now_ns: int) -> None:
-        """Limit how many transactions each congested downlink receives in the next time step."""
         submitted = self._submitted_to_each(now_ns)
         paces = {}
         for gateway, received in enumerate(self._received_by_each(now_ns)):

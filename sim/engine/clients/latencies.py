@@ -12,12 +12,15 @@ from typing import NamedTuple
 
 import numpy as np
 
+from sim.engine.events.row_stream import RowStream
+from sim.engine.payload.fine_latency import bucket_columns, exact_columns
 from sim.record.metrics.histogram import buckets_of, edges_of
 from sim.world.chance import I64
 from sim.world.latency_buckets import FINE_BITS, MOST_EXACT
 
 Served = tuple[int, int, int, int]
 """A gateway, and the least, the largest and the number of some evenly spaced latencies."""
+_OF_CLIENTS = {"histogram": "latency", "kind": "transaction"}
 
 
 class CountedLatencies(NamedTuple):
@@ -33,7 +36,7 @@ class ClientLatencies:
     """The latencies since the start: exact while they are few, and then in fine buckets."""
 
     def __init__(self, regions: Sequence[str]) -> None:
-        self.regions = regions
+        self._regions = regions
         """The region of each gateway."""
         self.exact: list[tuple[int, CountedLatencies]] = []
         """The latencies of each second. It is empty once there are too many."""
@@ -56,6 +59,22 @@ class ClientLatencies:
             self.by_bucket.update(_sums(buckets_of(each.latency_ns, FINE_BITS), each.counts))
         self.exact.clear()
         return self._count_by_region_and_bucket(found)
+
+    def write(self, rows: RowStream, step_s: int) -> None:
+        """Write the table `fine_latency`. `step_s` is `record.step` in seconds."""
+        if self.exact:
+            seconds = np.concatenate(
+                [np.full_like(each.counts, second) for second, each in self.exact]
+            )
+            columns = zip(*(each for _, each in self.exact), strict=True)
+            gateways, latencies_ns, counts = map(np.concatenate, columns)
+            regions = np.array(self._regions, object)[gateways].tolist()
+            places = {"source_region": regions, "destination_region": regions}
+            exact = exact_columns(seconds, latencies_ns, step_s)
+            rows.append("fine_latency", {**_OF_CLIENTS, **places, **exact, "count": counts})
+        elif self.by_bucket:
+            buckets, totals = np.array(list(self.by_bucket.items())).T
+            rows.append("fine_latency", {**_OF_CLIENTS, **bucket_columns(buckets), "count": totals})
 
     def _count_by_region_and_bucket(self, found: CountedLatencies) -> dict[tuple[str, int], int]:
         """Return transaction counts by (gateway's region name, latency bucket)."""

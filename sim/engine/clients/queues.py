@@ -11,14 +11,15 @@ from bisect import bisect_right
 from collections.abc import Iterable, Iterator
 from functools import partial
 from itertools import pairwise
+from typing import Any
 
 from sim.engine.clients.clients import BLOCKS_AHEAD, ClientPayload
 from sim.engine.clients.copies import ClientBatch
-from sim.engine.clients.execution import Execution
-from sim.engine.clients.submissions import Submissions
 from sim.engine.clients.work import Intake, TransactionCosts
 from sim.engine.events.row_stream import RowStream
 from sim.engine.network import ResolvedNetwork
+from sim.engine.payload.base import FinalTx, Submissions, next_look_ns
+from sim.engine.payload.execution import Execution
 from sim.engine.stations.rows import StationRows, StationSums
 from sim.engine.stations.servers import Servers
 from sim.engine.stations.stage import Stage
@@ -26,7 +27,6 @@ from sim.protocol.types import Block, PayloadRef
 from sim.scenario.sections.protocols import Clients
 from sim.world.agents.kinds import NEVER
 from sim.world.crypto import schemes
-from sim.world.payload import FinalTx, next_look_ns
 
 Parts = list[tuple[int, int, list[Submissions]]]
 """Transactions, as (gateway, count, times of submission)."""
@@ -50,13 +50,12 @@ class QueuedPayload(ClientPayload):
         self._costs = costs = TransactionCosts.of(clients, crypto)
         hardware = Servers(scenario).hardware
         own_ns = sum(costs)
-        self.cpus = cpus = [Stage(node, hardware[node.id].agent_workers) for node in nodes]
-        """The workers that receive and check transactions."""
+        self._cpus = cpus = [Stage(node, hardware[node.id].agent_workers) for node in nodes]
         self._intakes = [Intake(cpu, own_ns, clients.mempool) for cpu in cpus]
         delay_ns = clients.costs.delay_ns if clients.costs else 0
-        self.execution = Execution(resolved, self._on_answered, delay_ns)
+        self._execution = Execution(resolved, self._on_answered, delay_ns)
         sums = [StationSums("cpu", "agents", cpu.node.id, cpu, cpu.workers) for cpu in cpus]
-        self._stations = StationRows(rows, sums + self.execution.station_sums())
+        self._stations = StationRows(rows, sums + self._execution.station_sums())
         self._room = max(1, self._limits.mempool_refs // len(nodes))
         """The most batches of one validator that may be uncommitted."""
         self._closed = [0] * len(nodes)
@@ -67,6 +66,14 @@ class QueuedPayload(ClientPayload):
         """Batches that no history has committed, by validator and first transaction."""
         self._spreading: list[dict[int, ClientBatch]] = [{} for _ in nodes]
         """Committed batches that some validator may still lack, in the form of `_open`."""
+
+    @property
+    def execution(self) -> Execution[Any] | None:
+        return self._execution
+
+    @property
+    def cpus(self) -> list[Stage]:
+        return self._cpus
 
     def _intake(self, validator: int, now_ns: int) -> Intake:
         """Return a validator's intake, advanced to the present."""
@@ -162,7 +169,6 @@ class QueuedPayload(ClientPayload):
         return self._sent_ns(gateway, number + self._intakes[gateway].refused_before(number))
 
     def submissions(self, ref: PayloadRef) -> list[Submissions]:
-        """Return the submission times of the batch's transactions."""
         found = []
         for sent, count in self._intakes[ref.gateway].submitted_ranges(ref.first, ref.last + 1):
             first = self._global_index(ref.gateway, sent)
@@ -179,12 +185,12 @@ class QueuedPayload(ClientPayload):
             parts.append((gateway, ref.tx_count, self.submissions(ref)))
             self._intakes[gateway].forget(ref.last + 1)
         if parts:
-            self.execution.run(block.id, parts, sum([count for _, count, _ in parts]), now_ns)
+            self._execution.run(block.id, parts, sum([count for _, count, _ in parts]), now_ns)
 
     def unanswered(self) -> list[tuple[int, Submissions]]:
         """Return the transactions that wait for a commit, for execution or for their answer."""
         found = self.uncommitted()
-        for parts in self.execution.unanswered:
+        for parts in self._execution.unanswered:
             for gateway, _, submissions in parts:
                 found += [(gateway, each) for each in submissions]
         return found

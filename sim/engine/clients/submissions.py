@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from array import array
 from bisect import bisect_right
-from typing import NamedTuple
 
 import numpy as np
 
+from sim.engine.payload.base import Submissions
 from sim.world.chance import Chance
 from sim.world.load_tables import NS_NHZ, LoadProfile
 
@@ -17,19 +17,6 @@ _PATTERNS = 32
 _FINE_BITS = 48
 _AHEAD = 1 << 16
 """`rate_after` looks ahead by at most this many transactions."""
-
-
-class Submissions(NamedTuple):
-    """Transactions that were submitted at even intervals, from the first time to the last."""
-
-    first_ns: int
-    last_ns: int
-    transactions: int
-
-    @property
-    def sum_ns(self) -> int:
-        """The sum of their times."""
-        return (self.first_ns + self.last_ns) * self.transactions // 2
 
 
 class EvenArrivals:

@@ -13,7 +13,6 @@ from typing import Any
 
 from simpy.events import URGENT
 
-from sim.engine.clients.clients import ClientPayload
 from sim.engine.clouds.services import CloudServices
 from sim.engine.events.loop import Loop
 from sim.engine.faults.impact import FaultImpact
@@ -277,8 +276,7 @@ class FaultInjector:
         victim.cpu.clear(now)
         victim.uplink.clear("sender_down")
         victim.downlink.clear("receiver_down")
-        if isinstance(self._driver.payload, ClientPayload):
-            self._driver.payload.on_crash(victim)
+        self._driver.payload.on_crash(victim)
         # What a freeze has postponed belongs to the previous life, and so is counted as lost.
         victim.catch_up()
         if self._agent_faults is not None:

@@ -13,7 +13,8 @@ from typing import TYPE_CHECKING
 from simpy.events import URGENT
 
 from sim.engine.transport.paths import NetworkPaths
-from sim.scenario.sections.connections import ConnectionSettings
+from sim.scenario.model import Scenario
+from sim.scenario.sections.connections import PLAIN
 from sim.world.agents.changes import Attack, Change, LinkChange, NodeDown, NodeUp
 from sim.world.agents.kinds import GRID_NS
 from sim.world.network.link_effects import link_effects
@@ -34,16 +35,20 @@ class AgentModelFaults:
     """Applies faults to the agent model. `now_ns` is always the event loop's current time."""
 
     def __init__(
-        self, agent_model: AgentModel, paths: NetworkPaths, tcp: ConnectionSettings
+        self,
+        agent_model: AgentModel,
+        paths: NetworkPaths,
+        scenario: Scenario,
+        lending: Lending | None,
     ) -> None:
         self._agent_model = agent_model
-        self._tcp = tcp
+        self._tcp = scenario.network.connections or PLAIN
         self._network = paths
         self._applied: list[LinkRule] = []
         self._review_ns = 0
         self.attackers_rules: list[LinkRule] = []
         """What attackers do to their own links now. It applies to the agent model alone."""
-        self.lending: Lending | None = None
+        self.lending = lending
         """Sets the links' rates if consensus and agents may borrow each other's bandwidth."""
         self.paths: GatewayPaths | None = None
         """The paths that stand for the links between gateways, if there is a graph of peers."""

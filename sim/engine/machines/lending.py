@@ -35,7 +35,7 @@ class Lending:
     def __init__(self, resolved: ResolvedNetwork, agent_model: AgentModel | None) -> None:
         scenario = resolved.scenario
         nodes = resolved.nodes
-        self._env = env = resolved.env
+        self._env = resolved.env
         has_batches = scenario.clients is not None and scenario.clients.batches is not None
         self._repeats = has_batches or agent_model is not None
         self._agent_model = agent_model
@@ -47,7 +47,10 @@ class Lending:
         self._used = self._reserved
         """The rates that messages and batches are taken to use. At first they lend nothing."""
         self._passed_bytes = [[(0, 0) for _ in way] for way in self._links]
-        env.at(GRID_NS, self._lend_capacity, GRID_NS, URGENT)
+
+    def schedule(self) -> None:
+        """Begin to lend at the end of the first time step."""
+        self._env.at(GRID_NS, self._lend_capacity, GRID_NS, URGENT)
 
     def _agents_reserves(self) -> NDArray[np.float64]:
         """Return the rates of messages and of batches before they lend to each other."""

@@ -7,15 +7,13 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from sim.engine.clients.clients import ClientPayload
-from sim.engine.clients.execution import Execution
-from sim.engine.clients.payload import AgentPayload
-from sim.engine.clients.queues import QueuedPayload
 from sim.engine.events.row_stream import RowStream
 from sim.engine.genesis import validator_regions
 from sim.engine.machines.meters import Spread, ValidatorMeter, lane_bytes
 from sim.engine.machines.queues import MachineQueues, Users
 from sim.engine.network import ResolvedNetwork
+from sim.engine.payload.base import Payload
+from sim.engine.payload.execution import Execution
 from sim.engine.stations.servers import Servers
 from sim.engine.transport.node import Node
 from sim.faults.effects import stated_effects, with_own_classes
@@ -25,7 +23,6 @@ from sim.scenario.model import Scenario
 from sim.world.agents.changes import MachineBacklogs
 from sim.world.agents.kinds import CORES, DOWNLINK, MACHINE_PARTS
 from sim.world.chance import I64
-from sim.world.payload import Payload
 
 if TYPE_CHECKING:
     from sim.world.agents.model import AgentModel
@@ -92,9 +89,9 @@ class AgentUsers:
 class ClientUsers:
     """The clients' transactions on their validators' downlinks, and their execution."""
 
-    def __init__(self, payload: ClientPayload, count: int) -> None:
+    def __init__(self, payload: Payload, count: int) -> None:
         self._payload = payload
-        self._queued = payload if isinstance(payload, QueuedPayload) else None
+        self._execution = payload.execution
         self._done = np.zeros((len(MACHINE_PARTS), count), np.int64)
         self._spread = Spread()
 
@@ -103,16 +100,16 @@ class ClientUsers:
         before = self._done
         self._done = np.zeros_like(before)
         self._done[DOWNLINK] = self._payload.received_bytes(now_ns)
-        if self._queued is not None:
-            self._done[CORES] = self._queued.execution.done_ns(now_ns)
+        if self._execution is not None:
+            self._done[CORES] = self._execution.done_ns(now_ns)
         return self._done - before, True
 
     def take_reserved(self, span_ns: int, is_up: Sequence[bool]) -> I64:
         """Return the CPU time of verifying transactions in this step, by resource and node."""
         work = np.zeros_like(self._done)
-        if self._queued is not None:
-            busy_ns = np.array([cpu.busy_ns for cpu in self._queued.cpus], np.int64)
-            workers = np.array([cpu.workers for cpu in self._queued.cpus], np.int64)
+        if cpus := self._payload.cpus:
+            busy_ns = np.array([cpu.busy_ns for cpu in cpus], np.int64)
+            workers = np.array([cpu.workers for cpu in cpus], np.int64)
             work[CORES] = self._spread.take(busy_ns, workers * span_ns, is_up)
         return work
 
@@ -120,15 +117,15 @@ class ClientUsers:
         """Return the queued work and its waiting time in ns, each by resource and node."""
         found = np.zeros((*self._done.shape, 2), np.int64)
         found[DOWNLINK] = self._payload.link_backlogs(now_ns)
-        if self._queued is not None:
-            found[CORES] = self._queued.execution.backlogs(now_ns)
+        if self._execution is not None:
+            found[CORES] = self._execution.backlogs(now_ns)
         return found[..., 0], found[..., 1]
 
     def release(self, behind: I64, capacity: I64, now_ns: int) -> None:
         """Pace clients' downlink traffic and execution by each machine's backlog and capacity."""
         self._payload.pace(behind[DOWNLINK].tolist(), capacity[DOWNLINK].tolist(), now_ns)
-        if self._queued is not None:
-            self._queued.execution.release(behind[CORES].tolist(), capacity[CORES].tolist(), now_ns)
+        if self._execution is not None:
+            self._execution.release(behind[CORES].tolist(), capacity[CORES].tolist(), now_ns)
 
 
 def build_machine_queues(
@@ -144,11 +141,11 @@ def build_machine_queues(
             cores[node] = 0  # Ingress and egress run elsewhere, so nothing waits for its cores.
     meter = ValidatorMeter(nodes, cores)
     users: Users
-    if agent_model is not None and isinstance(payload, AgentPayload):
+    if agent_model is not None and payload.execution is not None:
         agent_model.meter_gateways(meter.step_capacity())
         workers = [own.agent_workers for own in hardware]
         users = AgentUsers(agent_model, payload.execution, nodes, workers)
-    elif isinstance(payload, ClientPayload) and _may_wait(scenario, nodes, any(cores)):
+    elif _may_wait(scenario, nodes, any(cores)):
         users = ClientUsers(payload, len(nodes))
     else:
         return None
@@ -158,7 +155,8 @@ def build_machine_queues(
 def _may_wait(scenario: Scenario, nodes: list[Node], has_cores: bool) -> bool:
     """Return whether clients may need a noticeable share of a link, or cores beyond the workers."""
     clients = scenario.clients
-    assert clients is not None
+    if clients is None:
+        return False
     if has_cores and execution_of(scenario).service_ns:
         return True
     effects = map(stated_effects, with_own_classes(scenario.faults))

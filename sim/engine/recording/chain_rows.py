@@ -10,9 +10,9 @@ from collections.abc import Callable
 
 import polars as pl
 
-from sim.engine.clients.first_commits import FirstCommits
 from sim.engine.events.row_stream import RowStream
 from sim.engine.network import ResolvedNetwork
+from sim.engine.payload.first_commits import FirstCommits
 from sim.engine.recording.blocks import BlockRecord, BlockRows
 from sim.engine.recording.certificates import CertificateRows
 from sim.engine.recording.conduct import ConductRows

@@ -13,11 +13,11 @@ from typing import Any
 from sim.engine.events.loop import LAST
 from sim.engine.events.row_stream import RowStream
 from sim.engine.network import ResolvedNetwork
+from sim.engine.payload.base import Payload
 from sim.engine.recording.chain_rows import ChainRows
 from sim.monitor.monitors import Monitors
 from sim.protocol.types import Block
 from sim.world.agents.kinds import NEVER
-from sim.world.payload import Payload
 
 
 class IdlePeriods:

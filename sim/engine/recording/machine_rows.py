@@ -26,7 +26,7 @@ _COLUMNS = (
 class MachineRows:
     """Writes the capacity of each link per second, and its bytes of consensus and transactions.
 
-    `submitted` returns the bytes of clients that have reached each validator up to a time.
+    `submitted` returns the bytes of clients that have reached each validator up to a time, if any.
     `shares_ppm` are the largest shares of a link that consensus and transaction batches can get.
     """
 
@@ -34,7 +34,7 @@ class MachineRows:
         self,
         rows: RowStream,
         nodes: list[Node],
-        submitted: Callable[[int], list[int]] | None,
+        submitted: Callable[[int], list[int]],
         shares_ppm: tuple[int, int],
     ) -> None:
         self._rows = rows
@@ -69,7 +69,7 @@ class MachineRows:
         if not span_ns:
             return
         capacities = [node.links[0].capacity_bytes(now_ns) for node in self._nodes]
-        submitted = self._submitted(now_ns) if self._submitted else self._submitted_bytes
+        submitted = self._submitted(now_ns) or self._submitted_bytes
         relays = [node.up for node in self._nodes]
         relayed = (flooded_bytes - self._flooded_bytes) // max(1, sum(relays))
         rows = []

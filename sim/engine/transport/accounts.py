@@ -27,12 +27,13 @@ class MessageAccounts:
         nodes: list[Node],
         traffic: ConsensusTraffic,
         receiver: MessageReceiver | None,
+        trace: MessageTrace | None,
     ) -> None:
         self._queue = queue
         self._nodes = nodes
         self._receiver = receiver
         self.traffic = traffic
-        self.trace: MessageTrace | None = None
+        self.trace = trace
         self.multiplied_bytes = 0
         """Bytes of copies that pass no uplink: duplicates, and those of a computed flood."""
         self.sliced_bytes = 0

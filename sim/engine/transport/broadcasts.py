@@ -62,6 +62,8 @@ class Broadcasts(Forwarder):
         receiver: MessageReceiver,
         dissemination: Dissemination,
         streams: Chance,
+        coding: Coding | None,
+        priorities: list[int] | None,
     ) -> None:
         self._queue = queue
         self._paths = paths
@@ -71,8 +73,8 @@ class Broadcasts(Forwarder):
         self._receiver = receiver
         self._dissemination = dissemination
         self._nodes = paths.nodes
-        self.coding: Coding | None = None
-        self.priorities: list[int] | None = None
+        self.coding = coding
+        self.priorities = priorities
         """If it is set, a broadcast goes first to the validators with the highest priority."""
         self._mesh = _random_mesh(dissemination, len(self._nodes), streams)
         self._mesh_peers = [] if self._mesh is None else self._mesh.peers()

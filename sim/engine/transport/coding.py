@@ -11,7 +11,6 @@ It waits for the same links and CPUs, meets the same link rules, and is counted 
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from typing import Final
 
 from sim.attacks.message_kinds import CODED_CHUNK, REPAIR_REQUEST
@@ -58,7 +57,7 @@ class Coding:
         repeats: Repeats,
         inbound: Inbound,
         code: Coded,
-        stakes: Sequence[int],
+        stakes: list[int],
         sizes: Sizes,
         key: int,
         signs_slices: bool,
@@ -75,9 +74,7 @@ class Coding:
         self._nodes = paths.nodes
         self._costs = outbound.costs
         self._signature_bytes = sizes.signature
-        count = len(self._nodes)
-        by_stake = [*stakes, *[0] * (count - len(stakes))]
-        self._weights = [1] * count if code.relays == "evenly" else by_stake
+        self._weights = [1] * len(stakes) if code.relays == "evenly" else stakes
         self._chunks = self._accounts.traffic.named_flow(CODED_CHUNK)
         self._requests = self._accounts.traffic.named_flow(REPAIR_REQUEST)
 

@@ -72,6 +72,8 @@ class Inbound(Verifier):
         bounds: PeerBounds,
         costs: CostModel,
         aggregate_ns: int | None,
+        ties: Ties,
+        splits_certificates: bool,
     ) -> None:
         self._queue = queue
         self._paths = paths
@@ -84,8 +86,8 @@ class Inbound(Verifier):
         self._nodes = paths.nodes
         self.forwarder = Forwarder()
         self.collector: ChunkCollector | None = None
-        self.splits_certificates = True
-        self.ties = Ties(queue)
+        self._splits_certificates = splits_certificates
+        self.ties = ties
         fair_nodes = self._nodes if limits.stakeless_ppm else []
         self._fair_downlinks = [FairDownlink(node, limits, self) for node in fair_nodes]
         self._fair_cpus = [FairCpu(node, limits, self) for node in fair_nodes]
@@ -304,7 +306,7 @@ class Inbound(Verifier):
         cpu = node.cpu
         work = sent.work_ns + fresh_ns
         if fresh_ns and not is_split and self._aggregate_ns is None and sent.part is None:
-            is_split = self.splits_certificates or len(sent.certificates) >= cpu.workers
+            is_split = self._splits_certificates or len(sent.certificates) >= cpu.workers
         if is_split:
             done = cpu.serve_split(queue.now_ns, work)
         else:

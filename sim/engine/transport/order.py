@@ -17,14 +17,14 @@ class MessageOrder:
     """When the latest message of each connection arrives, and when it is verified.
 
     A connection is given by its sender and its receiver. A further one between the same two adds
-    `Transmission.connection` to the sender.
+    `Transmission.connection` to the sender. `ordered` is an external program's setting, if any.
     """
 
-    def __init__(self, validators: int, per_pair: int = 1) -> None:
+    def __init__(self, validators: int, per_pair: int = 1, ordered: bool | None = None) -> None:
         self._validators: i64 = validators
-        self.may_overtake = False
+        self.may_overtake = ordered is False
         """Whether jitter can reorder messages, as it does with UDP."""
-        self.is_strict = False
+        self.is_strict = ordered is True
         """Whether not even link rules and parallel workers can reorder messages."""
         self._arrived_ns = vec[i64]([0] * (per_pair * validators * validators))
         self._verified_ns: dict[tuple[int, int], int] = {}
@@ -87,9 +87,9 @@ def _turn_of(event: QueuedEvent) -> int:
 class Ties:
     """Reorders the arrivals of each instant once."""
 
-    def __init__(self, queue: EventQueue) -> None:
+    def __init__(self, queue: EventQueue, key: int | None) -> None:
         self._queue = queue
-        self.key: int | None = None
+        self.key = key
         """Seeds the order. With None, simultaneous arrivals keep the order of sending."""
         self._ties_drawn_ns = -1
 

@@ -92,6 +92,7 @@ class Overlay:
         how: Dissemination,
         graph: LinkGraph,
         key: int,
+        flow_limit_bits_per_s: int,
     ) -> None:
         self._queue = queue
         self._links = links
@@ -106,12 +107,13 @@ class Overlay:
         """The link rules in force when `_routes` were found."""
         self._doubtful: list[Node] = []
         """The validators that were then down or attacked."""
+        self._limit_flows(flow_limit_bits_per_s)
 
     def invalidate_routes(self) -> None:
         """Discard the cached routes, because a validator has crashed, frozen or moved."""
         self._conditions = None
 
-    def limit_flows(self, default_bits_per_s: int) -> None:
+    def _limit_flows(self, default_bits_per_s: int) -> None:
         """Limit the connection between two peers to the bandwidth of their edge, if it has one."""
         for a, b, own in self.graph.edges.data():
             node = self._nodes[a]

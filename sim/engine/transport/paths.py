@@ -66,8 +66,9 @@ def packets_of(size_bytes: int) -> int:
 class NetworkPaths:
     """The paths between all validators. `sites` are the regions in which they began the run.
 
-    The builder sets `overlay`, `tunnels` and `tampering` if the scenario has them. A `kind` is one
-    of `message_kinds.CARRIED`, or None for traffic that the rules of attackers cannot select.
+    A live validator has no `queue`. `overlay_on` lays the peer graph over these paths, and attacks
+    set `tampering`. A `kind` is one of `message_kinds.CARRIED`, or None for traffic that the rules
+    of attackers cannot select.
     """
 
     def __init__(
@@ -76,17 +77,16 @@ class NetworkPaths:
         tables: NetworkTables,
         rules: Iterable[LinkRule],
         sites: Sequence[str],
+        queue: EventQueue | None = None,
+        tunnels: TunnelRoutes | None = None,
+        overlay_on: Callable[[NetworkPaths], Overlay] | None = None,
     ) -> None:
         self.nodes = nodes
         self.tables = tables
         self.sites = sites
         self._links = LinkRules(rules, sites)
         self.has_rules = not self._links.idle
-        self.overlay: Overlay | None = None
-        self.floods: FloodPeers | None = None
-        """The peers that broadcasts are flooded to: those of `overlay`, or of a random mesh."""
-        self.tunnels: TunnelRoutes | None = None
-        self._clock: EventQueue | None = None
+        self.tunnels = tunnels
         self.tampering: Tampering | None = None
         self.needs_both_ways = False
         """Whether a link also counts as blocked if acknowledgements cannot come back."""
@@ -95,12 +95,15 @@ class NetworkPaths:
         self._backing_off: dict[tuple[int, int], None] = {}
         """The connections that wait for their retransmission timer."""
         self._rules_of_backoff: list[LinkRule] | None = []
-        self._queue: EventQueue | None = None
+        self._queue = queue
         self._watched_ns = FOREVER_NS
         self._edits = 0
         """How often a validator has moved, or the rules have changed other than by their times."""
         self._medians_ns: list[list[int]] = tables.median_ns.tolist()
         self._loss_ppb: list[list[int]] = tables.loss_ppb.tolist()
+        self.overlay = None if overlay_on is None else overlay_on(self)
+        self.floods: FloodPeers | None = None if self.overlay is None else self.overlay.floods
+        """The peers that broadcasts are flooded to: those of `overlay`, or of a random mesh."""
 
     # -- one message on one link --------------------------------------------------------------
 
@@ -128,18 +131,13 @@ class NetworkPaths:
     ) -> int:
         """Return a drawn delay of traffic other than consensus, with losses and tunnels."""
         delay_ns = self._with_losses_ns(link, regions, size_bytes, delay_ns, bits, left_ns)
-        if self.tunnels is None or self._clock is None:
+        if self.tunnels is None or self._queue is None:
             return delay_ns
-        now_ns = self._clock.now_ns
+        now_ns = self._queue.now_ns
         flow = 2 * (link[0] * len(self.nodes) + link[1]) + 1
         here, there = regions
         paced_ns = max(0, left_ns - now_ns)
         return delay_ns + self.tunnels.cross(here, there, flow, size_bytes, paced_ns, now_ns)
-
-    def route_through(self, tunnels: TunnelRoutes, clock: EventQueue) -> None:
-        """Route the traffic between clouds through tunnels."""
-        self.tunnels = tunnels
-        self._clock = clock
 
     def tunnel_wait_ns(self, departure: Departure, to: int, now_ns: int) -> int:
         """Queue a copy of a consensus message in the tunnels on its path, and return its wait."""
@@ -205,10 +203,10 @@ class NetworkPaths:
 
     def tunnel_ns(self, here: int, there: int) -> int:
         """Return how long the tunnels between two regions need for their whole backlog."""
-        if self.tunnels is None or self._clock is None:
+        if self.tunnels is None or self._queue is None:
             return 0
         free_ns = max([0, *(int(each.free_ns) for each in self.tunnels.between(here, there))])
-        return max(0, free_ns - self._clock.now_ns - BURST_NS)
+        return max(0, free_ns - self._queue.now_ns - BURST_NS)
 
     def tunnel_bits_per_s(self, here: int, there: int) -> int:
         """Return the bandwidth of the tunnels between two regions, or else UNLIMITED."""
@@ -383,11 +381,6 @@ class NetworkPaths:
         """Use other link rules from now on."""
         self._links = LinkRules(rules, self.sites)
         self._edits += 1
-        self.announce()
-
-    def watch(self, queue: EventQueue) -> None:
-        """Tell the listeners of every change from now on."""
-        self._queue = queue
         self.announce()
 
     def announce(self) -> None:

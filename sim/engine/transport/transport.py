@@ -20,13 +20,11 @@ queue (`in_flight`), and votes are counted in bulk (`ballots`). Neither changes 
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
 import numpy as np
 
 from sim.engine.events.loop import Loop
 from sim.engine.links.under_way import UnderWay
-from sim.engine.transport.accounts import MessageAccounts
+from sim.engine.transport.accounts import MessageAccounts, MessageTrace
 from sim.engine.transport.broadcasts import Broadcasts
 from sim.engine.transport.bulk_counting import BulkCounting
 from sim.engine.transport.coding import Coding
@@ -36,17 +34,18 @@ from sim.engine.transport.draws import SenderDraws
 from sim.engine.transport.in_flight import NodeSnapshot
 from sim.engine.transport.inbound import Inbound
 from sim.engine.transport.node import MessageReceiver, Node
-from sim.engine.transport.order import MessageOrder
+from sim.engine.transport.order import MessageOrder, Ties
 from sim.engine.transport.outbound import Outbound
 from sim.engine.transport.paths import NetworkPaths
 from sim.engine.transport.traffic import ConsensusTraffic
 from sim.engine.transport.wire import Wire
 from sim.monitor.peers import PeerBounds
 from sim.protocol.limits import Limits
-from sim.protocol.messages import Sizes
-from sim.scenario.sections.connections import ConnectionSettings
-from sim.scenario.sections.dissemination import Coded, Dissemination
+from sim.scenario.model import Scenario
+from sim.scenario.sections.connections import PLAIN
+from sim.scenario.sections.dissemination import Coded
 from sim.world.chance import Chance
+from sim.world.crypto import schemes
 from sim.world.crypto.costs import CostModel
 
 Stages = tuple[type[Broadcasts], type[Outbound], type[Inbound]]
@@ -55,25 +54,26 @@ Stages = tuple[type[Broadcasts], type[Outbound], type[Inbound]]
 class Transport:
     """The pipeline's stages, connected to each other. Verified messages go to `receiver`.
 
-    `aggregate_ns` is the cost per signer of verifying an aggregate signature, or None if the scheme
-    does not aggregate. `bounds` is the monitor that checks the effect of `limits`.
+    `stakes` has one entry for each node, and `costs` are those of `crypto.costs`. `bounds` is the
+    monitor that checks the effect of `limits`.
     """
 
     def __init__(
         self,
+        receiver: MessageReceiver,
         *,
         env: Loop,
+        scenario: Scenario,
+        stakes: list[int],
         costs: CostModel,
         paths: NetworkPaths,
-        dissemination: Dissemination,
         streams: Chance,
         traffic: ConsensusTraffic,
-        receiver: MessageReceiver,
+        trace: MessageTrace | None,
         limits: Limits,
         bounds: PeerBounds,
-        aggregate_ns: int | None,
-        connections: ConnectionSettings,
         order: MessageOrder,
+        has_bulk_traffic: bool,
         stages: Stages = (Broadcasts, Outbound, Inbound),
     ) -> None:
         self.queue = queue = env.queue
@@ -82,38 +82,47 @@ class Transport:
         self.paths = paths
         self.traffic = traffic
         self._order = order
+        sizes, costs, aggregate_ns = schemes.sizes_and_costs(scenario.signatures, costs)
+        if (process := scenario.validators.process) is not None:
+            costs = costs.scaled(process.sign_ns, process.verify_ns)
         self._regions = np.array([node.region for node in nodes], dtype=np.int64)
-        self._draws = [SenderDraws(n.id, self._regions, self.tables, costs, streams) for n in nodes]
+        draws = [SenderDraws(node.id, self._regions, self.tables, costs, streams) for node in nodes]
+        self._draws = draws
         self.under_way = UnderWay(queue)
         reports_to = receiver if limits.stakeless_ppm else None
-        self.accounts = accounts = MessageAccounts(queue, nodes, traffic, reports_to)
+        self.accounts = accounts = MessageAccounts(queue, nodes, traffic, reports_to, trace)
 
         broadcasts, outbound, inbound = stages
+        # Rounds in lockstep have an order of their own, which scripts rely on.
+        ties = Ties(queue, streams.key("validators/ties") if scenario.lockstep is None else None)
+        splits = scenario.validators.parallel_verification
+        shared = queue, paths, accounts
         self.inbound: Inbound = inbound(
-            queue, paths, accounts, receiver, order, limits, bounds, costs, aggregate_ns
+            *shared, receiver, order, limits, bounds, costs, aggregate_ns, ties, splits
         )
         self.bulk = BulkCounting(queue, nodes, self.inbound, receiver)
-        self.wire = Wire(queue, paths, accounts, self.inbound, order, self._draws, self.under_way)
-        self.connections = Connections(queue, paths, accounts, self.wire, connections)
+        self.wire = wire = Wire(*shared, self.inbound, order, draws, self.under_way)
+        tcp = scenario.network.connections or PLAIN
+        self.connections = Connections(*shared, wire, tcp, has_bulk_traffic)
         aggregates = aggregate_ns is not None
         self.outbound: Outbound = outbound(
-            queue, paths, accounts, self.connections, self._draws, limits, bounds, costs, aggregates
+            *shared, self.connections, draws, limits, bounds, costs, aggregates
         )
+        how = scenario.consensus.dissemination
+        coding = None
+        if isinstance(how, Coded):
+            later = self.outbound, self.connections.repeats, self.inbound
+            key = streams.key("validators/relays")
+            signs = how.signs_slices(scenario.protocol.kind)
+            coding = Coding(*shared, *later, how, stakes, sizes, key, signs)
+        priorities = stakes if scenario.network.sending == "by_stake" else None
         self.broadcasts: Broadcasts = broadcasts(
-            queue, paths, self.outbound, self.wire, self._draws, receiver, dissemination, streams
+            queue, paths, self.outbound, wire, draws, receiver, how, streams, coding, priorities
         )
         self.inbound.forwarder = self.broadcasts
+        self.inbound.collector = coding
         bounds.watch(limits, [node.validator for node in nodes])
-        paths.watch(queue)
-
-    def enable_coding(
-        self, code: Coded, stakes: Sequence[int], sizes: Sizes, key: int, *, signs_slices: bool
-    ) -> None:
-        """Broadcast blocks as erasure-coded chunks."""
-        stages = self.outbound, self.connections.repeats, self.inbound
-        self.inbound.collector = self.broadcasts.coding = Coding(
-            self.queue, self.paths, self.accounts, *stages, code, stakes, sizes, key, signs_slices
-        )
+        paths.announce()
 
     def relocate(self, node: Node, region: int) -> None:
         """Move a stopped validator to another region."""

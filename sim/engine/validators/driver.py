@@ -12,13 +12,16 @@ from collections.abc import Callable
 from typing import Any, get_args
 
 from sim.attacks.base import Alarm, Corrupted, Delayed, TwinCommitted
-from sim.engine.events.loop import Loop
+from sim.engine.availability.stated import certificate_costs
 from sim.engine.links.transfers import BURST_BYTES
+from sim.engine.network import ResolvedNetwork
+from sim.engine.payload.base import Payload
 from sim.engine.recording.chain_rows import ChainRows
 from sim.engine.recording.pauses import EVERYONE
 from sim.engine.transport.node import ArmedTimer, MessageReceiver, Node, state_machine_of
 from sim.engine.transport.transmission import Transmission
 from sim.engine.transport.transport import Transport
+from sim.engine.validators.execution_gate import ExecutionGate
 from sim.monitor.monitors import Monitors
 from sim.protocol.effects import (
     Broadcast,
@@ -56,37 +59,35 @@ from sim.protocol.messages import (
     proposed_block,
     wire_size_bytes,
 )
-from sim.protocol.types import Block, BlockId
+from sim.protocol.types import Block
 from sim.protocol.validator import Validator
 from sim.protocol.words import FARTHEST, Again, Certificate, Missing, Word, parts
 from sim.world.agents.kinds import NEVER
-from sim.world.crypto.batch_certificates import CertificateCosts
 from sim.world.crypto.signing import Signatures
-from sim.world.payload import Payload
 
 
 class Driver(MessageReceiver):
     """Drives all validators of one run.
 
     The `monitors` receive, in order, every observation, every message when it is signed, and every
-    proposal when it is made and when it is sent.
+    proposal when it is made and when it is sent. `transport_to` builds the transport that delivers
+    to this driver.
     """
 
     def __init__(
         self,
         *,
-        env: Loop,
-        nodes: list[Node],
+        resolved: ResolvedNetwork,
         payload: Payload,
         signatures: Signatures,
         monitors: Monitors,
         chain_rows: ChainRows,
-        certificate_costs: CertificateCosts,
-        fsync_ns: int = 0,
+        transport_to: Callable[[MessageReceiver], Transport],
     ) -> None:
-        self.env = env
-        self.queue = env.queue
-        self.nodes = nodes
+        scenario = resolved.scenario
+        self.env = resolved.env
+        self.queue = resolved.env.queue
+        self.nodes = resolved.nodes
         self.payload = payload
         self.signatures = signatures
         self._monitors = monitors
@@ -96,9 +97,6 @@ class Driver(MessageReceiver):
         self._sent = chain_rows.pauses.sent
         conduct = chain_rows.conduct
         self._receipts = conduct if conduct is not None and conduct.keeps_receipts else None
-        self.transport: Transport
-        self.gate: Any = None
-        """The `ExecutionGate`, if execution holds consensus back."""
         self._lagging = chain_rows.pauses.executing
         self._actions: dict[type, Callable[[Node, Any], None]] = {
             Broadcast: self._broadcast,
@@ -115,15 +113,24 @@ class Driver(MessageReceiver):
         }
         for kind in get_args(Observation):
             self._actions.setdefault(kind, self._notify_monitors)
-        self._certificate_costs = certificate_costs
-        self.on_vote: Callable[[int, BlockId, int], None] | None = None
-        """Called with the voter, the block and the time, if votes certify batches."""
-        self._fsync_ns = fsync_ns
+        self._certificate_costs = certificate_costs(scenario, resolved.costs)
+        # A process waits for its own storage, and a round may be shorter than a write.
+        waits_for_fsync = scenario.validators.process is None and scenario.lockstep is None
+        self._fsync_ns = scenario.validators.fsync_ns if waits_for_fsync else 0
         self._sizes: dict[type, int] = {}
         self._last_signed: tuple[Any, Any, int] = (None, None, 0)
         self._responses: deque[tuple[Node, Event]] = deque()
         self._awaited_batches: dict[tuple[int, int], tuple[RequestPayload, int]] = {}
         """By validator and request id: a request that waits for a new batch, and until when."""
+        self._gate: ExecutionGate | None = None
+        lag = scenario.consensus.execution_lag
+        execution = payload.execution
+        if lag is not None and execution is not None and execution.stages:
+            self._gate = ExecutionGate(
+                resolved, execution, lag, chain_rows, signatures, self._resume
+            )
+        self.transport = transport_to(self)
+        payload.connect(self.transport)
 
     # -- events in ----------------------------------------------------------------------------
 
@@ -214,8 +221,8 @@ class Driver(MessageReceiver):
         now = self.queue.now_ns
         if type(event) is Restarted:
             self._chain_rows.rejoins.on_restart(node.id, now)
-            if self.gate is not None:
-                self.gate.on_restart(node)
+            if self._gate is not None:
+                self._gate.on_restart(node)
         effects = self._step(node, event, now)
         if effects:
             self.execute(node, effects)
@@ -231,14 +238,14 @@ class Driver(MessageReceiver):
     def execute(self, node: Node, effects: list[Any]) -> None:
         """Carry out `effects` in order."""
         for effect in effects:
-            if self._lagging and node.id in self._lagging and self.gate.withholds(node, effect):
+            if self._lagging and node.id in self._lagging and self._withholds(node, effect):
                 continue
             kind = type(effect)  # An `isinstance` that fails costs several times as much.
             if kind is Send:
                 self._send(node, effect)
             elif kind is Committed or kind is ViewChanged:
-                if kind is Committed and self.gate is not None:
-                    self.gate.on_commit(node, effect)
+                if kind is Committed and self._gate is not None:
+                    self._gate.on_commit(node, effect)
                 self._monitors.observe(node.id, self.queue.now_ns, effect)
             elif kind is SetTimer:
                 self._set_timer(node, effect)
@@ -247,7 +254,10 @@ class Driver(MessageReceiver):
             else:
                 self._actions[kind](node, effect)
 
-    def resume(self, node: Node, effects: list[Any]) -> None:
+    def _withholds(self, node: Node, effect: Any) -> bool:
+        return self._gate is not None and self._gate.withholds(node, effect)
+
+    def _resume(self, node: Node, effects: list[Any]) -> None:
         """Carry out effects that were withheld, answers included."""
         self.execute(node, effects)
         self._deliver_responses(self.queue.now_ns)
@@ -341,8 +351,8 @@ class Driver(MessageReceiver):
         to = effect.to
         message = effect.message
         self._sent.append((node.id, type(message), to))
-        if self.on_vote is not None and type(message) is VoteMessage:
-            self.on_vote(node.id, message.vote.block, self.queue.now_ns)
+        if type(message) is VoteMessage:
+            self.payload.on_vote(node.id, message.vote.block, self.queue.now_ns)
         ready = max(self.queue.now_ns, node.durable_ns)
         if self.signatures.needs_signature(node.id, message):
             message, ready = self._sign(node, message)

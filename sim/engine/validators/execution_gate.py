@@ -7,13 +7,16 @@ because a slow execution is no sign of a failed leader.
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from sim.engine.network import ResolvedNetwork
+from sim.engine.payload.execution import Execution
 from sim.engine.recording.chain_rows import ChainRows
 from sim.engine.transport.node import Node
-from sim.engine.validators.driver import Driver
 from sim.protocol.effects import Broadcast, Committed, RequestPayload, Send, SetTimer
+from sim.world.crypto.signing import Signatures
 
 _STALE_AFTER: Final = 8
 """A withheld message is dropped once its peers have committed this many blocks without it."""
@@ -33,20 +36,28 @@ class _Withheld:
 class ExecutionGate:
     """Withholds the effects of validators with more than `lag` unexecuted blocks.
 
-    `width` is the number of blocks that count as one: those of a round in a DAG. A block counts as
-    missed if a validator commits it more than `timer_ns` after the first one did.
+    The blocks of a round in a DAG count as one. A block counts as missed if a validator commits it
+    more than a view timeout after the first one did. `resume` carries out withheld effects.
     """
 
     def __init__(
-        self, driver: Driver, execution: Any, rows: ChainRows, lag: int, width: int, timer_ns: int
+        self,
+        resolved: ResolvedNetwork,
+        execution: Execution[Any],
+        lag: int,
+        rows: ChainRows,
+        signatures: Signatures,
+        resume: Callable[[Node, list[Any]], None],
     ) -> None:
-        self._driver = driver
-        self._queue = driver.queue
+        self._queue = resolved.env.queue
         self._execution = execution
         self._rows = rows
+        self._signatures = signatures
+        self._resume = resume
+        width = 1 if resolved.chained else len(resolved.nodes)
         self._most = lag * width
         self._stale_after = _STALE_AFTER * width
-        self._timer_ns = timer_ns
+        self._timer_ns = resolved.scenario.consensus.timer_base_ns
         self._withheld: dict[int, _Withheld] = {}
         self._lagging = rows.pauses.executing
         self._front = 0
@@ -108,7 +119,7 @@ class ExecutionGate:
             return True
         entry = (self._rows.heights[node.id], effect)
         if kind is Send or kind is Broadcast:
-            if not self._driver.signatures.needs_signature(node.id, effect.message):
+            if not self._signatures.needs_signature(node.id, effect.message):
                 return False
         elif kind is not RequestPayload or effect.refs:
             return False
@@ -128,4 +139,4 @@ class ExecutionGate:
             self._rows.pauses.record_execution(node.id, self._queue.now_ns)
             del self._lagging[node.id]
             self._rows.rejoins.on_executed(node.id)
-            self._driver.resume(node, [*held.timers.values(), *(each for _, each in held.effects)])
+            self._resume(node, [*held.timers.values(), *(each for _, each in held.effects)])

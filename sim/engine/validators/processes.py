@@ -16,7 +16,7 @@ from sim.engine.transport.accounts import epoch_and_view
 from sim.engine.transport.broadcasts import Broadcasts
 from sim.engine.transport.copies import QueuedCopy
 from sim.engine.transport.inbound import Inbound
-from sim.engine.transport.node import Node
+from sim.engine.transport.node import MessageReceiver, Node
 from sim.engine.transport.outbound import Outbound
 from sim.engine.transport.transmission import Transmission
 from sim.engine.transport.transport import Transport
@@ -89,8 +89,9 @@ class _Processes:
 class ProcessTransport(Transport):
     """The transport of a scenario with `validators.process`."""
 
-    def __init__(self, process: ProcessCosts, **parts: Any) -> None:
-        super().__init__(stages=(_ProcessBroadcasts, _ProcessOutbound, _ProcessInbound), **parts)
+    def __init__(self, process: ProcessCosts, receiver: MessageReceiver, **parts: Any) -> None:
+        kinds = _ProcessBroadcasts, _ProcessOutbound, _ProcessInbound
+        super().__init__(receiver, stages=kinds, **parts)
         processes = _Processes(process, self.queue, len(self.nodes), parts["streams"])
         stages: list[Any] = [self.broadcasts, self.outbound, self.inbound]
         for stage in stages:

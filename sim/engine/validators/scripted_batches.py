@@ -9,13 +9,13 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable
 
+from sim.engine.payload.base import FinalTx, Payload
 from sim.protocol.types import PayloadRef
 from sim.scenario.sections.lockstep import BATCH_BYTES, LockstepBatch
 from sim.world.agents.kinds import NEVER
-from sim.world.payload import FinalTx, NoPayload
 
 
-class ScriptedBatches(NoPayload):
+class ScriptedBatches(Payload):
     """The source of transactions for `lockstep.batches`. It keeps no state."""
 
     def __init__(self, batches: Iterable[LockstepBatch], round_ns: int) -> None:

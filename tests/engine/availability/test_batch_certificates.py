@@ -86,7 +86,7 @@ def table_of(tmp_path, weights, **more):
     """Return the table of a batch that the validators hold after 0, 20, 50 and 90 ms."""
     transport = Probe(scenario(tmp_path, **world(**more))).world.transport
     store = OneBatch(0, 20 * MS, 50 * MS, 90 * MS)
-    return CertificateTable(store, transport, [WEST] * 4, np.array(weights), 1)
+    return CertificateTable(store, store.take_closed, transport, np.array(weights), 1)
 
 
 def known_ms(table):

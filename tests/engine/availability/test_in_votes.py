@@ -107,7 +107,7 @@ def test_a_watermark_ends_at_a_gap(tmp_path):
     sections["agents"] |= {"gateways": {"ids": [0]}}
     payload = Probe(scenario(tmp_path, **sections)).run().world.driver.payload
     later = payload._agent_model.uncommitted()[-3]
-    assert payload.held_ns([later]).max() < 1_500 * MS
+    assert payload._agent_model.held_ns([later]).max() < 1_500 * MS
     assert payload.ready_ns(1, (later,), 1_500 * MS) == NEVER
 
 

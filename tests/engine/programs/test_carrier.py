@@ -445,15 +445,11 @@ def test_a_program_gets_a_batch_only_when_it_has_crossed_the_link() -> None:
     handed = []
     handle = probe.world.driver.handle
 
-    class Listening:
-        env = probe.world.driver.env
-        nodes = probe.world.driver.nodes
-
-        def handle(self, node: Any, event: Any) -> None:
-            handed.append(node.id)
-            handle(node, event)
+    def listen(node: Any, event: Any) -> None:
+        handed.append(node.id)
+        handle(node, event)
 
     probe.run(to_ns=1)
-    probe.world.driver.payload._driver = Listening()
+    probe.world.driver.payload._handle = listen
     probe.run().end()
     assert handed.count(0) == pytest.approx(210, abs=12)

@@ -40,6 +40,7 @@ class Connections(DepartureHandler):
         accounts: MessageAccounts,
         wire: Wire,
         settings: ConnectionSettings,
+        are_all_busy: bool,
     ) -> None:
         self._queue = queue
         self._paths = paths
@@ -52,7 +53,9 @@ class Connections(DepartureHandler):
         self.windows = windows
         self.outages: ConnectionOutages | None = None
         if settings.backs_off:
-            self.outages = ConnectionOutages(queue, paths, windows, self._retransmit, settings)
+            self.outages = ConnectionOutages(
+                queue, paths, windows, self._retransmit, settings, are_all_busy
+            )
             wire.min_timeout_ns = (settings.retransmission or Retransmission()).min_timeout_ns
         self.repeats = Repeats(queue, self._nodes, self.outages)
         self._conditions: object = None

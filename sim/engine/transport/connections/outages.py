@@ -62,6 +62,7 @@ class ConnectionOutages:
         windows: Windows | None,
         retransmit: Retransmit,
         settings: ConnectionSettings,
+        are_all_busy: bool,
     ) -> None:
         self._queue = queue
         self._paths = paths
@@ -73,7 +74,7 @@ class ConnectionOutages:
         self._buffer_bytes = settings.streams * self._timer.buffer_bytes
         self._reconnect = settings.reconnect
         self._outages: dict[tuple[int, int], ConnectionOutage] = {}
-        self.are_all_busy = False
+        self.are_all_busy = are_all_busy
         """Whether traffic in bulk uses every connection, so that each notices a cut at once."""
         self._ended: list[tuple[int, int]] = []
         """The busy connections whose outages have ended since the links were last looked at."""

@@ -9,13 +9,17 @@ from __future__ import annotations
 from array import array
 from bisect import bisect_right
 from collections.abc import Callable
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
-from sim.engine.clients.execution import Execution
+from sim.engine.events.row_stream import RowStream
 from sim.engine.network import ResolvedNetwork
+from sim.engine.payload.base import FinalTx, Payload, Submissions
+from sim.engine.payload.execution import Execution
+from sim.engine.payload.fine_latency import record_agent_latencies
+from sim.engine.payload.waiting import record_waiting_agents
+from sim.engine.stations.rows import StationRows
 from sim.protocol.types import Block, BlockId, PayloadRef
 from sim.world.agents.kinds import GRID_NS, NEVER, UNDER_WAY
-from sim.world.payload import FinalTx
 
 if TYPE_CHECKING:
     from sim.world.agents.model import AgentModel
@@ -50,12 +54,12 @@ class _CommittedBatches:
         return [PayloadRef(self._gateway, *row) for row in zip(*columns, strict=True)]
 
 
-class AgentPayload:
+class AgentPayload(Payload):
     """Supplies validators with references to the agents' transaction batches.
 
     `horizon(now_ns)` returns the time before which no fault affects the agent model, so that the
     model may run ahead up to it. A voter pulls batches that are still in transit after
-    `pull_after_ns`.
+    `agents.pull_after`.
     """
 
     def __init__(
@@ -63,11 +67,12 @@ class AgentPayload:
         agent_model: AgentModel,
         horizon: Callable[[int], int],
         resolved: ResolvedNetwork,
-        pull_after_ns: int | None,
+        rows: RowStream,
     ) -> None:
         self._agent_model = agent_model
         self._horizon = horizon
-        self._pull_after_ns = pull_after_ns
+        agents = resolved.scenario.agents
+        self._pull_after_ns = None if agents is None else agents.pull_after_ns
         self._waits: dict[tuple[int, tuple[PayloadRef, ...]], tuple[int, int]] = {}
         """When each wait of a voter began, and how often it has timed out."""
         self._returned: dict[int, list[PayloadRef]] = {}
@@ -79,7 +84,14 @@ class AgentPayload:
         self._room = max(1, resolved.scenario.consensus.mempool_refs // len(resolved.nodes))
         """The most batches of one gateway that a mempool takes."""
         self._env = resolved.env
-        self.execution = Execution(resolved, self._on_executed)
+        self._execution = Execution(resolved, self._on_executed)
+        self._resolved = resolved
+        self._rows = rows
+        self._stations = StationRows(rows, self._execution.station_sums())
+
+    @property
+    def execution(self) -> Execution[Any] | None:
+        return self._execution
 
     def _advance_agents(self, now_ns: int) -> None:
         if self._agent_model.now_ns < now_ns:
@@ -164,10 +176,6 @@ class AgentPayload:
             self._held[id(refs)] = found
         return found[1]
 
-    def own_batch_ns(self, validator: int, first: int, now_ns: int) -> int:
-        """Return `now_ns`, because the agent model does not predict when a batch closes."""
-        return now_ns
-
     def next_batch_ns(self, validator: int, next_tx: tuple[int, ...], now_ns: int) -> int:
         """Return when the validator holds a batch starting at `next_tx`, or when to ask again."""
         self._advance_agents(now_ns)
@@ -206,8 +214,22 @@ class AgentPayload:
 
     def execute(self, block_id: BlockId, refs: tuple[PayloadRef, ...], now_ns: int) -> None:
         """Execute the batches that `order` has returned, and then respond to their agents."""
-        self.execution.run(block_id, refs, sum([ref.tx_count for ref in refs]), now_ns)
+        self._execution.run(block_id, refs, sum([ref.tx_count for ref in refs]), now_ns)
 
     def _on_executed(self, refs: tuple[PayloadRef, ...]) -> None:
         self._advance_agents(self._env.now)
         self._agent_model.answer(refs, self._env.now)
+
+    def submissions(self, ref: PayloadRef) -> list[Submissions]:
+        return [Submissions(at_ns, at_ns, 1) for _, at_ns in self._agent_model.transactions(ref)]
+
+    def uncommitted(self) -> list[tuple[int, Submissions]]:
+        refs = self._agent_model.uncommitted()
+        return [(ref.gateway, each) for ref in refs for each in self.submissions(ref)]
+
+    def close_second(self, now_ns: int) -> None:
+        self._stations.close_second(now_ns)
+
+    def finish(self, step_s: int, now_ns: int) -> None:
+        record_waiting_agents(self._rows, self._agent_model, self._resolved.tables.regions)
+        record_agent_latencies(self._rows, self._agent_model, step_s)

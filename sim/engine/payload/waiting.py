@@ -10,13 +10,12 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from sim.engine.clients.clients import ClientPayload
 from sim.engine.events.row_stream import RowStream
+from sim.engine.payload.base import Submissions
 from sim.record.metrics.histogram import BUCKETS, bucket_edges, buckets_of
 from sim.record.tables.definitions import table_of
 from sim.world.agents.kinds import KINDS, TRANSACTION
 from sim.world.chance import I64
-from sim.world.payload import Payload
 
 if TYPE_CHECKING:
     from sim.world.agents.model import AgentModel
@@ -25,10 +24,10 @@ _ORIGINS = ("workload", "attack")
 
 
 def record_waiting_clients(
-    rows: RowStream, payload: Payload, regions: Sequence[str], now_ns: int
+    rows: RowStream, parts: list[tuple[int, Submissions]], regions: Sequence[str], now_ns: int
 ) -> None:
     """Write the clients' unanswered transactions. `regions` has the region of each validator."""
-    if isinstance(payload, ClientPayload) and (parts := payload.unanswered()):
+    if parts:
         names = list(dict.fromkeys(regions))
         # A part counts as old as its newest transaction, so that no age is overstated.
         found = [(TRANSACTION, names.index(regions[g]), 0, now_ns - p.last_ns) for g, p in parts]

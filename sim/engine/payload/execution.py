@@ -7,8 +7,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, Generic, NamedTuple, TypeVar
 
-from sim.engine.clients.first_commits import FirstCommits
 from sim.engine.network import ResolvedNetwork
+from sim.engine.payload.first_commits import FirstCommits
 from sim.engine.stations.rows import StationSums
 from sim.engine.stations.servers import EXECUTION, Servers
 from sim.engine.stations.stage import Stage

@@ -1,0 +1,1 @@
+"""The interface of all sources of transactions, their shared parts, and the agents' source."""

@@ -471,7 +471,7 @@ def scenario_field_counts(kind: type[Any], module: str) -> bool:
     """Count reads by who carries a scenario out, not by who loads or prints it.
 
     Expectations are judged by the monitors, with helpers that stand beside their definition;
-    so are alert rules; stakes are dealt by the engine from amounts that the limits on exposure need
+    so are alert rules; stakes are dealt by the engine from amounts that the scenario's checks need
     too; so are places, distributions of faults and plans of rollouts. Nobody else asks for them
     once a scenario is loaded.
     """
@@ -514,7 +514,7 @@ def scenario_field_counts(kind: type[Any], module: str) -> bool:
         "StateSyncSettings",
         "WithLabel",
     ):
-        named = ("hardware", "sybils", "validators", "state_sync", "roster", "exposure")
+        named = ("hardware", "sybils", "validators", "state_sync", "roster", "stakes")
         if (
             module.startswith("sim.scenario.")
             and module.rpartition(".")[2] in named
@@ -522,7 +522,7 @@ def scenario_field_counts(kind: type[Any], module: str) -> bool:
         ):
             return True
     elif kind.__name__ in STAKES + PLACES:
-        beside = "sim.scenario.notes.exposure"
+        beside = "sim.scenario.stakes"
     elif module == "sim.scenario.coalitions":
         return True  # It decides for the engine which attacks cooperate.
     elif kind.__module__.startswith(("sim.attacks", "sim.faults", "sim.settings.", "sim.world.")):

@@ -10,9 +10,9 @@ from collections.abc import Callable
 
 import polars as pl
 
-from sim.engine.clients.first_commits import FirstCommits
 from sim.engine.events.row_stream import RowStream
 from sim.engine.network import ResolvedNetwork
+from sim.engine.payload.first_commits import FirstCommits
 from sim.engine.recording.blocks import BlockRecord, BlockRows
 from sim.engine.recording.certificates import CertificateRows
 from sim.engine.recording.conduct import ConductRows
@@ -29,11 +29,7 @@ from sim.engine.recording.surviving_branch import (
 )
 from sim.engine.recording.views import ViewRows
 from sim.monitor.base import NOBODY, handlers_of
-from sim.protocol.effects import (
-    Committed,
-    FellBehind,
-    SnapshotInstalled,
-)
+from sim.protocol.effects import Committed, FellBehind, SnapshotInstalled
 from sim.protocol.messages import Sizes
 from sim.protocol.types import Block, BlockId, EpochParameters
 from sim.protocol.units import SECOND_NS

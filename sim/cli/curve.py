@@ -39,23 +39,6 @@ _Labels = Annotated[
     list[str] | None,
     _list_option("--label", "TEXT", "Curve label. Give one per curve, in order."),
 ]
-_Costs = Annotated[
-    list[str] | None,
-    _list_option(
-        "--cost",
-        "NAME",
-        "A cost to fit: receive, verify, hash_per_kib, store_per_kib, execute, delay, message or "
-        "window. Default: verify and delay.",
-    ),
-]
-_Sizes = Annotated[
-    list[int] | None,
-    _list_option(
-        "--size",
-        "COUNT",
-        "Network size to fit to, in validators. Default: the scenario's.",
-    ),
-]
 
 
 @app.command(epilog="Example: creto-sim curve published/two_chain --set clients.costs={}")

@@ -247,14 +247,6 @@ def drawn_ends(found: Interval) -> tuple[float, float]:
     return lower, upper
 
 
-def draw_points(
-    axes: Axes, x: F64, y: F64, bars: Any, colour: str, label: str | None = None
-) -> None:
-    """Draw points with their intervals. `bars` is Matplotlib's `yerr`."""
-    look: dict[str, Any] = {"fmt": "o", "ms": 3.5, "lw": 0.9, "capsize": 1.5}
-    axes.errorbar(x, y, yerr=bars, color=colour, label=label, **look)
-
-
 def draw_heat_map(
     figure: Figure,
     axes: Axes,

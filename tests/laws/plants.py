@@ -199,7 +199,12 @@ def faults_draw_by_their_place_in_the_file(patch: Patch) -> None:
 
 @caught_by("all_bytes_load_a_machine", 29)
 def the_bytes_of_clients_load_no_link(patch: Patch) -> None:
-    _then(patch, MachineRows, "__init__", lambda _, rows, *args: setattr(rows, "_submitted", None))
+    def nothing(now_ns: int) -> list[int]:
+        return []
+
+    _then(
+        patch, MachineRows, "__init__", lambda _, rows, *args: setattr(rows, "_submitted", nothing)
+    )
 
 
 @caught_by("a_machine_over_its_capacity_is_overloaded", 71)

@@ -171,7 +171,8 @@ def test_a_campaign_that_is_cut_short_says_how_many_scenarios_were_asked_for(pla
 def test_an_experiment_that_is_cut_short_leaves_no_frame_of_an_earlier_request(place):
     options = {"out": "shared", "workers": 0, "progress": False}
     assert (sim.recovery("standby.yaml", draws=10, **options).path / "recovery.parquet").exists()
-    cut = sim.recovery("standby.yaml", draws=20, budget="1 us", **options)
+    other = sim.load_scenario("standby.yaml", seed=2)
+    cut = sim.recovery(other, draws=10, budget="1 us", **options)
     assert [file.name for file in cut.path.glob("*.p*")] == ["so_far.parquet"]
 
 

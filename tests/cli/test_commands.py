@@ -210,7 +210,7 @@ def test_the_help_gives_choices_ranges_and_defaults(call: Callable[..., Result])
         ["run", "small", "--seed", "x"],
         ["run", "small", "--set", "seed"],
         ["check", "small", "nope"],
-        ["list", "empty"],
+        ["list", "nothing_of_that_name"],
         ["verify", "scenarios"],
         ["calibrate", "no/folder/costs.json"],
     ],

@@ -172,8 +172,9 @@ def test_an_experiment_that_is_cut_short_leaves_no_frame_of_an_earlier_request(p
     options = {"out": "shared", "workers": 0, "progress": False}
     assert (sim.recovery("standby.yaml", draws=10, **options).path / "recovery.parquet").exists()
     other = sim.load_scenario("standby.yaml", seed=2)
-    cut = sim.recovery(other, draws=10, budget="1 us", **options)
-    assert [file.name for file in cut.path.glob("*.p*")] == ["so_far.parquet"]
+    cut = sim.recovery(other, draws=20, budget="1 us", **options)
+    assert read_search(cut.path)["state"] == "unfinished"
+    assert pl.read_parquet("shared/recovery.parquet").equals(cut.frame())
 
 
 @pytest.mark.slow

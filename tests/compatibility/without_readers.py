@@ -23,14 +23,15 @@ def opened(folder):
     from tests.compatibility.samples import printed
 
     found = sim.open(folder)
-    rows = {name: frame.height for name, frame in found.frames().items()}
+    rows = {}
     if isinstance(found, sim.Result):
         stored = {file.stem for file in found.path.glob("**/replicate=*/*.parquet")}
         is_whole = stored >= {name for (*_, name), each in found.digests().items() if each.rows}
-        names = found.tables() if is_whole else stored
-        rows |= {name: found.table(name).collect().height for name in names}
+        names = found.tables() if is_whole else ("runs", *stored)
+        rows = {name: found.table(name).collect().height for name in names}
         if not is_whole:  # The notebooks shipped only the tables that they read.
             return {"rows": rows, "shown": ""}
+    rows = {name: frame.height for name, frame in found.frames().items()} | rows
     return {"rows": rows, "shown": printed("show", "--all", folder)}
 
 

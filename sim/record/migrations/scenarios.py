@@ -55,7 +55,8 @@ def migrate(root: YamlNode, file: Path, text: str) -> None:
         _rename_keys(root)
         written_in = stated
     elif _is_finding(file):
-        written_in = stated or _format_of_search(file.parent)
+        is_current = stated is not None and stated not in _EARLIER_FORMATS
+        written_in = stated if is_current else _format_of_search(file.parent)
         if written_in in _EARLIER_FORMATS and (searched := _tree_in(file.parent)) is not None:
             _name_copies(root, searched, file.parent / COPIES)
     elif _COUNTEREXAMPLE.match(text):

@@ -110,10 +110,11 @@ def simulated(run):
 
 
 def whole_run(scenario, monkeypatch):
-    """Return a run that was simulated from the whole files, and keeps them."""
+    """Return a run that was simulated from the whole files, and keeps only those, as 0.7 did."""
     with monkeypatch.context() as patch:
         patch.setattr("sim.engine.run.reduced", lambda point: point)
         patch.setattr(inputs, "extracts", lambda _: {})
+        patch.setattr("sim.engine.run.result_files", inputs.input_files)
         return sim.run(scenario, "whole")
 
 

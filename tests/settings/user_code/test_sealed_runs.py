@@ -300,6 +300,7 @@ def make_older(run):
 @pytest.mark.parametrize("latest", ["copy", "old link", "dangling", "missing"])
 def test_latest_never_shows_an_old_run_in_silence(latest, caplog):
     old = make_older(simulate(load()).path)
+    caplog.clear()  # The first run announces its new key.
     new = simulate(load("seed=2")).path
     link = old.with_name("latest")
     assert open_run(link).path == new

@@ -41,7 +41,7 @@ def sender_of(scenario: Scenario | Mapping[str, Any]) -> Path | None:
 
 
 def release(scenario: Scenario | Mapping[str, Any]) -> None:
-    """Let all code of a scenario run, also in the scenarios that share it."""
+    """Mark the code of a scenario as trusted, also in the scenarios that share it."""
     for name in _code_names(scenario):
         name.received_from = None
 

@@ -60,7 +60,9 @@ def interrupted(scenario, out, at_ns):
 def test_a_world_that_stops_twice_has_its_stored_digests(name, tmp_path, caplog):
     with chdir(ROOT):
         scenario = WORLDS[name].load().points()[0].scenario
-    is_program, reached_ns, saved = name == "program", 0, tmp_path / "c" / "0-0"
+    is_program = name == "program"
+    reached_ns = 0
+    saved = tmp_path / "c" / "0-0"
     for third in (1, 2, 4):
         stop_ns = scenario.duration_ns * third // 3
         began_ns, result = part_of(scenario, tmp_path / str(third), saved, stop_ns)

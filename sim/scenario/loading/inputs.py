@@ -10,18 +10,18 @@ import hashlib
 import os
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
-from functools import cache
 from pathlib import Path, PurePosixPath
 from typing import Any
 
 from sim.inputs.extracts import EXTRACTS, extract_of, is_extract
-from sim.scenario.loading.own import may_hold_class, own_parts
+from sim.scenario.loading.marking import mark_received
+from sim.scenario.loading.named_files import input_values, is_class, is_input, key_set_at, leaves
+from sim.scenario.loading.own import own_parts
 from sim.scenario.loading.received import admit
 from sim.scenario.loading.run_folders import manifest_of, resolve_latest
 from sim.scenario.loading.used_data import extracts, readings_by_file
 from sim.scenario.model import Scenario
-from sim.settings.document import YamlNode, read_document
-from sim.settings.errors import Path as Place
+from sim.settings.document import YamlNode
 from sim.settings.fields import to_plain
 from sim.settings.input_files import (
     InputPath,
@@ -31,33 +31,8 @@ from sim.settings.input_files import (
     rename_input,
     with_original_line_ends,
 )
-from sim.settings.user_code.origins import Origin, origins_of
-from sim.settings.user_code.own import COPIES, OwnKind, is_own, locate_kind
+from sim.settings.user_code.own import COPIES, OwnKind, locate_kind
 from sim.settings.user_code.trust import CodeName, received_from
-from sim.world.crypto.costs import known_costs
-
-_FLOWS = (
-    *("messages", "transactions", "registrations", "renewals"),
-    *("lookups by_id", "lookups by_capability"),
-)
-INPUT_KEYS = (
-    ("crypto", "costs"),
-    ("compliance", "access", "policies"),
-    ("compliance", "access", "schema_file"),
-    ("start_from",),
-    *(("agents", "workload", *flow.split(), "arrivals", "file") for flow in _FLOWS),
-    ("clients", "arrivals", "file"),
-    ("faults", "file"),
-    ("network", "delays", "file"),
-    ("network", "delays", "tail", "file"),
-    ("network", "delays", "places", "file"),
-    ("consensus", "dissemination", "graph", "file"),
-    ("protocol", "files"),
-    ("validators", "file"),
-    ("validators", "machine_types", "file"),
-)
-"""The keys whose value is the path of a data file or of a run. A run keeps a copy of each.
-The positions in a list are left out."""
 
 
 class ScenarioFileName(str):
@@ -80,14 +55,14 @@ def read_files(root: YamlNode, scenario: str) -> None:
     Only paths from the command line are tried in the working folder first. Code that somebody
     else's result names or holds is marked as received.
     """
-    unread = [(path, node) for path, node in _leaves(root) if not _is_read(node.content)]
-    for path, node in _leaves(root):
+    unread = [(path, node) for path, node in leaves(root) if not _is_read(node.content)]
+    for path, node in leaves(root):
         text = node.content
         typed = node.place.file == "--set"
         if not isinstance(text, str) or isinstance(text, OwnKind | InputPath):
             continue
-        is_code = _is_class(_key(path), text)
-        if not (is_code or _is_input(_key(path), text)):
+        is_code = is_class(key_set_at(path), text)
+        if not (is_code or is_input(key_set_at(path), text)):
             continue
         file = Path(scenario if typed else node.place.file)
         stored = None if typed or file.name != "scenario.yaml" else manifest_of(file.parent)
@@ -102,73 +77,13 @@ def read_files(root: YamlNode, scenario: str) -> None:
             # A scenario that comes through a pipe has no folder of its own.
             folder = Path() if file.is_relative_to("/dev") and not file.is_file() else file.parent
             node.content = _data(str(text), folder, typed=typed)
-    _mark_received(root, unread)
-    _keep_apart(
-        [node for _, node in _leaves(root) if isinstance(node.content, OwnKind | InputPath)]
-    )
+    mark_received(root, unread)
+    _keep_apart([node for _, node in leaves(root) if isinstance(node.content, OwnKind | InputPath)])
 
 
 def _is_read(value: object) -> bool:
     """Return whether a value is no text, or one that an earlier loading has dealt with."""
     return not isinstance(value, str) or isinstance(value, CodeName | InputPath)
-
-
-def _mark_received(root: YamlNode, read: list[tuple[Place, YamlNode]]) -> None:
-    """Mark the code that a received scenario file names, and commands that get a received file."""
-    around = cache(lambda file: list(origins_of(file)))
-    for path, node in read:
-        value: Any = node.content
-        naming = (each for file in getattr(node.place.file, "family", ()) for each in around(file))
-        if _names_code(path, value):
-            unsigned = (each.folder for each in naming if not _is_signed_code(each, path, value))
-            mark_node(node, received_from(value) or next(unsigned, None))
-        if _key(path) == ("protocol", "files"):
-            file = as_input(value)
-            origins = [*naming, *around(file.origin)]
-        elif _is_word(path, value) and os.path.isabs(value) and (origins := around(value)):
-            file = as_input(value)
-        else:
-            continue
-        for origin in (each for each in origins if not each.covers([file.content or b""])):
-            for word in (each for at, each in _leaves(root) if _is_word(at, each.content)):
-                mark_node(word, origin.folder)
-
-
-def _is_signed_code(origin: Origin, path: Place, name: str) -> bool:
-    """Return whether this user has signed a class's files, or a scenario with the same name."""
-    if isinstance(name, OwnKind):
-        return origin.covers(content for _, content in name.sources)
-    for file, digest in origin.signed.items():
-        if file.name == "scenario.yaml" and has_digest(file, digest):
-            signed = read_document(file.read_text(encoding="utf-8"), str(file), [])
-            for at, node in _leaves(signed) if signed else ():
-                # The meaning of a command's word depends on its position.
-                if node.content == name and (at == path or not _is_word(path, name)):
-                    return True
-    return False
-
-
-def mark_node(node: YamlNode, folder: Path | None) -> CodeName:
-    """Give a node a copy of its name that is received from a folder, or with None, that may run."""
-    text: Any = node.content
-    node.content = name = rename_input(text, text) if isinstance(text, CodeName) else CodeName(text)
-    name.received_from = folder
-    return name
-
-
-def code_nodes(root: YamlNode) -> Iterator[YamlNode]:
-    """Yield the nodes of a tree that name a class, or are a word of a command."""
-    return (node for path, node in _leaves(root) if _names_code(path, node.content))
-
-
-def _names_code(path: Place, value: object) -> bool:
-    return isinstance(value, str) and (_is_class(_key(path), value) or _is_word(path, value))
-
-
-def _is_word(path: Place, value: object) -> bool:
-    """Return whether the value at `path` is a word of a program's command."""
-    key = _key(path)
-    return isinstance(value, str) and (key[:1], key[-1:]) == (("protocol",), ("command",))
 
 
 def _keep_apart(nodes: list[YamlNode]) -> None:
@@ -195,37 +110,6 @@ def _contents(found: Any) -> dict[str, bytes]:
     if isinstance(found, OwnKind):
         return {name: content for name, (_, content) in _code_files(found)}
     return {copy_name(found): found.content or os.fsencode(found.origin)}
-
-
-def _leaves(node: YamlNode, path: Place = ()) -> Iterator[tuple[Place, YamlNode]]:
-    if isinstance(node.content, dict | list):
-        inner = node.content.items() if isinstance(node.content, dict) else enumerate(node.content)
-        for step, item in inner:
-            yield from _leaves(item, (*path, step))
-    else:
-        yield path, node
-
-
-def _key(path: Place) -> tuple[str, ...]:
-    """Return the key that the value at `path` sets; in a sweep, the key that it varies."""
-    steps = path[2:] if path[0] == "sweep" else path
-    return tuple(
-        name
-        for step in steps
-        if isinstance(step, str)
-        for name in step.split(".")
-        if not name.isdecimal()
-    )
-
-
-def _is_class(key: tuple[str, ...], text: str) -> bool:
-    # Under another key than `kind`, a text such as `az:uksouth` is a region.
-    is_named = ".py:" in text or key[-1:] == ("kind",)
-    return is_named and is_own(text) and may_hold_class(".".join(key))
-
-
-def _is_input(key: tuple[str, ...], text: str) -> bool:
-    return key in INPUT_KEYS and not (key == ("crypto", "costs") and text in known_costs())
 
 
 def _data(text: str, folder: Path, *, typed: bool) -> InputPath:
@@ -315,7 +199,7 @@ def result_files(scenario: Scenario) -> dict[str, tuple[Path, bytes]]:
 def attach_extracts(root: YamlNode, folder: Path) -> None:
     """Give each table that the result in a folder keeps whole the extract that it keeps too."""
     listed = (manifest_of(folder) or {}).get("own", {})
-    for _, node in _leaves(root):
+    for _, node in leaves(root):
         if isinstance(path := node.content, InputPath) and path.is_stored and path.content:
             name = _extract_name(path)
             file = folder / COPIES / name
@@ -349,22 +233,6 @@ def data_files(scenario: Scenario) -> dict[str, tuple[Path, bytes]]:
     paths = {part[key]: None for plain in plains for part, key in input_values(plain)}
     kept = extracts(_with_points(scenario)) if paths else {}
     return dict(each for path in paths for each in _data_files(kept.get(path) or as_input(path)))
-
-
-def input_values(plain: Mapping[str, Any]) -> Iterator[tuple[Any, str | int]]:
-    """Yield each map or list of plain YAML values that names a data file or a run, with the key."""
-    for *sections, key in INPUT_KEYS:
-        parts: list[Any] = [plain]
-        for section in sections:
-            inner = [part.get(section) or {} for part in parts]
-            parts = [
-                item for each in inner for item in (each if isinstance(each, list) else [each])
-            ]
-        for part in parts:
-            if isinstance(part.get(key), list):
-                yield from ((part[key], index) for index in range(len(part[key])))
-            elif key in part and _is_input((*sections, key), part[key]):
-                yield part, key
 
 
 def _code_files(kind: OwnKind) -> Iterator[tuple[str, tuple[Path, bytes]]]:

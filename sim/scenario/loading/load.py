@@ -18,13 +18,8 @@ from sim.record.migrations.scenarios import migrate, plain_values
 from sim.scenario.files.placing import complete_validators
 from sim.scenario.formats.defaults import SWITCHES
 from sim.scenario.loading import library, own, received
-from sim.scenario.loading.inputs import (
-    ScenarioFileName,
-    attach_extracts,
-    code_nodes,
-    mark_node,
-    read_files,
-)
+from sim.scenario.loading.inputs import ScenarioFileName, attach_extracts, read_files
+from sim.scenario.loading.marking import code_nodes, mark_node
 from sim.scenario.loading.naming import own_name
 from sim.scenario.loading.pinning import enclosing_axes, pin_axes
 from sim.scenario.loading.run_folders import LATEST, manifest_of, resolve_latest

@@ -15,6 +15,7 @@ from sim.world.chance import Chance, interpolate, mix, mix_array
 from sim.world.network import jitter, regions
 from sim.world.network.tables import NetworkTables, build_tables, uniform_tables
 from tests.world.network.rtt_table import matrix_regions
+from tests.world.network.shape_tables import jitter_table, normal_table
 
 MATRIX_REGIONS = matrix_regions()
 WORD = 2**64 - 1
@@ -28,7 +29,7 @@ def tables() -> NetworkTables:
 
 
 def test_committed_shape_is_what_the_formula_gives() -> None:
-    committed, computed = jitter.shape_table(), jitter.regenerate()
+    committed, computed = jitter.shape_table(), jitter_table()
     assert len(committed) == 2**12 + 1
     assert all(a <= b for a, b in pairwise(committed))
     # Another libm may round the last bit of a transcendental the other way.
@@ -266,7 +267,7 @@ def test_draws_do_not_depend_on_other_pairs() -> None:
 
 def test_the_committed_normal_is_the_standard_one() -> None:
     table = list(jitter.shape_table("normal"))
-    assert table == jitter.regenerate_normal()
+    assert table == normal_table()
     assert table == sorted(table)
     assert [-value for value in reversed(table)] == table
 

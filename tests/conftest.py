@@ -22,6 +22,8 @@ from hypothesis import strategies as st
 os.environ.setdefault("CRETO_SIM_COMPILED", "0")
 # Idle threads of NumPy's linear algebra spin for a tenth of a second in every new process.
 os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
+# The tables of tests are small, and every core has a process of its own.
+os.environ.setdefault("POLARS_MAX_THREADS", "1")
 # The tests sign their results with an existing key, and leave that of the developer alone.
 _CONFIGURATION = tempfile.TemporaryDirectory(prefix="creto-sim-tests-")
 atexit.register(_CONFIGURATION.cleanup)
@@ -92,9 +94,14 @@ _COMPILING = pytest.StashKey[subprocess.Popen[bytes]]()
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Deal neighbouring tests to one process: those of a module share what they simulate."""
+    """Deal neighbouring tests to one process: those of a module share what they simulate.
+
+    The quick tests interpret the agents' kernels, which is quicker for them than compiling.
+    """
     if getattr(config.option, "dist", None) == "load":
         config.option.dist = "worksteal"
+    if config.getoption("markexpr") == "quick":
+        os.environ["NUMBA_DISABLE_JIT"] = "1"
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -105,7 +112,8 @@ def pytest_sessionstart(session: pytest.Session) -> None:
     """
     config = session.config
     whole = config.args_source is pytest.Config.ArgsSource.TESTPATHS
-    if whole and getattr(config.option, "numprocesses", None):
+    is_compiled = "NUMBA_DISABLE_JIT" not in os.environ
+    if whole and is_compiled and getattr(config.option, "numprocesses", None):
         command = "from tests.world.agents.scripts import compile_kernels; compile_kernels()"
         config.stash[_COMPILING] = subprocess.Popen(
             [sys.executable, "-c", command], cwd=config.rootpath

@@ -18,7 +18,6 @@ from notebooks.evidence import fingerprints
 from notebooks.evidence.fingerprints import Fingerprint
 from notebooks.evidence.measurement import Measurement
 from notebooks.evidence.targets import RECOMMENDED, SEEDS, SHORT
-from sim.engine.judging.load.judge import judge_study
 from sim.experiments.scorecard.catalogue import limits_of
 from sim.experiments.scorecard.of_runs import run_figures
 from sim.experiments.scorecard.verdicts import judge_all
@@ -43,7 +42,7 @@ def _fault_free(scenario: Scenario) -> tuple[bool, str, str]:
     with tempfile.TemporaryDirectory() as out:
         run = sim.open_run(sim.run(short, out, progress=False).path)
         served = judge_all(run_figures(run), limits_of())[0]
-        is_sustained = served.verdict != "missed" and judge_study(run, short).state == "carried"
+        is_sustained = served.verdict != "missed" and run.verdict == "met"
     return is_sustained, served.verdict, served.reason
 
 

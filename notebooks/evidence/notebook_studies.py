@@ -14,7 +14,6 @@ from notebooks.evidence import fingerprints
 from notebooks.evidence.fingerprints import Fingerprint, Metrics
 from notebooks.evidence.measurement import Measurement
 from notebooks.evidence.targets import DOCUMENTED, RECOMMENDED, fingerprint
-from sim.engine.judging.load.judge import judge_study
 
 NETWORK = "baselines/three_continents"
 _FULL_SIZE = (10, 50, 100, 150)
@@ -106,15 +105,21 @@ def _protocol_fingerprint() -> Fingerprint:
     return fingerprints.of(network, plan, runs=small_runs(tuple(_PROTOCOLS)))
 
 
+_STATES = {"met": "carried", "missed": "overloaded"}
+
+
 def _agents_run(design: str, agents: int) -> pl.DataFrame:
     scenario = sim.load_scenario(design, {"agents.count": agents, "duration": _AGENTS_DURATION})
     with tempfile.TemporaryDirectory() as out:
         run = sim.open_run(sim.run(scenario, out, progress=False).path)
-        load = judge_study(run, scenario)
+        (load,) = (line for line in run.verdict.lines if line.expectation == "load")
         metrics = run.frame(empty=True).select(_AGENT_METRICS)
     print(f"{design}, {agents:,} agents: {load}; {metrics.row(0)}", flush=True)
     return metrics.with_columns(
-        design=pl.lit(design), agents=agents, load=pl.lit(load.state), reason=pl.lit(str(load))
+        design=pl.lit(design),
+        agents=agents,
+        load=pl.lit(_STATES.get(load.outcome, "unclear")),
+        reason=pl.lit(load.found),
     )
 
 

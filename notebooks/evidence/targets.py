@@ -20,7 +20,7 @@ from notebooks.evidence import fingerprints
 from notebooks.evidence.fingerprints import Fingerprint
 from notebooks.evidence.measurement import Measurement
 from sim.analysis.cost.bill import MonthlyCosts
-from sim.engine.judging.load.disturbance import after_loss
+from sim.engine.judging.aftermath import after_loss
 from sim.engine.judging.machine_use import MachineAccount
 from sim.engine.probe import Probe
 from sim.experiments import recovery
@@ -310,9 +310,14 @@ def _long_partition() -> dict[str, Any]:
     scenario = sim.load_scenario(RECOMMENDED, {"seed": SEEDS[1], **_LONG_PARTITION})
     account = MachineAccount(scenario, Probe(scenario).run().tables)
     after = after_loss(account, scenario.faults[0].at_ns, scenario.expect)
-    is_met = after.judgement.state == "carried" and not after.unserved_share
+    is_met = not after.unmet and not after.unserved_share
     row = {"verdict": "met" if is_met else "missed", "value": after.first * 10**9}
-    return {"change": "long partition", "key": "settled", **row, "reason": str(after.judgement)}
+    return {
+        "change": "long partition",
+        "key": "settled",
+        **row,
+        "reason": str(next(iter(after.unmet), "sustained")),
+    }
 
 
 def _changes() -> pl.DataFrame:

@@ -69,7 +69,7 @@ class VerdictWord(str):
 
     @property
     def lines(self) -> tuple[VerdictLine, ...]:
-        """Each expectation and violated invariant, with its outcome and the observed value."""
+        """Each expectation, check and violated invariant, with its outcome and what was found."""
         return self._full.lines
 
     @property

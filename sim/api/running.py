@@ -70,7 +70,8 @@ def run(
             restart in every replicate and do not affect tables or digests. They are not stored, so
             `verify`, `replay` and `resume` run without them. A run with processes writes no
             checkpoints. Their exceptions mark the run as `failed` and propagate.
-        phase: Called with `building`, `compiling`, `simulating` or `writing` as each begins.
+        phase: Called with `building`, `compiling`, `simulating`, `writing` or `continuing` as each
+            begins.
         started: Called with the run's folder before the first event.
         detail: Replaces the scenario's level of detail: `rounds`, `blocks` or `messages`.
         command: The command line to record in the run's manifest.

@@ -29,6 +29,7 @@ from sim.escapes import command_line
 from sim.scenario.loading.run_folders import LATEST
 
 if TYPE_CHECKING:
+    from sim.monitor.verdict import VerdictLine
     from sim.scenario.model import Scenario
 
 app = typer.Typer()
@@ -140,12 +141,13 @@ def _short_path(run: Path) -> Path:
 def print_verdict(
     screen: Console, outcome: sim.Result, answering: Spent | None = None, then: Sequence[str] = ()
 ) -> None:
-    """Print each unmet expectation, a count of the others, the cost, `then`, and the verdict.
+    """Print each unmet line, the names of the met checks, the cost, `then`, and the verdict.
 
     The cost is the run's time and memory. The times include those of `answering`, which may have
     repeated the run.
     """
     from sim.analysis.story.expectations import with_remarks
+    from sim.analysis.story.terms import acceptance, further_runs
     from sim.monitor.verdict import tally
 
     verdict = outcome.verdict
@@ -163,9 +165,10 @@ def print_verdict(
         screen.out(f"{plural(left, 'more line')} in summary.json", style="dim")
     if verdict.points:
         screen.out(f"points: {tally([each.outcome for each in verdict.points])}")
-    count = f"met: {plural(met, 'other expectation' if shown else 'expectation')}"
     if met and not verdict.points:
-        screen.out(count)
+        print_hanging(screen, "met: ", _met_text([line for line in lines if line not in shown]))
+    for text in filter(None, (acceptance(outcome), further_runs(outcome))):
+        screen.out(text)
     wall_ns, cpu_ns = answering or Spent()
     peak_bytes = max((result.peak_memory_bytes for result in outcome.results), default=0)
     digest = outcome.digest or ""
@@ -182,13 +185,20 @@ def print_verdict(
     screen.out(_verdict_text(outcome), style=f"bold {COLOURS[verdict.outcome]}")
 
 
+def _met_text(lines: Sequence[VerdictLine]) -> str:
+    """Name the checks among some lines, and count the expectations."""
+    checks = [e.expectation for e in lines if e.check or e.expectation == "safety held"]
+    stated = len(lines) - len(checks)
+    return join(*checks, plural(stated, "expectation") if stated else "", by=", ")
+
+
 def _verdict_text(outcome: sim.Result) -> str:
     """Return the verdict with its label, and with what a reader must not overlook beside it."""
     from sim.analysis.story.overview import ENDINGS
-    from sim.analysis.story.reservations import reservation
+    from sim.analysis.story.terms import concessions
 
     verdict = outcome.verdict.outcome
-    but = reservation(verdict, [each.metrics for each in outcome.results])
+    but = concessions(outcome)
     ending = "" if outcome.state == "complete" else f" (the run {ENDINGS[outcome.state]})"
     return join(f"verdict: {verdict}", but, by=", ") + ending
 

@@ -25,7 +25,7 @@ from sim.analysis.story.overview import (
     point_table,
     sobol_table,
 )
-from sim.analysis.story.reservations import reservation_of
+from sim.analysis.story.terms import acceptance, concessions, further_runs
 from sim.analysis.story.troubles import TROUBLES, study_troubles
 from sim.cli.answers import print_card, print_table
 from sim.cli.result_lines import print_gaps, print_labelled, print_lines, print_sentences
@@ -62,7 +62,7 @@ def run_parts(
     screen: Console, run: Run, metrics: Sequence[str], confidence: float
 ) -> Iterator[OutputPart]:
     """Yield the parts of a run or a study."""
-    heading = join(f"{run.path}: {run.state}", run.verdict, reservation_of(run), by=", ")
+    heading = join(f"{run.path}: {run.state}", run.verdict, concessions(run), by=", ")
     yield OutputPart.fixed(partial(screen.out, heading))
     yield OutputPart.fixed(partial(print_sentences, screen, run, answer(run)))
     yield OutputPart.fixed(partial(_print_state, screen, run))
@@ -143,8 +143,10 @@ def _verdict_part(screen: Console, run: Run) -> OutputPart:
 
     def show(is_whole: int) -> None:
         print_lines(screen, lines if is_whole else needed, wrapped=True)
+        for text in filter(None, (acceptance(run), further_runs(run))):
+            print_hanging(screen, "", text)
 
-    return OutputPart(show, int(met > 0), lambda _: plural(met, "met expectation"), _EXPECTATIONS)
+    return OutputPart(show, int(met > 0), lambda _: plural(met, "met check"), _EXPECTATIONS)
 
 
 def _study_verdict_part(screen: Console, run: Run) -> OutputPart:

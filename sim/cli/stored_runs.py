@@ -125,12 +125,12 @@ def print_runs(screen: Console, runs: Sequence[ListedRun]) -> None:
 
 def _outcome(run: ListedRun) -> str:
     """Return a run's verdict. The study of an experiment has none that answers its question."""
-    from sim.analysis.story.reservations import reservation_of
+    from sim.analysis.story.terms import concessions
     from sim.answers.stored import NAME
     from sim.record.folder.runs import open_run
 
     if (run.path / NAME).is_file():
         return "experiment"
     outcome = run.outcome()
-    is_qualified = outcome == "met" and reservation_of(open_run(run.path))
-    return "met, with failures" if is_qualified else outcome
+    is_qualified = outcome == "met" and concessions(open_run(run.path))
+    return "met, relaxed" if is_qualified else outcome

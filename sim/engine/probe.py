@@ -8,11 +8,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
-from functools import cached_property
+from functools import cached_property, partial
 
 from sim.engine.build import Replicate, build
-from sim.engine.lifecycle.garbage import rare_collections
-from sim.engine.run import TICK_NS, close_tables, is_large, judge_replicate, recording_of
+from sim.engine.ending import TICK_NS, close_tables, facts_of, is_large, recording_of
+from sim.engine.judging.decision import RunFacts, decide
+from sim.engine.lifecycle.garbage import frozen_heap, rare_collections
+from sim.engine.lifecycle.own_code import restored_modules
 from sim.engine.variation import UNVARIED, Variation
 from sim.monitor.base import Violation
 from sim.monitor.verdict import Verdict
@@ -138,16 +140,40 @@ class Probe:
         return run_digest([(0, self._replicate_number, own)])
 
     @cached_property
-    def _metrics_and_verdict(self) -> tuple[Mapping[str, int | None], Verdict]:
+    def facts(self) -> RunFacts:
+        """What the verdict rests on. Reading this ends the replicate."""
         tables = self.tables
-        return judge_replicate(self.world, self.violations, tables, self._shared)
+        return facts_of(self.world, self.violations, tables, self._shared)
 
     @property
     def metrics(self) -> Mapping[str, int | None]:
         """Every metric by name; None where there was nothing to measure."""
-        return self._metrics_and_verdict[0]
+        return self.facts.window.metrics
 
-    @property
+    @cached_property
     def verdict(self) -> Verdict:
-        """The verdict on the scenario's expectations; after an early stop at best inconclusive."""
-        return self._metrics_and_verdict[1]
+        """The verdict; after an early stop at best inconclusive.
+
+        An open check is decided by further runs of the scenario, which see no change to `world`.
+        """
+        variation = self.world.resolved.variation
+        return decide(
+            self.facts, partial(further_run, number=self._replicate_number, variation=variation)
+        )
+
+
+def further_run(
+    scenario: Scenario,
+    number: int,
+    *,
+    variation: Variation = UNVARIED,
+    watch: Callable[[], None] = lambda: None,
+) -> RunFacts:
+    """Simulate a replicate for a verdict alone. `watch` is called regularly, and may raise."""
+    with restored_modules(scenario), frozen_heap(large=is_large(scenario)):
+        probe = Probe(scenario, number, variation=variation)
+        probe.world.runs_until_ns = scenario.duration_ns
+        try:
+            return probe.run(lambda _: watch()).facts
+        finally:
+            probe.world.end_program()

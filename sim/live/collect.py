@@ -13,8 +13,9 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
+from sim.engine.ending import recording_of
 from sim.engine.events.row_stream import RowStream
-from sim.engine.run import RunOutcome, identity, new_directory, recording_of
+from sim.engine.run import RunOutcome, identity, new_directory
 from sim.live.comparison import commit_transactions, live_metrics, real_blocks
 from sim.live.deployed import deployable, network_id
 from sim.live.plan import LiveError

@@ -1,15 +1,12 @@
-"""The verdict of a run, which compares its violations and metrics with the scenario's expectations.
-
-A verdict has one line per expectation, and the worst line determines its outcome and exit code:
+"""The verdict of a run: one line for each check and each expectation, of which the worst decides.
 
 - violated: an invariant was violated that the scenario does not expect to be. For liveness, that
   is a halt, or a stall at the end of the run that is longer than the bound.
-- missed: a metric is outside its expected bounds, a pause that ended was too long, or the network
-  cannot keep doing what it did (`sim.engine.judging.outlook`).
+- missed: a check has failed (`sim.engine.judging.checks`), a metric is outside its expected bounds,
+  or a pause that ended was too long.
 - inconclusive: the run ended early, or there was nothing to measure.
-- not tested: the run finished, but the situation that the expectation is about never arose,
-  a fault or an attack had no effect, the run was too short for a steady state, or a histogram is
-  too coarse to tell.
+- not tested: the run finished, but a check is still open, the situation that an expectation is
+  about never arose, a fault or an attack had no effect, or a histogram is too coarse to tell.
 - met: everything else. For several replicates, the verdict gives a confidence bound, not a proof.
 """
 
@@ -25,6 +22,7 @@ from typing import Any, NamedTuple
 from sim.monitor.base import Violation
 from sim.monitor.binomial import upper_bound_ppm
 from sim.monitor.progress import Liveness as LivenessMonitor
+from sim.record.folder.runs import NO_TERMS, StoredResult, Terms
 from sim.scenario.sections.checks import (
     CountCheck,
     DurationCheck,
@@ -40,6 +38,7 @@ from sim.scenario.sections.checks import (
     summary_name,
     traits_of,
 )
+from sim.scenario.sections.service import WAIVABLE
 from sim.settings.quantities import DURATION, SHARE, SIZE, Approximate, AtLeast, Between, merged
 
 NOT_TESTED = "not tested"
@@ -48,12 +47,12 @@ OUTCOMES = ("met", NOT_TESTED, "inconclusive", "missed", "violated")
 
 EXIT_CODES: Mapping[str, int] = dict(zip(OUTCOMES, (0, 3, 3, 1, 1), strict=True))
 
-SUSTAINED = "the load is sustained"
-WITHIN_LIMITS = "the deployment stays within its limits"
-KEEPS_QUORUM = "the chain keeps its quorum"
-"""What every scenario is taken to expect. Each has a line only if it is not met."""
-OF_LOAD = (SUSTAINED, WITHIN_LIMITS)
-"""The lines that a search replaces, since it judges the load with its own period and margin."""
+FAILED = ("missed", "violated")
+WAIVED = "waived"
+"""The outcome of a check that does not count. It is never that of a verdict."""
+PASSING = ("met", WAIVED)
+NOT_DRAWN = "it did not occur in this run"
+"""What is found of a random fault that spared one replicate of a study. That is an outcome too."""
 
 CONFLICT = frozenset(
     ("agreement", "certificate_uniqueness", "commit_monotonicity", "ledger_equality", "validity")
@@ -88,8 +87,8 @@ class Coverage:
     """Whether the chain had waited unusually long for a commit when the run ended."""
     without_effect: Mapping[str, str] = field(default_factory=dict)
     """The faults and attacks that began but changed nothing, by name, each with the reason."""
-    why_unsettled: Callable[[MetricCheck], str] | None = None
-    """Returns why a longer run may miss an expectation that this one meets, if it may."""
+    not_drawn: Sequence[str] = ()
+    """The random faults that did not occur in this replicate of a study."""
 
 
 class Explanation(NamedTuple):
@@ -110,6 +109,12 @@ class VerdictLine(NamedTuple):
     outcome: str
     found: str
 
+    @property
+    def check(self) -> str:
+        """The name of the built-in check that this line reports, or "" for any other line."""
+        name = self.expectation.removesuffix(" at the peak")
+        return name if name in WAIVABLE else ""
+
     def __str__(self) -> str:
         return f"{self.outcome}: {self.expectation}: {self.found}"
 
@@ -124,6 +129,7 @@ class Verdict:
     """The verdict of each point of a sweep. `outcome` is then the worst of their outcomes."""
     remarked: tuple[int, ...] = ()
     """The positions of the lines with a remark that some part of the scenario went untested."""
+    terms: Terms = NO_TERMS
 
     @property
     def exit_code(self) -> int:
@@ -133,7 +139,7 @@ class Verdict:
     @property
     def evidence(self) -> tuple[str, ...]:
         """The lines as text, worst first."""
-        ranked = sorted(self.lines, key=lambda line: -OUTCOMES.index(line.outcome))
+        ranked = sorted(self.lines, key=lambda line: -_rank(line.outcome))
         return tuple(str(line) for line in ranked)
 
     @property
@@ -141,6 +147,11 @@ class Verdict:
         """The entries that `summary.json` stores next to the outcome."""
         outcomes = [point.outcome for point in self.points] or [self.outcome]
         return {"evidence": list(self.evidence), "point_verdicts": outcomes}
+
+
+def lines_of(stored: StoredResult) -> tuple[VerdictLine, ...]:
+    """Return the lines of a stored replicate's verdict."""
+    return tuple(VerdictLine(*line) for line in stored.lines)
 
 
 def tally(outcomes: Sequence[str]) -> str:
@@ -151,7 +162,12 @@ def tally(outcomes: Sequence[str]) -> str:
 
 def worst_outcome(outcomes: Iterable[str]) -> str:
     """Return the worst of some outcomes, or `met` if there is none."""
-    return max(outcomes, key=OUTCOMES.index, default="met")
+    return max((each for each in outcomes if each != WAIVED), key=OUTCOMES.index, default="met")
+
+
+def _rank(outcome: str) -> float:
+    """Return the place of a line's outcome among `OUTCOMES`. A waiver comes after `met`."""
+    return 0.5 if outcome == WAIVED else OUTCOMES.index(outcome)
 
 
 def judge(
@@ -163,7 +179,8 @@ def judge(
     complete: bool,
     coverage: Coverage | None = None,
     explanation: Explanation | None = None,
-    outlook: Sequence[VerdictLine] = (),
+    confirm: Callable[[MetricCheck, VerdictLine], VerdictLine] = lambda _, line: line,
+    built_in: Sequence[VerdictLine] = (),
 ) -> Verdict:
     """Return the verdict of one replicate.
 
@@ -173,7 +190,8 @@ def judge(
       the run could have changed is inconclusive.
     - `coverage` says what a complete run left out. By default it left out nothing.
     - `explanation` adds the cause of a stall, and excuses violations outside the fault model.
-    - `outlook` holds further lines on why the network cannot go on like this.
+    - `confirm` may revise the line of a metric, with more requests than the run has.
+    - `built_in` holds the lines of the checks that every run makes.
 
     Raises TypeError for a check of an unknown kind.
     """
@@ -190,7 +208,7 @@ def judge(
             case Level():
                 lines.append(_judge_level(check, levels, complete))
             case CountCheck() | DurationCheck() | SizeCheck() | ShareCheck():
-                lines.append(_judge_metric(check, metrics, complete))
+                lines.append(confirm(check, judge_metric(check, metrics, complete)))
             case _:
                 raise TypeError(f"unknown kind of check: {type(check).__name__}")
     if complete and coverage is not None:
@@ -200,6 +218,7 @@ def judge(
         lines += [VerdictLine(name, NOT_TESTED, why) for name, why in coverage.absent.items()]
         for name, why in coverage.without_effect.items():
             lines.append(VerdictLine(name, NOT_TESTED, f"it had no effect because {why}"))
+        lines += [VerdictLine(name, "met", NOT_DRAWN) for name in coverage.not_drawn]
     _doubt_speed(checks, lines, metrics)
     explanation = explanation or Explanation()
     for index, check in enumerate(checks):
@@ -218,7 +237,7 @@ def judge(
     of_unused = of_safety if of_forks or not checks else [0]
     after_fork = "" if coverage is None else coverage.after_fork
     return _with_remarks(
-        [*lines, *outlook], (explanation.unused, of_unused), (after_fork, of_forks)
+        [*lines, *built_in], (explanation.unused, of_unused), (after_fork, of_forks)
     )
 
 
@@ -274,9 +293,6 @@ def _why_untested(
     check: Any, outcome: str, metrics: Mapping[str, int | None], coverage: Coverage
 ) -> str:
     """Return why the run did not test an expectation, or an empty string if it did."""
-    may_settle = coverage.why_unsettled if outcome == "met" else None
-    if may_settle and isinstance(check, MetricCheck) and (why := may_settle(check)):
-        return why
     if outcome == "violated" or _is_settled(check, outcome, metrics, coverage.shortened):
         return ""
     if coverage.absent:
@@ -319,7 +335,7 @@ def _is_settled(
         case LivenessCheck():
             return outcome != "met"
     if outcome == "met":
-        return shortened and _judge_metric(check, metrics, complete=False).outcome == "met"
+        return shortened and judge_metric(check, metrics, complete=False).outcome == "met"
     if outcome != "missed":
         return False
     if check.metric == "longest_commit_gap" and halt_text(metrics):
@@ -436,7 +452,7 @@ def _format_levels(levels: Sequence[int]) -> str:
     return ", ".join(f"{level} x {len(list(same))}" for level, same in groupby(levels))
 
 
-def _judge_metric(
+def judge_metric(
     check: MetricCheck, metrics: Mapping[str, int | None], complete: bool
 ) -> VerdictLine:
     """Judge a metric against its bounds, allowing for inexact values and unfinished runs."""
@@ -532,10 +548,13 @@ def by_point(
     lines: list[VerdictLine] = []
     remarked = []
     for point, verdict in enumerate(each):
-        if verdict.remarked and len(verdict.lines) == 1:
+        shown = [line for line in verdict.lines if line.outcome not in PASSING]
+        if not shown and verdict.remarked:
             remarked.append(len(lines))
-        shown = [line for line in verdict.lines if line.outcome != "met" or len(verdict.lines) == 1]
-        for text, outcome, found in shown or [VerdictLine("every expectation", "met", "in 1 run")]:
+            shown = [verdict.lines[verdict.remarked[0]]]
+        elif not shown and len(groups[point]) > 1:
+            shown = list(verdict.lines)
+        for text, outcome, found in shown or [VerdictLine("every check", "met", "in 1 run")]:
             lines.append(VerdictLine(f"point {point}, {text}", outcome, found))
     worst = worst_outcome([verdict.outcome for verdict in each])
     return Verdict(worst, tuple(lines), each, tuple(remarked))
@@ -553,15 +572,22 @@ def combine(verdicts: Sequence[Verdict], wanted: int = 0) -> Verdict:
     is_short = len(verdicts) < wanted
     if len(verdicts) == 1 and not is_short:
         return verdicts[0]
-    outcome = worst_outcome(
-        [verdict.outcome for verdict in verdicts] + (["inconclusive"] if is_short else [])
-    )
+    spared = Counter(e.expectation for each in verdicts for e in each.lines if e.found == NOT_DRAWN)
+    runs = len(verdicts)
+    random = [
+        VerdictLine(
+            name, "met" if n < runs else NOT_TESTED, f"it did not occur in {n:,} of {runs:,} runs"
+        )
+        for name, n in spared.items()
+    ]
+    outcomes = [verdict.outcome for verdict in verdicts] + [line.outcome for line in random]
+    outcome = worst_outcome(outcomes + ["inconclusive"] * is_short)
     found = f"only {len(verdicts):,} of {wanted:,} replicates ran; " if is_short else ""
-    lines = [VerdictLine("all replicates pass", outcome, found + bound_line(verdicts))]
+    lines = [VerdictLine("all replicates pass", outcome, found + bound_line(verdicts)), *random]
     alike: dict[tuple[str, str], list[tuple[int, str]]] = {}
     for number, verdict in enumerate(verdicts):
         for line in verdict.lines:
-            if line.outcome != "met":
+            if line.outcome not in PASSING:
                 alike.setdefault((line.expectation, line.outcome), []).append((number, line.found))
     lines += [
         _join_runs(text, worse, cases, len(verdicts)) for (text, worse), cases in alike.items()

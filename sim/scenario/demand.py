@@ -289,6 +289,16 @@ def busiest_times(scenario: Scenario) -> list[BusiestTime]:
     ]
 
 
+def is_held(arrivals: Diurnal) -> bool:
+    """Return whether a cycle on local time is one that `busiest_times` holds at a peak."""
+    return arrivals.clock is not None and arrivals.period_ns == _SLOWEST_CYCLE_NS
+
+
+def without_faults(scenario: Scenario) -> Scenario:
+    """Return a scenario without its faults and attacks, and so without its spikes."""
+    return replace(scenario, faults=(), adversaries=())
+
+
 def _peak_angles(scenario: Scenario, agents: Agents, amplitude: float) -> dict[float, list[str]]:
     """Return the longitudes, in radians, at which the sun's peak is held, with who is busy then.
 

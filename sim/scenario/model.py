@@ -31,7 +31,7 @@ from sim.scenario.sections.chain import (
     Quorum,
     Weights,
 )
-from sim.scenario.sections.checks import DEADLINE_NS, Check, DurationCheck, Safety
+from sim.scenario.sections.checks import DEADLINE_NS, Check
 from sim.scenario.sections.lockstep import Lockstep
 from sim.scenario.sections.partial_synchrony import PartialSynchrony
 from sim.scenario.sections.protocols import (
@@ -43,6 +43,7 @@ from sim.scenario.sections.protocols import (
     overrides_of,
 )
 from sim.scenario.sections.recording import STANDARD, Record
+from sim.scenario.sections.service import ServiceLevels, Waiver
 from sim.scenario.sections.sweep import LEFT_OUT, Sweep, set_path, value_text, values_at
 from sim.scenario.sections.until import Until
 from sim.scenario.sections.validators import Validators
@@ -50,7 +51,7 @@ from sim.scenario.stakes import genesis_weights
 from sim.settings.alerting import AlertRule
 from sim.settings.document import yaml_text
 from sim.settings.errors import Finding, Path
-from sim.settings.fields import Count, Derived, Text, duration, settings, to_plain, yaml_key
+from sim.settings.fields import Count, Flag, Text, duration, settings, to_plain, yaml_key
 from sim.settings.reading import read_fields
 from sim.settings.variants import stale_defaults
 from sim.settings.walk import inside
@@ -149,10 +150,17 @@ class Scenario:
     compliance: Compliance | None = None
     """Audit log, access control and personal data. Default: none."""
     expect: tuple[Check, ...] = ()
-    """Expectations. The verdict is `met` if all of them hold. If there are none, two are assumed:
-    safety holds, and `longest_commit_gap` is at most ten times `consensus.timer_max` or the
-    duration, whichever is shorter. A halted chain fails the second expectation, and a run that ends
-    in a shorter stall leaves it untested."""
+    """Expectations, which add to the checks that every run makes. None of them replaces a check,
+    except `safety: violated`."""
+    service_level: ServiceLevels | None = None
+    """The share of requests that must be served, by type. Default: 99 % of each."""
+    waive: tuple[Waiver, ...] | None = None
+    """Checks that are measured and shown, but do not count towards the verdict. `service` stands
+    for every service level. Default: none."""
+    further_runs: Annotated[bool, Flag()] | None = None
+    """Whether a check that the run leaves open may be decided by a longer run, and a peak of the
+    load beyond the run by a run of its own. These runs change no table. With `false`, such a check
+    is `not tested`. Default: true."""
     sweep: Sweep | None = None
     """Settings to vary. Each combination that is run is a point of the sweep. Default: no sweep."""
     defaulted: tuple[Annotated[str, Text(100, what="a key")], ...] | None = field(
@@ -160,13 +168,6 @@ class Scenario:
     )
     """The omitted keys whose defaults depend on other settings. It is set automatically on loading,
     so that a sweep can recompute those values for each point. Default: none."""
-
-    def __post_init__(self) -> None:
-        if not self.expect or isinstance(self.expect, Derived):
-            within_ns = min(10 * self.longest_timer_ns, self.duration_ns)
-            live = DurationCheck(metric="longest_commit_gap", at_most_ns=within_ns)
-            if (derived := Derived((Safety(safety="held"), live))) != self.expect:
-                object.__setattr__(self, "expect", derived)
 
     @property
     def digest(self) -> str:
@@ -221,6 +222,14 @@ class Scenario:
     def uses_backup_leaders(self) -> bool:
         """Whether each view has a backup leader, and a failed leader loses its next turns."""
         return self.protocol.has_backup_leaders and self.consensus.leader_reputation is not None
+
+    def waives(self, check: str) -> bool:
+        """Return whether a check, such as `service.messages`, is left out of the verdict."""
+        return not {check, check.partition(".")[0]}.isdisjoint(self.waive or ())
+
+    def service_level_ppm(self, check: str) -> int:
+        """Return the share of requests that a check, such as `service.messages`, requires."""
+        return (self.service_level or ServiceLevels()).of(check)
 
     def to_yaml(self) -> str:
         """Return every field, defaults included, as YAML that loads to an equal scenario."""

@@ -610,15 +610,6 @@ def item_of(annotation: Any, key: str | int) -> Any:
     return None
 
 
-class Derived(tuple[Any, ...]):
-    """The default of a list that was left empty, computed from other settings.
-
-    It is written as the empty list, so that it is computed again when those settings change.
-    """
-
-    __slots__ = ()
-
-
 @cache
 def _off_by_default(kind: Any) -> frozenset[str]:
     return frozenset(yaml_key(item.name) for item in fields(kind) if item.default is None)
@@ -649,8 +640,6 @@ def to_plain(value: Any, annotation: Any = None, *, nulls: bool = False) -> Any:
             *outer, last = path.split(".")
             reduce(getitem, outer, plain)[last] = None
         return plain
-    if isinstance(value, Derived):
-        return []
     if isinstance(value, tuple):
         return [to_plain(e, item_of(annotation, at), nulls=nulls) for at, e in enumerate(value)]
     if isinstance(value, dict):

@@ -183,7 +183,7 @@ class RunStatus:
         """Record how far the simulation has advanced."""
         self._progress = progress
         self._pace.see(time.monotonic(), _simulated_s(progress))
-        if progress.simulated_ns >= progress.duration_ns:
+        if progress.simulated_ns >= progress.duration_ns and self._phase != "continuing":
             self.ended(run_line(progress, self._pace))
 
     @property
@@ -370,7 +370,7 @@ def phase_of(progress: StudyProgress) -> str:
         return _WAITING
     phases = [each.phase for each in progress.in_hand]
     begun = progress.ended > progress.kept
-    for phase in ("compiling", "simulating", "writing", "building"):
+    for phase in ("compiling", "simulating", "continuing", "writing", "building"):
         if phase in phases:
             return phase
     return "simulating" if begun else "starting"

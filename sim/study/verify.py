@@ -79,7 +79,7 @@ def verify(run: Run, files_checked: Callable[[Verification], None] | None = None
 def _repeat(run: Run, folder: Path) -> Run:
     """Run the scenario of `run` in another process, with its results in `folder`."""
     scenario = run.path / "scenario.yaml"
-    options = ["--trust", "--quiet", "--out", str(folder)]
+    options = ["--trust", "--quiet", "--set", "further_runs=false", "--out", str(folder)]
     # The child imports what this process imports. The empty entry, with which a notebook finds the
     # modules beside it, comes last, so that no file in the working folder replaces a library.
     places = map(os.path.abspath, sorted(sys.path, key=lambda entry: not entry))

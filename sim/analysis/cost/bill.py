@@ -17,16 +17,16 @@ from sim.analysis.cost.lines import EGRESS, ITEMS, MONTH_S, BillLine
 from sim.analysis.cost.prices import COLUMNS, HOURS_PER_MONTH, Prices, price_table, unknown_names
 from sim.analysis.cost.prices import PriceSource as PriceSource
 from sim.analysis.cost.usage import Usage, complete_replicates, usage_of, with_replication
-from sim.analysis.diagnosis.limits import RunLimits, with_effect
+from sim.analysis.diagnosis.limits import RunLimits
 from sim.analysis.formatting import capitalise, number_text, plural
 from sim.analysis.frames import check_place
 from sim.analysis.results import results_of, stored_scenario
-from sim.engine.judging.load.judge import judge_if_readable
-from sim.engine.judging.load.judgement import LoadJudgement, worst_of
+from sim.monitor.verdict import lines_of
 from sim.record.folder.runs import ReplicateResult, Run, RunError
 from sim.scenario import demand, sizing
 from sim.scenario.model import Scenario
 from sim.scenario.names import Names, place_texts
+from sim.scenario.sections.service import LIMITS
 from sim.scenario.sizing import MachineGroup
 from sim.scenario.spikes import spike_texts, spikes_of
 from sim.scenario.standby import slow_streams
@@ -404,18 +404,18 @@ def _small_samples(scenario: Scenario, results: Sequence[ReplicateResult]) -> It
             )
 
 
-def _unserved_load(judgements: list[LoadJudgement]) -> list[str]:
+def _unserved_load(run: Run, results: list[ReplicateResult], limits: list[RunLimits]) -> list[str]:
     """Return a warning if one of the replicates was asked for more than it can carry."""
-    findings = (finding for each in judgements for finding in each.findings)
-    if machine := next((each for each in findings if each.reason == "machine"), None):
-        overload = with_effect(machine.detail, is_too_good=machine.is_too_good)
+    if overload := next(filter(None, (each.overload for each in limits)), ""):
         return [f"This deployment is overloaded: {overload}."]
-    load = worst_of(judgements or [LoadJudgement()])
-    if load.state == "overloaded":
-        trouble = f"cannot sustain its load. {capitalise(str(load))}"
-    elif load.resource is not None and load.resource.follows_load:
-        # A closed loop slows down instead of falling behind, and a short run shows no trend.
-        trouble = f"is saturated at the {load.resource.description}"
+    stored = filter(None, (run.stored_result(each.point, each.replicate) for each in results))
+    lines = (line for each in stored for line in lines_of(each) if line.check not in ("", LIMITS))
+    full = (each.limit for each in limits if each.limit and each.limit.follows_load)
+    if missed := next((line for line in lines if line.outcome == "missed"), None):
+        trouble = f"cannot sustain its load ({missed.expectation}: {missed.found})"
+    elif load := next(full, None):
+        # A closed loop slows down instead of falling behind.
+        trouble = f"is saturated at the {load.description}"
     else:
         return []
     return [f"This deployment {trouble}. The estimate excludes the unserved traffic."]
@@ -439,7 +439,7 @@ def bill(
     numbers = complete_replicates(run, point) if replicate is None else [replicate]
     verdicts = [results[n].verdict for n in numbers if n in results and results[n].verdict != "met"]
     limits = [RunLimits.of(run, scenario, results[n]) for n in numbers if n in results]
-    doubts = _unserved_load([judge_if_readable(each) for each in limits])
+    doubts = _unserved_load(run, [results[n] for n in numbers if n in results], limits)
     if len(scenario.faults) > len(spikes_of(scenario)):
         doubts.append("The run has faults, which are priced as if they recurred all month.")
     if verdicts:

@@ -26,8 +26,6 @@ _FINAL_TIMERS = 40
 _NEARBY = 4
 """With other leaders, such a pause is sought within this many times its length."""
 STRANDED = "agents_stranded"
-FAILED = ("missed", "violated")
-"""The outcomes of an expectation that are explained."""
 
 
 @dataclass(slots=True)

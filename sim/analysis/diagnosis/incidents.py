@@ -19,8 +19,6 @@ from sim.analysis.diagnosis.wording import Incident, ReasonForm, instant_text, s
 from sim.analysis.formatting import DIGITS, capitalise, plural, time_text
 from sim.analysis.replicate import RunData
 from sim.analysis.story.agent_outages import has_stranded, stranded_text
-from sim.engine.judging.load.judge import judge_if_readable
-from sim.engine.judging.load.judgement import LoadJudgement
 from sim.escapes import command_line
 from sim.protocol.units import PPM
 from sim.record.folder.runs import ReplicateResult, Run, RunError
@@ -120,9 +118,9 @@ class Diagnosis:
         return RunLimits.of(self.run, self.scenario, self.result)
 
     @cached_property
-    def load(self) -> LoadJudgement:
-        """Whether the replicate carries its load after its warm-up."""
-        return judge_if_readable(self.limits)
+    def load(self) -> ServiceEvidence:
+        """The replicate's backlogs and refusals."""
+        return ServiceEvidence(self.run, self.result, self.limits, lambda: self.course)
 
     @cached_property
     def course(self) -> RunCourse:
@@ -416,9 +414,7 @@ class Diagnosis:
 
     def load_troubles(self) -> list[tuple[str, str]]:
         """Return the (label, text) lines on unserved requests and overload, if there are any."""
-        found = ServiceEvidence(self.run, self.result, self.limits, lambda: self.course)
-        load = self.load
-        lines = {"unserved": found.unserved_text(load), "overloaded": found.overload_text(load)}
+        lines = {"unserved": self.load.unserved_text(), "overloaded": self.load.overload_text()}
         return [(label, text) for label, text in lines.items() if text]
 
     @cached_property

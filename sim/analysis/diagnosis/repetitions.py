@@ -22,7 +22,7 @@ from sim.analysis.diagnosis.causes import (
     Cause,
     entries_of,
 )
-from sim.analysis.diagnosis.effects import FAILED, Effect, Halt, Observed, Shortfall
+from sim.analysis.diagnosis.effects import Effect, Halt, Observed, Shortfall
 from sim.analysis.diagnosis.removal import Entries
 from sim.analysis.diagnosis.wording import UPGRADE_FACTOR
 from sim.attacks.base import ValidatorAttack
@@ -31,6 +31,7 @@ from sim.engine.judging.halts import chain_state, may_be_silenced_for_good
 from sim.engine.lifecycle.own_code import restored_modules
 from sim.engine.probe import Probe
 from sim.engine.variation import Variation
+from sim.monitor.verdict import FAILED
 from sim.protocol.units import PPM
 from sim.record.tables.recorder import NullRecorder
 from sim.scenario import kernel_choice
@@ -103,6 +104,7 @@ class Repetitions:
         """Simulate a variation with some settings relaxed; return what was seen of the effect."""
         scenario = reduce(_relax_setting, changed, self._scenario)
         scenario = replace(scenario, duration_ns=max(scenario.duration_ns, effect.horizon_ns))
+        scenario = replace(scenario, further_runs=False)
         is_judged = isinstance(effect, Shortfall)
         # Without tables, agents would wait a minute for their kernels to be compiled.
         has_tables = is_judged or kernel_choice.lacks_kernels(scenario)

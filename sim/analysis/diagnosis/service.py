@@ -3,26 +3,28 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from functools import partial
+from functools import cached_property, partial
 from typing import TYPE_CHECKING
 
 from sim.analysis.diagnosis.limits import RunLimits
 from sim.analysis.diagnosis.recorded import stop_of
 from sim.analysis.formatting import DIGITS, join, moment_text
-from sim.engine.judging.load.judgement import LoadFinding, LoadJudgement
-from sim.engine.judging.load.requests import LOST
+from sim.engine.judging.requests import key_of_losses
 from sim.engine.judging.utilisation import SATURATED_PPM
+from sim.engine.judging.window import trend
+from sim.monitor.verdict import lines_of
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.folder.errors import NotRecorded
 from sim.record.folder.runs import ReplicateResult, Run
-from sim.record.metrics.outcomes import Outcomes, RequestCounts, has_attack_traffic
+from sim.record.metrics.outcomes import Outcomes, RequestCounts, has_attack_traffic, outcome_of
+from sim.scenario.sections.service import DEFAULT_LEVEL_PPM, LOAD
 from sim.settings.quantities import SHARE, AtLeast
 from sim.world.agents.kinds import GROUPS
 
 if TYPE_CHECKING:
     from sim.analysis.diagnosis.course import RunCourse
 
-_REFUSED_PPM = round(LOST * PPM)
+_REFUSED_PPM = PPM - DEFAULT_LEVEL_PPM
 """Users are unserved if this share of their transactions is refused, or stuck past the deadline."""
 _MACHINE_OVERLOADED = "machine_overloaded_since_ns"
 _LATENCIES = ("commit", "delivery", "lookup", "registration")
@@ -67,8 +69,38 @@ class ServiceEvidence:
         self._metrics = result.metrics
         self._limits = limits
         self._get_course = get_course
+        self._stored = run.stored_result(result.point, result.replicate)
 
-    def unserved_text(self, load: LoadJudgement) -> str:
+    @cached_property
+    def growing(self) -> list[str]:
+        """The groups of requests whose backlog grows, unless the check `load` found it to pass."""
+        lines = () if self._stored is None else lines_of(self._stored)
+        if any(line.check == LOAD and line.outcome == "met" for line in lines):
+            return []
+        half = self._limits.account.ended_ns // SECOND_NS // 2
+        groups = ((group, self._outcomes.of(*kinds)) for group, kinds in GROUPS.items())
+        return [g for g, e in groups if e.overloaded_since_ns is not None or trend(e, half) > 0]
+
+    @cached_property
+    def refusals(self) -> dict[str, str]:
+        """For each group of which limits refused many, a clause on when, how many and why."""
+        found = {}
+        for group, kinds in GROUPS.items():
+            requests = self._outcomes.of(*kinds)
+            refused_ppm = (
+                int(requests.over_a_limit.sum()) * PPM // max(1, requests.count("offered"))
+            )
+            if refused_ppm >= _REFUSED_PPM:
+                seconds = requests.over_a_limit.nonzero()[0]
+                limited = {k: n for k, n in requests.dropped.items() if outcome_of(k) == "refused"}
+                key = key_of_losses(self._limits.account.scenario, limited)
+                found[group] = (
+                    f"from {seconds[0]:,} s to {seconds[-1] + 1:,} s, limits refused "
+                    f"{SHARE.approximate(refused_ppm, DIGITS)} of all {group}{self._whose}"
+                ) + (key and f" (`{key}`)")
+        return found
+
+    def unserved_text(self) -> str:
         """Return a line if transactions pile up at absent validators, or while all is idle."""
         requests = self._outcomes.of(*GROUPS["transactions"])
         if stop_of(self._metrics)[1] is not None:
@@ -82,7 +114,7 @@ class ServiceEvidence:
             return ""
         from sim.analysis.diagnosis.unserved import waits_at_absent_validators
 
-        is_growing = any(each.reason == "backlog" for each in (*load.findings, *load.doubts))
+        is_growing = "transactions" in self.growing
         is_lasting = (is_growing and requests.overloaded_since_ns is not None) or is_stuck
         if waits_at_absent_validators(self._get_course()) or (is_lasting and _is_idle(limits)):
             what = f"transactions{self._whose}"
@@ -92,31 +124,32 @@ class ServiceEvidence:
             return _backlog_text(since_ns, requests, what)
         return ""
 
-    def overload_text(self, load: LoadJudgement) -> str:
+    def overload_text(self) -> str:
         """Return a line for each overload of honest users' requests or of a machine."""
         whose = self._whose
         lines = []
         for group, kinds in GROUPS.items():
-            for backlog in load.findings:
-                is_ours = (backlog.reason, backlog.requests) == ("backlog", group)
-                if is_ours and self._is_due_to_load(backlog, load):
-                    text = _backlog_text(backlog.from_ns, self._outcomes.of(*kinds), group + whose)
-                    lines.append(join(text, self._limits.on_path_of(group).summary, by="; "))
-            lines += [_refusals_text(e, whose) for e in load.refusals if e.requests == group]
+            requests = self._outcomes.of(*kinds)
+            if group in self.growing and self._is_due_to_load(group, requests):
+                since_ns = requests.overloaded_since_ns
+                since_ns = self._limits.account.first * SECOND_NS if since_ns is None else since_ns
+                text = _backlog_text(since_ns, requests, group + whose)
+                lines.append(join(text, self._limits.on_path_of(group).summary, by="; "))
+            lines += filter(None, [self.refusals.get(group)])
         # If the metric was not recorded, the tables may still show an overloaded machine.
         if self._metrics.get(_MACHINE_OVERLOADED, 0) is not None:
             lines += filter(None, [self._limits.overload])
         return ";\n".join(lines)
 
-    def _is_due_to_load(self, backlog: LoadFinding, load: LoadJudgement) -> bool:
+    def _is_due_to_load(self, group: str, requests: RequestCounts) -> bool:
         """Return False for a queue behind a stopped chain, or behind a gateway that is down."""
-        busiest = self._limits.on_path_of(backlog.requests).busiest
+        busiest = self._limits.on_path_of(group).busiest
         busy_ppm = 0 if busiest is None else busiest.sustained_ppm
-        if busy_ppm >= SATURATED_PPM or not backlog.is_steep:
+        if busy_ppm >= SATURATED_PPM or requests.overloaded_since_ns is None:
             return busy_ppm >= SATURATED_PPM
-        if backlog.requests != "transactions":
+        if group != "transactions":
             return busy_ppm > PPM // 2
-        return stop_of(self._metrics)[1] is None and not self.unserved_text(load)
+        return stop_of(self._metrics)[1] is None and not self.unserved_text()
 
 
 def _backlog_text(since_ns: int, requests: RequestCounts, what: str) -> str:
@@ -127,12 +160,3 @@ def _backlog_text(since_ns: int, requests: RequestCounts, what: str) -> str:
 def _is_idle(limits: RunLimits) -> bool:
     """Return whether the records show that no resource was busy for even half of the time."""
     return limits.limit is None and bool(limits.busiest and limits.busiest.sustained_ppm < PPM // 2)
-
-
-def _refusals_text(refusals: LoadFinding, whose: str) -> str:
-    """Return a clause on when limits refused requests, what share, and under which setting."""
-    share = SHARE.approximate(int(refusals.share * PPM), DIGITS)
-    return (
-        f"from {refusals.from_ns // SECOND_NS:,} s to {refusals.to_ns // SECOND_NS:,} s, limits "
-        f"refused {share} of all {refusals.requests}{whose} (`{refusals.setting}`)"
-    )

@@ -8,14 +8,14 @@ from typing import TypeAlias
 from sim.analysis.diagnosis.causes import Cause, entries_of
 from sim.analysis.diagnosis.conclusions import Conclusion
 from sim.analysis.diagnosis.course import RunCourse
-from sim.analysis.diagnosis.effects import FAILED, STRANDED, Effect, Shortfall, unserved_count
+from sim.analysis.diagnosis.effects import STRANDED, Effect, Shortfall, unserved_count
 from sim.analysis.diagnosis.recorded import Recorded
 from sim.analysis.diagnosis.service import Metrics
 from sim.analysis.diagnosis.unserved import absence_text, absent_at_the_end, worst_served
 from sim.analysis.diagnosis.wording import Incident
 from sim.analysis.formatting import capitalise, in_words, plural
 from sim.analysis.replicate import RunData
-from sim.monitor.verdict import KEEPS_QUORUM, OF_LOAD
+from sim.monitor.verdict import FAILED
 from sim.scenario.sections.checks import Check, LivenessCheck, MetricCheck, Safety
 
 Conclude: TypeAlias = Callable[[Effect, Sequence[Cause]], Conclusion]
@@ -92,9 +92,10 @@ def _failed_lines(data: RunData, incidents: Sequence[Incident]) -> list[tuple[st
             return has_waited and check.metric in _OF_STALLS
         if isinstance(check, LivenessCheck):
             return has_waited
-        if expectation in (*OF_LOAD, KEEPS_QUORUM):
-            return True  # The lines on the load and on the halt name their own causes.
-        return has_forked and (isinstance(check, Safety) or expectation in _OF_FORKS)
+        if check is None and not expectation.endswith((" holds", " held")):
+            return True  # The built-in checks name their own causes.
+        is_safety = isinstance(check, Safety) or expectation in (*_OF_FORKS, "safety held")
+        return has_forked and is_safety
 
     stored = data.run.stored_result(data.point, data.replicate)
     lines = () if stored is None else stored.lines

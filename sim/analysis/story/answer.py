@@ -15,7 +15,6 @@ from sim.analysis.formatting import capitalise, deadline_text, in_words, join, p
 from sim.analysis.results import point_label, shown_replicate, stored_results, stored_scenario
 from sim.analysis.story.agent_outages import limit_on_failover
 from sim.analysis.story.headlines import Headlines
-from sim.analysis.story.peaks import missed_peak
 from sim.analysis.story.requests import (
     Metrics,
     expired_text,
@@ -24,15 +23,16 @@ from sim.analysis.story.requests import (
     share_text,
     unregistered_text,
 )
-from sim.analysis.story.reservations import poorly_served, reservation_of
+from sim.analysis.story.terms import concessions
 from sim.analysis.story.victims import targeted_agents, targeted_validators
-from sim.monitor.verdict import OUTCOMES
+from sim.monitor.verdict import OUTCOMES, lines_of
+from sim.protocol.units import PPM
 from sim.record.folder.errors import NotRecorded
 from sim.record.folder.runs import Run, StoredResult
 from sim.scenario.model import Scenario
 from sim.scenario.names import Names
 from sim.scenario.sections.checks import LivenessCheck, MetricCheck, metric_value, summary_name
-from sim.settings.quantities import AtLeast, Between
+from sim.settings.quantities import AtLeast, Between, share_at_best
 
 _FAR_BELOW_PPM = 50_000
 """A group of requests is named if its share served in time is this far below that of all."""
@@ -71,7 +71,9 @@ def marked_answer(run: Run, lines: Headlines | None = None) -> list[str]:
     limit = _limit(lines)
     names = lines.diagnosis.recorded.names
     is_met = stored.result.verdict == "met" and not run.is_collected
-    is_poor = bool(found or poorly_served(stored.result.metrics))
+    is_poor = bool(found) or any(
+        share_at_best(each) < PPM // 2 for each in in_time_shares(stored.result.metrics).values()
+    )
     if is_met and is_poor:
         verdict, happened = f"{verdict}, but {happened[0].lower()}{happened[1:]}", ""
     if worst is not None and worst.kind == "pause":
@@ -89,14 +91,12 @@ def marked_answer(run: Run, lines: Headlines | None = None) -> list[str]:
             limit = "" if is_idle and worst.causes else limit
     elif worst is not None:
         limit = _sentences(*_how(worst, names), _cause_text(worst))
-    if not found and (peak := missed_peak(run, lines.scenario, stored.result)):
-        limit = _sentences(limit, peak)
     passages = [verdict, happened, limit]
     if len(run.settings) > 1 or run.manifest["replicates"] > 1:
         shown = _sentences(verdict, happened)
         where = "at" if run.manifest["replicates"] == 1 else "in"
         shown = f"{where} {place_of(run, stored)}, {shown[0].lower()}{shown[1:]}"
-        passages = [join(verdict_counts(run), reservation_of(run), by=", "), shown, limit]
+        passages = [join(verdict_counts(run), concessions(run), by=", "), shown, limit]
     return [f"{capitalise(text)}." for text in passages if text]
 
 
@@ -274,8 +274,7 @@ def _limit(lines: Headlines) -> str:
 def resources(lines: Headlines) -> str:
     """Return the bottleneck or the busiest resource. That of a backlog is on its requests' path."""
     load, limits = lines.diagnosis.load, lines.diagnosis.limits
-    waiting = (e.requests for e in (*load.findings, *load.doubts) if e.reason == "backlog")
-    return next(map(limits.on_path_of, waiting), limits).summary
+    return next(map(limits.on_path_of, load.growing), limits).summary
 
 
 def _events(lines: Headlines, stored: StoredResult) -> str:
@@ -318,6 +317,9 @@ def _why(stored: StoredResult, scenario: Scenario, found: Mapping[str, str]) -> 
             is_endless = is_open and verdict == "missed" and "halted" in found
             seen = "the chain has halted" if is_endless else f"the value was {seen}"
     more = f", and {len(lines) - 1} more" if len(lines) > 1 else ""
+    if lines_of(stored)[lines[0]].check:
+        did = "missed" if verdict == "missed" else "could not decide"
+        return f"the run {did} the check “{expectation}” ({evidence}){more}"
     return f"the run {_VERDICTS[verdict]}: “{what}” ({seen}){more}"
 
 

@@ -13,7 +13,7 @@ from contextlib import suppress
 from sim.analysis.formatting import in_words, join, plural
 from sim.analysis.results import is_single, stored_results
 from sim.analysis.story.requests import Metrics
-from sim.monitor.verdict import VerdictLine
+from sim.monitor.verdict import PASSING, VerdictLine
 from sim.record.folder.errors import NotRecorded
 from sim.record.folder.runs import Run
 from sim.scenario.sections.checks import HONEST
@@ -94,7 +94,7 @@ def unmet_in_sweep(run: Run) -> list[VerdictLine]:
     points = defaultdict[VerdictLine, list[int]](list)
     for each in stored:
         for at, (expectation, outcome, found) in enumerate(each.lines):
-            if outcome != "met" or at in each.remarked:
+            if outcome not in PASSING or at in each.remarked:
                 line = VerdictLine(expectation, outcome, found if outcome == "met" else "")
                 points[line].append(each.result.point)
     lines = []

@@ -25,7 +25,6 @@ from sim.analysis.story.requests import (
 )
 from sim.analysis.story.troubles import troubles_of
 from sim.analysis.story.victims import targeted_validators
-from sim.monitor.verdict import SUSTAINED
 from sim.protocol.units import SECOND_NS
 from sim.record.folder.runs import ReplicateResult, Run
 from sim.record.metrics.outcomes import Outcomes
@@ -93,7 +92,6 @@ class Headlines:
         outcomes = honest_outcomes(self.run, self.result)[0]
         lines = [
             *self.troubles,
-            self.load,
             self._service_line,
             self._blocks,
             (
@@ -158,17 +156,6 @@ class Headlines:
     def _blocks(self) -> Line:
         text = _blocks(self.result.metrics, self.rate("blocks_committed"))
         return "blocks", f"on the main branch: {text}" if self.has_rival_branch else text
-
-    @property
-    def load(self) -> Line:
-        """Why the load is not sustained, unless another line says so, or that caches hide that."""
-        load = self.diagnosis.load
-        if load.reason == "stale":
-            return "load", f"inconclusive: {load}"
-        is_in_verdict = any(SUSTAINED in line for line in self.result.evidence)
-        if self.troubles or is_in_verdict or load.state != "overloaded":
-            return "load", ""
-        return "load", f"not sustained, because of {load}"
 
     @property
     def _busiest_resource_text(self) -> str:

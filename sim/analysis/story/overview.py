@@ -33,7 +33,7 @@ from sim.analysis.stats.sensitivity import sobol_of
 from sim.analysis.story.answer import answer
 from sim.analysis.story.expectations import line_text, verdict_lines
 from sim.analysis.story.headlines import headlines
-from sim.analysis.story.reservations import reservation_of
+from sim.analysis.story.terms import concessions
 from sim.analysis.story.troubles import TROUBLES, study_troubles
 from sim.analysis.sweep_axes import MOST_METRICS
 from sim.monitor.verdict import tally
@@ -245,7 +245,7 @@ def result_card(run: Run, verdict: str) -> Card:
     return Card(
         title=str(run.manifest["scenario"]["name"]) if scenario is None else title_of(scenario),
         verdict=verdict,
-        reservation=reservation_of(run),
+        reservation=concessions(run),
         answer=" ".join(answer(run)),
         warnings=warnings,
         lines=lines,

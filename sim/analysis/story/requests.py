@@ -117,16 +117,18 @@ def group_text(metrics: Metrics, group: str, rate: str, requests: RequestCounts 
 
 
 def expired_text(metrics: Metrics) -> str:
-    """Return a clause on the share of messages that expired while they were held.
+    """Return a clause on the share of messages that expire while they are held.
 
     The share of requests served in time leaves these messages out, so the clause stands beside it.
-    It is empty if only few expired.
+    It is empty if only few expire.
     """
-    expired, offered = (metrics.get(f"messages_{what}") or 0 for what in ("expired", "offered"))
-    if not offered or expired * PPM < _TELLING_PPM * offered:
+    expired, expiring, offered = (
+        metrics.get(f"messages_{what}") or 0 for what in ("expired", "expiring", "offered")
+    )
+    if not offered or (expired + expiring) * PPM < _TELLING_PPM * offered:
         return ""
-    share = share_text(expired * PPM // offered)
-    return f"the {share} of messages that expired while their recipients were offline"
+    share = share_text((expired + expiring) * PPM // offered)
+    return f"the {share} of messages that expire while their recipients are offline"
 
 
 def unregistered_text(metrics: Metrics) -> str:

@@ -11,7 +11,6 @@ from sim.analysis.diagnosis.wording import Incident, instant_text, list_text
 from sim.analysis.formatting import in_words, join, time_text
 from sim.analysis.story import answer
 from sim.analysis.story.headlines import ON_ANY_BRANCH, Headlines, Line
-from sim.analysis.story.peaks import missed_peak
 from sim.analysis.story.requests import SERVED, attackers_text, of_honest_users, unfinished_text
 from sim.analysis.story.troubles import study_troubles
 from sim.monitor.verdict import SAFETY
@@ -38,7 +37,6 @@ def status_lines(lines: Headlines) -> list[Line]:
         ("Victims", "; ".join(answer.victims(lines))),
         *((label.capitalize(), text) for label, text in diagnosis.user_troubles),
         *_cause(diagnosis.unserved),
-        ("Load", lines.load[1]),
         ("Resources", _resources(lines)),
         ("Attackers", attackers_text(metrics)),
     ]
@@ -132,7 +130,5 @@ def notes(lines: Headlines) -> list[str]:
     if lines.has_rival_branch:
         others = f"transactions are {ON_ANY_BRANCH}" if lines.confirms_on_rival_branch else ""
         found.append(join("only the blocks of the main branch are counted", others, by=", but "))
-    if not lines.troubles:
-        found.append(missed_peak(lines.run, lines.scenario, lines.result))
     found += [text[0].lower() + text[1:-1] for text in lines.diagnosis.limits.unlimited]
     return [f"{text}.".replace("`", "") for text in found if text]

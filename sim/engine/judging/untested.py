@@ -16,7 +16,6 @@ from sim.attacks.rule_settings import DrawnPeers, MessageRule
 from sim.attacks.triggers import ByEpochs, ByHeights, ByProbability, ByViews
 from sim.engine.faults.resolve import fault_injections
 from sim.engine.genesis import Census, census_of
-from sim.engine.judging.steady_state import unsettled_warnings
 from sim.faults.base import TimedFault, ValidatorFault
 from sim.scenario.model import Scenario
 from sim.world.chance import Chance
@@ -56,6 +55,14 @@ def absent_entries(resolved: ResolvedScenario) -> dict[str, str]:
     items = scenario.late_items().items()
     late = sorted(name for path, name in items if path[0] not in ("expect", "record"))
     return found | dict.fromkeys(late, "the run was shortened")
+
+
+def left_to_chance(scenario: Scenario) -> list[str]:
+    """Return the recurring faults of a study, for which not occurring is one of the outcomes."""
+    if scenario.replicates == 1 and scenario.until is None:
+        return []
+    faults = enumerate(scenario.faults)
+    return [f"faults.{index} ({e.kind})" for index, e in faults if getattr(e, "every", None)]
 
 
 def timed_attacks(resolved: ResolvedScenario) -> list[TimedAttack]:
@@ -118,10 +125,10 @@ def _replicate_warnings(scenario: Scenario, replicate: int) -> Iterator[str]:
     late = scenario.fallen_away()
     if late:
         yield f"the shortened run ends too early to test {', '.join(late)}"
-    yield from unsettled_warnings(scenario)
     if any(getattr(fault, "every", None) for fault in scenario.faults):
         idle = _idle_faults(scenario, census_of(scenario, Chance(scenario.seed, replicate)))
-        yield from (f"{name} never occurs with this seed" for name in idle if name not in late)
+        known = (*late, *left_to_chance(scenario))
+        yield from (f"{name} never occurs with this seed" for name in idle if name not in known)
     for place, attack in enumerate(scenario.adversaries):
         if _is_out_of_reach(attack.when, scenario):
             yield f"adversaries.{place} ({attack.kind}) has a trigger that can never fire"

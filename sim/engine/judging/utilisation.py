@@ -143,6 +143,11 @@ class ClassLoad:
         """Whether the utilisation grows with the requests. Consensus slows down instead."""
         return self.lane not in ("consensus", LEADER) and self.station != "connections"
 
+    @property
+    def is_full(self) -> bool:
+        """Whether it follows the load and is never idle. A mempool's refusals say that instead."""
+        return self.follows_load and self.lane != MEMPOOL and self.sustained_ppm >= NEVER_IDLE_PPM
+
     def carries(self, group: str) -> bool:
         """Return whether the requests of a group, such as `transactions`, pass this resource."""
         if self.station in _OF_REGISTRATIONS:
@@ -429,33 +434,6 @@ def per_server(rows: pl.DataFrame, station: str, lane: str, servers: Servers) ->
     """Return rows of one class and lane of `stations`, with the busy time of one server each."""
     counts = {node: servers.at(station, lane, node) for node in rows["station"].unique()}
     return rows.with_columns(pl.col("busy_ns") / pl.col("station").replace_strict(counts))
-
-
-def never_idle(
-    account: MachineAccount, loads: Sequence[ClassLoad]
-) -> Iterator[tuple[str, list[int]]]:
-    """Yield the stations of agents' and clients' traffic that were busy all the time.
-
-    For each kind it yields the station with the longest waits: its name in words, and the mean wait
-    of a job in milliseconds for each second. Consensus is left out, because it slows down instead
-    of building a queue.
-    """
-    for load in loads:
-        if not load.follows_load or load.sustained_ppm < NEVER_IDLE_PPM:
-            continue
-        kind = account.tables("stations").filter(
-            pl.col("class") == load.station, pl.col("lane").cast(pl.String) == load.lane
-        )
-        wait = pl.col("waited_ns") // pl.col("served")
-        rows = kind.filter(pl.col("served") > 0).select("second", "station", wait=wait)
-        waits = rows.sort("station", "second").collect()
-        if waits.is_empty():
-            continue  # The resource has no queue.
-        means = waits.group_by("station", maintain_order=True).agg(pl.col("wait").mean())
-        node = int(means["station"][means["wait"].arg_max() or 0])
-        series = waits.filter(station=node)["wait"] // 1_000_000
-        name = _at(load, account, node).located
-        yield name, [wait for wait in series for _ in range(account.step_s)]
 
 
 def longest_usual_gap_ns(scenario: Scenario, gaps_ns: ArrayLike, timer_share: float = 1) -> int:

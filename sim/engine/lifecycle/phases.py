@@ -1,4 +1,4 @@
-"""The phases of a run: building, compiling kernels, simulating, and writing tables.
+"""The phases of a run: building, compiling kernels, simulating, writing tables, and continuing.
 
 Kernels are the agent model's inner loops, which Numba compiles to machine code.
 """
@@ -11,7 +11,7 @@ from typing import Literal, TypeAlias
 
 from sim.world.kernels.status import WATCHER
 
-Phase: TypeAlias = Literal["building", "compiling", "simulating", "writing"]
+Phase: TypeAlias = Literal["building", "compiling", "simulating", "writing", "continuing"]
 
 
 class PhaseReporter:

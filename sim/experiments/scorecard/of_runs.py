@@ -109,13 +109,16 @@ def _refusals(replicates: list[JudgedReplicate], group: str) -> str:
 
 def _with_held(figure: Figure, replicates: list[JudgedReplicate]) -> Figure:
     """Widen the range of the messages' latency if a longer run would have more that were held."""
-    if figure.value is None or figure.bounds is None:
+    is_held = any(each.metrics.get("messages_held") for each in replicates)
+    if figure.value is None or figure.bounds is None or not is_held:
         return figure
     least_ns, most_ns = figure.bounds
     cause = ""
     while most_ns < FOREVER_NS:
         check = DurationCheck(metric="delivery_latency_p99", at_most_ns=int(most_ns))
-        if not (why := next(filter(None, (each.why_unsettled(check) for each in replicates)), "")):
+        if not (
+            why := next(filter(None, (each.why_unsupported(check) for each in replicates)), "")
+        ):
             break
         most_ns, cause = 2 * most_ns, why
     return replace(figure, bounds=(least_ns, most_ns), cause=cause)

@@ -5,26 +5,23 @@ from __future__ import annotations
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from functools import cached_property, partial
+from functools import cached_property
 
 import polars as pl
 
 from sim.analysis.cost.headroom import beyond_limits, first_limit
 from sim.analysis.diagnosis.limits import RunLimits
-from sim.analysis.formatting import in_words, percent
+from sim.analysis.formatting import in_words
 from sim.analysis.results import results_of
-from sim.analysis.story.reservations import reservation_of
-from sim.engine.judging.asked_metrics import value_of
-from sim.engine.judging.load.judge import judge_study
-from sim.engine.judging.steady_state import IN_TIME, why_unsettled
+from sim.engine.judging.samples import support
 from sim.experiments.scorecard.verdicts import Figure
-from sim.monitor.verdict import OF_LOAD, worst_outcome
+from sim.monitor.verdict import FAILED, NOT_TESTED, WAIVED, lines_of, worst_outcome
 from sim.protocol.units import PPM
 from sim.record.folder.runs import NotRecorded, Run
-from sim.record.metrics.availability import LEFT_BEHIND
 from sim.record.metrics.outcomes import Outcomes, RequestCounts
 from sim.scenario.model import Scenario
-from sim.scenario.sections.checks import MetricCheck, ShareCheck
+from sim.scenario.sections.checks import MetricCheck
+from sim.scenario.sections.service import LIMITS
 from sim.settings.quantities import SHARE, share_at_best
 from sim.world.agents.kinds import GROUPS
 
@@ -48,11 +45,10 @@ class JudgedReplicate:
         """Return the honest requests of one of the `GROUPS`."""
         return self._honest_outcomes.of(*GROUPS[group])
 
-    def why_unsettled(self, check: MetricCheck) -> str:
-        """Return why a longer run may miss a check that this one meets, or an empty string."""
-        account = self.limits.account
-        measure = partial(value_of, account, self.metrics)
-        return why_unsettled(account.scenario, account.ended_ns, check, measure)
+    def why_unsupported(self, check: MetricCheck) -> str:
+        """Return why the run's sample does not support a check that it meets, or else ""."""
+        found = support(check, self.limits.account, self.metrics)
+        return found.found if found.outcome == NOT_TESTED else ""
 
     def served(self) -> tuple[float, str]:
         """Return the share of the worst-served group of requests, and the name of that group.
@@ -97,21 +93,16 @@ def agents_served(
 
     `stated` is the scenario whose load the run holds at its peak, if it does.
     """
-    share, group = min(each.served() for each in replicates)
+    share, _ = min(each.served() for each in replicates)
     online = min(filter(None, (each.online() for each in replicates)), default=None)
     present = "" if online is None else f"{online:,.0f} agents were online on average"
     counted = replace(figure, value=round((figure.agents or 0) * share))
     counted = replace(counted, note=", ".join(filter(None, (figure.note, present))))
-    needed_ppm = _needed_ppm(scenario)
-    failure, doubt = _trouble(run, scenario)
-    if not failure and share * PPM < needed_ppm:
-        failure = f"only {percent(share)} of the {group} meet their deadline"
-        failure += f"; {doubt}" if doubt else ""
+    failure, doubt = _trouble(run)
     for each in replicates:
         account = each.limits.account
         if not failure and (beyond := beyond_limits(account, stated or account.scenario)):
             failure = f"the deployment exceeds a limit: {beyond[0]}"
-        doubt = doubt or _why_unsettled(account.scenario, account.ended_ns, share, needed_ppm)
     if failure or doubt:
         return replace(counted, failure=failure, doubt=doubt)
     headroom, why = min(filter(None, (_headroom(e, stated) for e in replicates)), default=(0, ""))
@@ -119,39 +110,18 @@ def agents_served(
     return replace(counted, headroom=headroom or None, reservation=reservation)
 
 
-def _needed_ppm(scenario: Scenario) -> int:
-    """Return the share of requests that must be served: 99 %, unless the scenario expects less."""
-    shares = (*IN_TIME, *(f"{group}_served_in_time" for group in GROUPS))
-    checks = (each for each in scenario.expect if isinstance(each, ShareCheck))
-    stated = [each.at_least_ppm for each in checks if each.metric in shares and each.at_least_ppm]
-    return min([int(PPM * (1 - LEFT_BEHIND)), *stated])
-
-
-def _why_unsettled(scenario: Scenario, ended_ns: int, share: float, needed_ppm: int) -> str:
-    """Return why full offline queues or lapsed leases may lower the served share too far."""
-    checks = (ShareCheck(metric=e, at_least_ppm=needed_ppm) for e in (IN_TIME[0], "commit_share"))
-    reasons = (why_unsettled(scenario, ended_ns, e, lambda _: round(share * PPM)) for e in checks)
-    return next(filter(None, reasons), "")
-
-
-def _trouble(run: Run, scenario: Scenario) -> tuple[str, str]:
-    """Return (why a run fails its load or expectations, why it is inconclusive), each maybe ""."""
-    load = judge_study(run, scenario)
-    if load.state == "overloaded":
-        why = in_words(str(load))
-        if load.resource is not None and load.resource.resource not in why:
-            why += f"; the bottleneck is the {load.resource.resource}"
-        return f"the network cannot sustain the load ({why})", ""
+def _trouble(run: Run) -> tuple[str, str]:
+    """Return why a run has failed, and why it is inconclusive. Each may be empty."""
     stored = results_of(run).by_place.values()
-    lines = [line for each in stored for line in each.lines if line[0] not in OF_LOAD]
-    verdict = worst_outcome(line[1] for line in lines) if run.state == "complete" else run.verdict
-    if verdict != "met":
-        unmet = (f": “{what}” ({found})" for what, outcome, found in lines if outcome != "met")
-        reason = f"the run's verdict is `{verdict}`{in_words(next(unmet, ''))}"
-        return (reason, "") if verdict in ("missed", "violated") else ("", reason)
-    if poor := reservation_of(run):
-        return f"the run meets its expectations, {poor}", ""
-    return "", in_words(str(load)) if load.state == "unclear" else ""
+    # The limits are judged at the stated load, which a run at its peak does not have.
+    lines = [line for each in stored for line in lines_of(each) if line.check != LIMITS]
+    verdict = worst_outcome(e.outcome for e in lines) if run.state == "complete" else run.verdict
+    if verdict == "met":
+        waived = dict.fromkeys(line.check for line in lines if line.outcome == WAIVED)
+        return "", f"the scenario waives {', '.join(waived)}" if waived else ""
+    unmet = (f": “{what}” ({found})" for what, outcome, found in lines if outcome == verdict)
+    reason = f"the run's verdict is `{verdict}`{in_words(next(unmet, ''))}"
+    return (reason, "") if verdict in FAILED else ("", reason)
 
 
 def _headroom(replicate: JudgedReplicate, stated: Scenario | None) -> tuple[float, str] | None:

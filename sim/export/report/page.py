@@ -33,12 +33,7 @@ from sim.analysis.formatting import (
     time_text,
 )
 from sim.analysis.replicate import RunData
-from sim.analysis.results import (
-    mean_of_metric,
-    point_label,
-    shown_replicate,
-    stored_scenario,
-)
+from sim.analysis.results import mean_of_metric, point_label, shown_replicate, stored_scenario
 from sim.analysis.series import utilisation
 from sim.analysis.stats.censored import survival_of, transaction_times
 from sim.analysis.stats.intervals import Interval
@@ -52,7 +47,7 @@ from sim.analysis.story.requests import (
     of_honest_users,
     share_text,
 )
-from sim.analysis.story.reservations import reservation_of
+from sim.analysis.story.terms import concessions
 from sim.analysis.story.troubles import TROUBLES, study_troubles
 from sim.engine.judging.utilisation import resource_name
 from sim.escapes import command_line
@@ -165,7 +160,7 @@ def content(run: Run) -> dict[str, Any]:
     lines = story.in_full() if story else None
     opening = _opening(story.diagnosis) if story else None
     metrics = restored_metrics(entry)
-    but = reservation_of(run)
+    but = concessions(run)
     return {
         **sections,
         **_sorted_lines(lines or [], study_troubles(run, scenario) if len(places) > 1 else None),

@@ -24,7 +24,7 @@ from sim.analysis.replicate import RunData
 from sim.analysis.results import is_single, point_label, shown_replicate
 from sim.analysis.standing import STATES, Standing, standing_of
 from sim.analysis.story.incidents import narrate_incidents
-from sim.analysis.story.reservations import reservation
+from sim.analysis.story.terms import concessions
 from sim.analysis.story.troubles import troubles_of
 from sim.export.pages import templates_of
 from sim.export.viewer import chain, load
@@ -234,7 +234,7 @@ def _heading(source: ReplicateWindow, stored: StoredResult, standing: Standing) 
         "title": title_of(data.scenario),
         "top_folder": path_in_pages(data.run.path).parts[0],
         "verdict": result.verdict.replace("_", " "),
-        "reservation": reservation(result.verdict, [result.metrics]),
+        "reservation": concessions(data.run),
         "caption": join(*facts, by=" · "),
         "expectations": [line for line in lines if line[0] != "met"],
         "met": sum(line[0] == "met" for line in lines),

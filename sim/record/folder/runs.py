@@ -18,7 +18,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Callable, Mapping, Sequence, Set
-from dataclasses import dataclass, field
+from dataclasses import asdict, dataclass, field
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -91,6 +91,22 @@ _Migration = Callable[[dict[str, Any]], dict[str, Any]]
 
 
 @dataclass(frozen=True, slots=True)
+class Terms:
+    """The terms on which a verdict was reached. A level of None stands for a waiver."""
+
+    conceded: Mapping[str, int | None] = field(default_factory=dict)
+    """The checks that the scenario relaxes or waives, with their service levels in ppm."""
+    needed: Mapping[str, int | None] = field(default_factory=dict)
+    """The same for the checks that it would have to relax or waive to be met."""
+    further_ns: int = 0
+    """The simulated time of the further runs that decided open checks."""
+    further_cpu_ns: int = field(default=0, compare=False)
+
+
+NO_TERMS = Terms()
+
+
+@dataclass(frozen=True, slots=True)
 class StoredResult:
     """The content of `result.json`.
 
@@ -103,6 +119,7 @@ class StoredResult:
     identity: str
     remarked: tuple[int, ...] = ()
     """The positions of the lines with a remark that some part of the scenario went untested."""
+    terms: Terms = NO_TERMS
 
 
 def write_result(
@@ -111,6 +128,7 @@ def write_result(
     lines: Sequence[tuple[str, str, str]],
     identity: str,
     remarked: Sequence[int] = (),
+    terms: Terms = NO_TERMS,
 ) -> None:
     """Write the result of the replicate in `folder` atomically."""
     value: dict[str, Any] = {name: getattr(result, name) for name in _FIGURES + _TEXT_COLUMNS}
@@ -122,6 +140,7 @@ def write_result(
         "evidence": [portable(line) for line in result.evidence],
         "lines": [[portable(word) for word in line] for line in lines],
         "remarked": list(remarked),
+        "terms": asdict(terms),
         "tables": {name: table._asdict() for name, table in result.tables.items()},
     }
     write_json(folder / RESULT, value)
@@ -189,13 +208,14 @@ def read_result(folder: Path, migrate: _Migration = dict) -> StoredResult | None
         )
         lines = tuple((str(a), str(b), str(c)) for a, b, c in value["lines"])
         remarked = tuple(map(int, value["remarked"]))
+        terms = Terms(**value.get("terms", {}))
         identity = str(value["identity"])
         digest = value["digest"]
     except (KeyError, TypeError, ValueError, AttributeError) as error:
         raise DamagedRun(f"{name}: corrupt: {type(error).__name__}: {error}") from None
     if digest != result.digest:
         raise DamagedRun(f"{name}: corrupt: its digest does not match its table digests")
-    return StoredResult(result, lines, identity, remarked)
+    return StoredResult(result, lines, identity, remarked, terms)
 
 
 def _read_json(file: Path) -> Any:

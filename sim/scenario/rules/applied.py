@@ -33,12 +33,8 @@ from sim.scenario.rules import (  # noqa: F401
     validators,
 )
 from sim.scenario.rules.rulebook import RULES, Finding
-from sim.settings.fields import Derived
 
 
 def broken_rules(valid: Mapping[str, Any]) -> list[Finding]:
     """Return the findings of all rules on the sections that are valid by themselves."""
-    if isinstance(valid.get("expect"), Derived):
-        # The rules judge what the user expects. Default expectations fit every scenario.
-        valid = {**valid, "expect": ()}
     return [finding for rule in RULES for finding in rule(valid)]

@@ -348,12 +348,6 @@ def expects_harm(check: object) -> bool:
     return check.metric in _ONSETS or (is_harm and at_least is not None)
 
 
-def bounds_losses(check: object) -> bool:
-    """Return whether an expectation says how many requests may go unserved."""
-    traits = traits_of(check.metric) if isinstance(check, MetricCheck) else MetricTraits()
-    return traits.is_service and (traits.is_unserved or traits.is_achieved)
-
-
 def place_of(check: MetricCheck) -> str | None:
     """Return the region or the labels to which a check is limited, or None if it covers all."""
     return (

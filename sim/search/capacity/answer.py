@@ -29,7 +29,6 @@ from sim.analysis.formatting import (
     time_text,
 )
 from sim.answers.answer import FAILED, INCONCLUSIVE, MET, Answer
-from sim.engine.judging.load.judgement import NOUNS
 from sim.engine.judging.utilisation import ClassLoad, limited_graph
 from sim.scenario import demand, sizing, spikes
 from sim.search.capacity.edge import Bracket
@@ -123,8 +122,6 @@ class Capacity(SearchResult, Answer):
         failure = cause = ""
         if (failed := self.trial(edge.failed)) is not None and failed.missed:
             why = f": {in_words(failed.missed[0])}"
-            if failed.reason in NOUNS and self.has_failed:
-                why = f" because of {NOUNS[failed.reason]}"
             outcome = "the network fails" if self.has_failed else "the result is inconclusive"
             failure = f"At {amount_text(of, failed.amount)}, {outcome}{why}"
         if self.provider_limit:

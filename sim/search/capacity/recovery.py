@@ -24,7 +24,6 @@ from sim.protocol.units import SECOND_NS
 from sim.record.folder.runs import Run
 from sim.record.metrics.per_second import service_per_second
 from sim.scenario.model import Scenario
-from sim.scenario.sections.checks import Safety
 from sim.search.capacity.edge import Bracket, find_edge
 from sim.search.capacity.guesses import Guess, GuessingSearch, Predict
 from sim.settings.fields import to_plain
@@ -102,7 +101,8 @@ class Disturbance:
             faults=(),
             adversaries=(),
             operations=(),
-            expect=(Safety(safety="held"),),
+            expect=(),
+            further_runs=False,
         )
         fault = self._fault_values(scenario) | {"at": f"{_BEGIN_S} s", "until": f"{end_ns} ns"}
         plain = to_plain(baseline) | {"faults": [] if is_baseline else [fault]}

@@ -12,8 +12,13 @@ from typing import NamedTuple
 
 from sim.analysis.stats.intervals import Interval
 from sim.analysis.stats.lines import FittedLine, line_through
-from sim.engine.judging.load.trend import LIGHT_LOAD
-from sim.engine.judging.utilisation import MEMPOOL, NEVER_IDLE_PPM, ClassLoad, bottleneck
+from sim.engine.judging.utilisation import (
+    MEMPOOL,
+    NEVER_IDLE_PPM,
+    SATURATED_PPM,
+    ClassLoad,
+    bottleneck,
+)
 from sim.engine.stations.servers import LEADER
 from sim.protocol.units import PPM
 from sim.scenario.model import Scenario
@@ -144,7 +149,7 @@ class SearchResult:
             loads.sort(key=lambda load: -load.peak_ppm)
         failed = self.trial(self.bracket.failed)
         if failed is not None and all(load.lane != MEMPOOL for load in loads):
-            busy = sum(load.sustained_ppm >= LIGHT_LOAD * PPM for load in loads)
+            busy = sum(load.sustained_ppm >= SATURATED_PPM for load in loads)
             loads[busy:busy] = [load for load in failed.loads if load.lane == MEMPOOL]
         return loads
 

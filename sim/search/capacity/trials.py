@@ -1,18 +1,13 @@
 """Read the result of one trial of a capacity search from its stored study.
 
 A trial runs the scenario with one amount of the varied resource. A study is the folder of its
-replicates. It holds if it meets the expectations, keeps to the providers' limits, and
-`sim.engine.judging.load` finds its load carried.
-
-The agents of a closed loop wait for their commits, so only expectations and lost requests limit
-them. Their trial runs until `has_settled`.
+replicates. It holds if their verdicts are met.
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
 from functools import partial
-from itertools import zip_longest
 from pathlib import Path
 
 import polars as pl
@@ -21,17 +16,14 @@ from sim.analysis.cost.headroom import beyond_limits, first_limit
 from sim.analysis.diagnosis.limits import RunLimits
 from sim.analysis.results import results_of
 from sim.analysis.stats.steady import NoSteadyState, steady_mean
-from sim.engine.judging.load.caches import levels_for_the_judge
-from sim.engine.judging.load.judge import judge_load
-from sim.engine.judging.load.judgement import LoadFinding, LoadJudgement, LoadReason, worst_of
-from sim.engine.judging.load.trend import LIGHT_LOAD
 from sim.engine.judging.utilisation import ClassLoad, load_factors
-from sim.monitor.verdict import NOT_TESTED, OF_LOAD, worst_outcome
-from sim.protocol.units import PPM, SECOND_NS
+from sim.monitor.verdict import FAILED, NOT_TESTED, lines_of, worst_outcome
+from sim.protocol.units import SECOND_NS
 from sim.record.folder.runs import Run
 from sim.record.metrics.outcomes import Outcomes
 from sim.scenario.demand import closed_loop_kinds
 from sim.scenario.model import Scenario
+from sim.scenario.sections.service import LIMITS, LOAD
 from sim.search.capacity import resources
 from sim.search.capacity.resources import Resource
 
@@ -39,8 +31,6 @@ MOST_MISSED = 2
 """A sentence names at most this many missed expectations of a trial. The tables have them all."""
 _NEAR = 8
 """A search moves by at most this factor at once, so it looks no further for a limit."""
-_SETTLED = 1.05
-"""A closed loop has settled if its backlog rises by less than this factor in a run's last third."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,8 +89,8 @@ class Trial:
     runs: tuple[TrialRun, ...]
     loads: tuple[ClassLoad, ...]
     folder: str
-    reason: LoadReason | None = None
-    """Why its load is not carried, if that and not an expectation has decided the trial."""
+    reason: str | None = None
+    """The check that has decided a trial that did not hold; `provider` for a limit."""
 
     @property
     def held(self) -> bool:
@@ -110,11 +100,6 @@ class Trial:
     def is_undecided(self) -> bool:
         """Whether the runs cannot tell if the amount holds. The search goes no further than it."""
         return self.verdict in (NOT_TESTED, "inconclusive")
-
-    @property
-    def is_overloaded(self) -> bool:
-        """Whether the trial failed because a machine was asked for more than it has."""
-        return self.reason == "machine"
 
     @property
     def beyond_limits(self) -> str:
@@ -147,25 +132,23 @@ def predicted_limit(trial: Trial, scenario: Scenario) -> float | None:
 
 def trial_of(
     run: Run, asked: Scenario, amount: int, setting: str, root: Path, stated: Scenario
-) -> tuple[Trial, LoadJudgement]:
-    """Summarise `run`, a stored study of the scenario `asked`, as a trial, and judge its load.
+) -> Trial:
+    """Summarise `run`, a stored study of the scenario `asked`, as a trial.
 
-    The trial's `folder` is the study's path relative to `root`. An overloaded machine fails it at
-    once, because the expectations of such a run say nothing. A latency that cold caches may have
-    spoiled is left to the judgement. `stated` is `asked` with its load not held at a peak.
+    The trial's `folder` is the study's path relative to `root`. `stated` is `asked` with its load
+    not held at a peak. The limits are checked at that load, since disks fill at the mean rate.
     """
     results = results_of(run)
     stored = [results.by_place[place] for place in sorted(results.by_place)]
     limits = [RunLimits.of(run, asked, each.result) for each in stored]
-    warming = [levels_for_the_judge(own, asked.expect) for own in limits]
+    lines = [[line for line in lines_of(each) if line.check != LIMITS] for each in stored]
+    verdicts = [worst_outcome(line.outcome for line in each) for each in lines]
+    # A check comes before the expectations, since it says why they are missed.
     unmet = [
-        (f"{text}: {found}", check in judged_later)
-        for each, judged_later in zip(stored, warming, strict=True)
-        for check, (text, outcome, found) in zip_longest(asked.expect, each.lines)
-        if outcome != "met" and text not in OF_LOAD
+        line for each in lines for line in each if line.outcome == worst_outcome(verdicts) != "met"
     ]
-    verdicts = [worst_outcome(o for text, o, _ in e.lines if text not in OF_LOAD) for e in stored]
-    missed = [line for line, _ in unmet]
+    unmet.sort(key=lambda line: (line.check != LOAD, not line.check))
+    missed = [f"{line.expectation}: {line.found}" for line in unmet]
     whole = run.state == "complete"
     if not whole:
         missed.append(str(run.manifest.get("error", f"the run is {run.state}")))
@@ -193,20 +176,12 @@ def trial_of(
         tuple(runs),
         _loads(limits),
         run.path.relative_to(root).as_posix(),
+        next((line.check for line in unmet), None) or None,
     )
-    if not whole or run.verdict == "violated":
-        return trial, LoadJudgement()
-    if unmet and all(is_warming for _, is_warming in unmet):
-        met = tuple(replace(each, verdict="met") for each in trial.runs)
-        trial = replace(trial, verdict="met", missed=(), runs=met)
-    pairs = zip(limits, warming, strict=True)
-    judgement = worst_of([judge_load(own, checks=checks) for own, checks in pairs])
-    if judgement.reason == "machine":
-        return with_judgement(trial, judgement), judgement
-    if trial.beyond_limits and trial.verdict != "missed" and judgement.state != "overloaded":
-        judgement = LoadJudgement((LoadFinding("provider", detail=trial.beyond_limits),))
-        return with_judgement(trial, judgement), judgement
-    return trial, judgement
+    if whole and trial.beyond_limits and trial.verdict not in FAILED and not asked.waives(LIMITS):
+        found = f"{LIMITS}: {trial.beyond_limits}"
+        return replace(with_verdict(trial, "missed", found), reason="provider")
+    return trial
 
 
 def _closed_loop_per_s(run: Run, scenario: Scenario, replicate: int) -> float | None:
@@ -257,30 +232,6 @@ def _loads(limits: list[RunLimits]) -> tuple[ClassLoad, ...]:
             )
         )
     return tuple(sorted(found, key=lambda load: -load.sustained_ppm))
-
-
-def has_settled(run: Run, scenario: Scenario, trial: Trial) -> bool:
-    """Return whether the requests of a closed loop wait as long as they will in the long run.
-
-    With room in every resource, they do at once. Otherwise their number must have stopped rising.
-    """
-    if all(load.sustained_ppm < LIGHT_LOAD * PPM or not load.follows_load for load in trial.loads):
-        return True
-    for point, number in run.replicates():
-        tables = partial(run.table, point=point, replicate=number)
-        waiting = Outcomes(tables, honest=True).of(*closed_loop_kinds(scenario)).backlog
-        third = len(waiting) // 3
-        if not third or sum(waiting[-third:]) > _SETTLED * sum(waiting[third : 2 * third]):
-            return False
-    return True
-
-
-def with_judgement(trial: Trial, judgement: LoadJudgement) -> Trial:
-    """Return the trial as missed if its load is not carried, or as not tested if unclear."""
-    if judgement.state == "carried":
-        return trial
-    verdict = "missed" if judgement.state == "overloaded" else NOT_TESTED
-    return replace(with_verdict(trial, verdict, str(judgement)), reason=judgement.reason)
 
 
 def with_verdict(trial: Trial, verdict: str, reason: str) -> Trial:

@@ -14,9 +14,7 @@ from statistics import fmean
 from typing import Protocol, TypeVar
 
 from sim.analysis.stats.intervals import Interval, bounded_interval, mean_interval
-from sim.engine.judging.load.judge import is_full
-from sim.engine.judging.load.judgement import LoadState
-from sim.search.curve.samples import MOST_PER_S, Sample, Statistic
+from sim.search.curve.samples import MOST_PER_S, LoadState, Sample, Statistic
 
 _IDLE = 0.05
 """The load of the first point of a curve, as a share of the highest throughput."""
@@ -98,7 +96,7 @@ class CurvePoint:
     @property
     def is_full(self) -> bool:
         """Whether a resource whose work grows with the load was never idle, in every replicate."""
-        return all(any(map(is_full, each.suspects)) for each in self.samples)
+        return all(any(load.is_full for load in each.suspects) for each in self.samples)
 
     @property
     def judgement(self) -> LoadState:
@@ -115,8 +113,8 @@ class CurvePoint:
 def saturation_flags(points: Sequence[CurvePoint]) -> list[bool]:
     """Return for each point, in order of load, whether more load could not be served.
 
-    The judge of the load says so where a resource is used up. Where it sees none, a load that it
-    does not call carried may lack a validator instead, so the throughput must have levelled off.
+    The checks say so where a resource is used up. Where none is, a load that they do not
+    find carried may lack a validator instead, so the throughput must have levelled off.
     """
     found = []
     for point, has_levelled in zip(points, _plateau_flags(points), strict=True):

@@ -13,11 +13,11 @@ from sim.analysis.diagnosis.limits import RunLimits
 from sim.analysis.formatting import number_text
 from sim.analysis.stats.intervals import Bounded
 from sim.answers.errors import Unworkable
-from sim.engine.judging.load.judge import judge_load
-from sim.engine.judging.load.judgement import LoadState
 from sim.engine.judging.machine_use import MachineAccount
-from sim.engine.judging.utilisation import ClassLoad
+from sim.engine.judging.service_levels import is_service_level
+from sim.engine.judging.utilisation import MEMPOOL, ClassLoad
 from sim.engine.probe import Probe
+from sim.monitor.verdict import PASSING, worst_outcome
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.metrics.latencies import latency_histogram
 from sim.record.metrics.outcomes import Tables
@@ -27,6 +27,8 @@ from sim.scenario.model import Scenario
 from sim.scenario.notes.offered import offered_requests
 from sim.scenario.sections.recording import Record
 
+LoadState: TypeAlias = Literal["carried", "overloaded", "unclear"]
+_STATES: dict[str, LoadState] = {"met": "carried", "missed": "overloaded"}
 Statistic: TypeAlias = Literal["mean", "p50", "p99"]
 STATISTICS: dict[Statistic, str] = {"mean": "mean", "p50": "median", "p99": "99th percentile"}
 MOST_PER_S = 10_000_000
@@ -59,7 +61,7 @@ class Sample:
     """The resources that may limit the run, the most likely first."""
     is_closed_loop: bool = False
     judgement: LoadState = "unclear"
-    """Whether the run carries its load and keeps the scenario's service levels."""
+    """The verdict of the run, which is never continued, on its checks and service levels."""
     is_saturated: bool = False
     """Whether that is not so, or is in doubt, because a resource or a limit is used up."""
     latency_range_ms: dict[str, tuple[float, float]] = field(default_factory=dict)
@@ -96,6 +98,8 @@ def own_load(scenario: Scenario) -> float:
 def at_load(scenario: Scenario, per_s: float) -> Scenario:
     """Return a scenario with so many transactions per second, recorded only as a curve needs it."""
     made = replace(scenario, record=Record(detail="rounds"), replicates=1, until=None)
+    levels = tuple(filter(is_service_level, scenario.expect))
+    made = replace(made, expect=levels, further_runs=False)
     if scenario.agents is None:
         assert scenario.clients is not None
         rate_nhz = max(1, round(min(per_s, MOST_PER_S) * 1e9))
@@ -127,9 +131,10 @@ def simulate(scenario: Scenario, replicate: int) -> Sample:
     busiest = limits.busiest
     share = 0.0 if busiest is None else busiest.sustained_ppm / PPM
     suspects = sorted(limits.loads, key=lambda each: each is not busiest)
-    load = judge_load(limits, checks=scenario.expect)
-    reasons = {each.reason for each in (*load.findings, *load.doubts)}
-    is_behind = load.resource is not None and load.reason in ("backlog", "queue")
+    checks = [line for line in probe.verdict.lines if line.outcome != "violated"]
+    unmet = [line for line in checks if line.outcome not in PASSING]
+    is_full = any(each.is_full or each.lane == MEMPOOL for each in limits.loads)
+    is_used_up = is_full or bool(limits.longest_overload)
     latencies = _latencies_ms(steady_rows)
     return Sample(
         offered=rates[0],
@@ -146,8 +151,8 @@ def simulate(scenario: Scenario, replicate: int) -> Sample:
         between_clouds_bits_per_s=limits.account.between_clouds_bits_per_s(first),
         suspects=tuple(replace(each, by_region=()) for each in suspects),
         is_closed_loop=bool(closed_loop_kinds(scenario)),
-        judgement=load.state,
-        is_saturated=is_behind or bool(reasons & {"machine", "refusals", "full"}),
+        judgement=_STATES.get(worst_outcome(line.outcome for line in checks), "unclear"),
+        is_saturated=is_used_up and any(line.check for line in unmet),
     )
 
 

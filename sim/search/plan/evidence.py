@@ -2,30 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import zip_longest
 
-from sim.analysis.diagnosis.limits import RunLimits
 from sim.analysis.formatting import in_words
+from sim.engine.judging.aftermath import Aftermath, UnmetCheck, after_loss
 from sim.engine.judging.asked_metrics import measured_from
-from sim.engine.judging.load.caches import levels_for_the_judge
-from sim.engine.judging.load.disturbance import Aftermath, after_loss
-from sim.engine.judging.load.judge import judge_load
-from sim.engine.judging.load.judgement import LoadFinding, LoadJudgement, LoadReason
-from sim.engine.judging.load.service_levels import (
-    bounds_damage,
-    key_of,
-    missed_levels,
-)
 from sim.engine.judging.machine_use import MachineAccount
-from sim.monitor.verdict import NOT_TESTED, OF_LOAD
+from sim.engine.judging.service_levels import bounds_damage, key_of, missed_levels
+from sim.engine.judging.window import RunWindow
+from sim.monitor.verdict import FAILED, NOT_TESTED, PASSING, lines_of
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.folder.runs import Run, StoredResult
 from sim.scenario.model import Scenario
 from sim.scenario.names import place_text
 from sim.scenario.sections.checks import Check, DurationCheck, MetricCheck, first_second, traits_of
+from sim.scenario.sections.service import CHAIN, LIMITS, LOAD
 from sim.search.plan import short_runs
 from sim.search.plan.loads import (
     MachineWork,
@@ -37,7 +30,7 @@ from sim.search.plan.loads import (
     work_of,
 )
 from sim.search.plan.obstacles import setting_of
-from sim.search.plan.records import FULL, MARGIN, Limit, TestedLoad
+from sim.search.plan.records import FULL, Limit, TestedLoad
 from sim.search.plan.variants import agents_of, measured_seconds
 
 SHOWN = (
@@ -59,9 +52,8 @@ class PointEvidence:
     """The work of each replicate in each measured period."""
     steady: frozenset[str] = frozenset()
     _limits: list[Limit] = field(default_factory=list)
-    _broken: list[LoadFinding] = field(default_factory=list)
+    _unmet: list[UnmetCheck] = field(default_factory=list)
     """The lines of the runs' own verdicts that fail the deployment."""
-    _judgements: list[LoadJudgement] = field(default_factory=list)
     _aftermaths: list[Aftermath] = field(default_factory=list)
     _damage: dict[str, Check] = field(default_factory=dict)
     _missed_meanwhile: list[str] = field(default_factory=list)
@@ -86,10 +78,7 @@ class PointEvidence:
             starts = [self._add_loss(account, stored)]
         else:
             starts = measured_seconds(scenario)
-            limits = RunLimits(account, starts[0])
-            warming = levels_for_the_judge(limits, scenario.expect)
-            self._judgements.append(judge_load(limits, margin=MARGIN, checks=warming))
-            self._add_lines(stored, warming)
+            self._add_lines(account, stored)
         if self.blank.stage == "rehearsal" and not self.blank.lost and not self.works:
             self.steady = short_runs.steady_resources(account, starts[0])
         self.works.append([work_of(account, start) for start in starts])
@@ -102,32 +91,37 @@ class PointEvidence:
         """Return False only for commit latency after an outage, measured past the disturbance."""
         return not self.blank.lost or name != "commit_latency_p99_ns"
 
-    def _add_lines(self, stored: StoredResult, judged: Sequence[Check]) -> None:
-        """Take the lines of a run's verdict that are not met, except those of `judged` checks."""
-        for check, (text, outcome, found) in zip_longest(self.scenario.expect, stored.lines):
-            if outcome != "met" and check not in judged and text not in OF_LOAD:
-                setting = key_of(check, self.whole) if check else ""
-                line = f"{text}: {found}"
-                reason: LoadReason = "undecided" if outcome == NOT_TESTED else "expectation"
-                self._broken.append(LoadFinding(reason, detail=line, setting=setting))
+    def _add_lines(self, account: MachineAccount, stored: StoredResult) -> None:
+        """Take the lines of a run's verdict that do not pass.
+
+        A thinned run has too few requests to show a service level, so only the full run must.
+        The plan applies the limits itself, at the stated load and not at the peak.
+        """
+        is_thinned = self.scenario.further_runs is False
+        for check, line in zip_longest(self.scenario.expect, lines_of(stored)):
+            if line.outcome in PASSING or line.check == LIMITS:
+                continue
+            if line.outcome in FAILED or not is_thinned:
+                counts = line.check and RunWindow(account, {}).services.get(line.check)
+                self._unmet.append(UnmetCheck(line, counts.setting if counts else "", check))
 
     def _add_loss(self, account: MachineAccount, stored: StoredResult) -> int:
         """Judge an outage's damage and the later service; return the second when that begins."""
         loss_ns = self.scenario.faults[0].at_ns
-        after = after_loss(account, loss_ns, self.whole.expect, MARGIN)
+        after = after_loss(account, loss_ns, self.whole.expect)
         self._aftermaths.append(after)
-        self._judgements.append(after.judgement)
         always = [check for check in self.whole.expect if not first_second(check)]
         levels = missed_levels(account, loss_ns // SECOND_NS, always)
-        self._missed_meanwhile += [in_words(x.detail) for x in levels if x.reason == "expectation"]
-        checks = dict(enumerate(self.scenario.expect))
-        for index, (text, outcome, found) in enumerate(stored.lines):
-            if outcome not in ("missed", "violated") or text in OF_LOAD:
+        missed = (UnmetCheck(line) for _, line in levels if line.outcome == "missed")
+        self._missed_meanwhile += [in_words(str(each)) for each in missed]
+        for check, line in zip_longest(self.scenario.expect, lines_of(stored)):
+            # The load and the service count only after the disturbance.
+            if line.outcome not in FAILED or line.check not in ("", CHAIN):
                 continue
-            if index in checks and bounds_damage(checks[index]):
-                self._damage[in_words(f"{text}: {found}")] = checks[index]
+            if check is not None and bounds_damage(check):
+                self._damage[in_words(str(UnmetCheck(line)))] = check
             else:
-                self._broken.append(LoadFinding("expectation", detail=f"{text}: {found}"))
+                self._unmet.append(UnmetCheck(line))
         self._keep_worst(
             {
                 "commit_latency_p99_ns": measured_from(account, after.first, _COMMIT_LATENCY),
@@ -148,26 +142,25 @@ class PointEvidence:
     @property
     def may_improve(self) -> bool:
         """Whether the deployment fails only for reasons that a longer run may clear up."""
-        if self._broken:
+        if self._unmet:
             return False
         if any(not after.has_settled and after.may_improve for after in self._aftermaths):
             return True
         if any(limit.used > FULL for limit in self._limits):
             return False
-        if self._aftermaths:
-            failing = [after for after in self._aftermaths if _fails(after.judgement)]
-            return bool(failing) and all(after.may_improve for after in failing)
-        failed = list(filter(_fails, self._judgements))
-        return bool(failed) and all(each.is_suspect for each in failed)
+        failing = [after for after in self._aftermaths if after.unmet]
+        return bool(failing) and all(after.may_improve for after in failing)
 
     def tested(self, folder: str) -> TestedLoad:
         """Return the evidence of all replicates."""
         top = busiest(self._limits)
         full = [limit for limit in top if limit.used > FULL]
-        findings = self._findings(has_full=bool(full))
+        unmet = [*self._unmet, *(each for after in self._aftermaths for each in after.unmet)]
+        # The plan's own limits name a full resource better.
+        findings = [each for each in unmet if not (full and each.line.check == LOAD)]
         missed = [*map(overload_text, full), *(in_words(str(each)) for each in findings)]
         settings = [setting_of(limit, self.whole) for limit in full]
-        settings += [each.setting for each in findings]
+        settings += [key_of(e.stated, self.whole) if e.stated else e.setting for e in findings]
         return replace(
             self.blank,
             runs=len(self.works),
@@ -177,26 +170,19 @@ class PointEvidence:
             gateway_share=max(gateway_share(work) for periods in self.works for work in periods),
             folder=folder,
             setting=next(filter(None, settings), ""),
-            spares_chain=bool(findings) and all(each.spares_chain for each in findings),
-            is_undecided=not full and {each.reason for each in findings} == {"undecided"},
+            spares_chain=bool(findings) and all(map(_spares_chain, findings)),
+            is_undecided=not full and {each.line.outcome for each in findings} == {NOT_TESTED},
             damage=(*self._damage, *self._missed_meanwhile[:1]),
             pauses_too_long=any(map(_is_about_the_chain, self._damage.values())),
         )
 
-    def _findings(self, *, has_full: bool) -> Sequence[LoadFinding]:
-        """Return what fails the deployment. The plan's own limits name a full resource better."""
-        found = list(self._broken)
-        for judgement in filter(_fails, self._judgements):
-            found += judgement.findings or judgement.doubts[:1]
-        return [each for each in found if not (has_full and each.reason in ("full", "machine"))]
 
-
-def _fails(judgement: LoadJudgement) -> bool:
-    """Return whether the load is or may be too high; a run merely too short for a trend passes.
-
-    Such a run is safe to pass, since every resource keeps its margin.
-    """
-    return judgement.state == "overloaded" or judgement.is_suspect
+def _spares_chain(unmet: UnmetCheck) -> bool:
+    """Return whether a line is about requests that never wait for the chain."""
+    subject = unmet.line.check.partition(".")[2]
+    if isinstance(unmet.stated, MetricCheck):
+        subject = traits_of(unmet.stated.metric).subject
+    return subject in ("messages", "lookups", "registrations", "directory", "held", "registered")
 
 
 def _is_about_the_chain(check: Check) -> bool:

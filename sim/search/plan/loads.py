@@ -11,7 +11,6 @@ from dataclasses import dataclass, replace
 
 import polars as pl
 
-from sim.engine.judging.load.bursts import lasting_uses
 from sim.engine.judging.machine_use import MachineAccount
 from sim.engine.judging.token_buckets import ADMISSION, BUDGET
 from sim.engine.judging.utilisation import ceiling_ppm, resource_name
@@ -131,7 +130,7 @@ def memory_needed(scenario: Scenario, share: float) -> int:
 def limits_of(account: MachineAccount, first: int) -> Iterator[Limit]:
     """Yield how much of its allowance each resource uses, and each machine of its memory."""
     scenario = account.scenario
-    uses = lasting_uses(account, first)
+    uses = account.uses(first)
     requests = sum(use.jobs_per_s for use in uses if use.station == "ingress")
     for use in uses:
         region = account.regions[use.node]

@@ -2,7 +2,7 @@
 
 A short run can show that a deployment is overloaded, which a long one shows at great cost. It has
 the plan's steady load with its lasting spikes, and no faults, attacks or operations, so nothing
-that ends can be to blame. It decides only if a queue or a backlog grows, and if every full resource
+that ends can be to blame. It decides only if its verdict is `missed`, and if every full resource
 is *steady*: a rehearsal of full length has shown that its work does not fall after the first
 seconds, as it does while caches fill. In every other case the run of full length follows.
 
@@ -16,8 +16,6 @@ from collections.abc import Collection
 from dataclasses import replace
 
 from sim.answers.errors import Unworkable
-from sim.engine.judging.load.judge import judge_study
-from sim.engine.judging.load.trend import QUEUE_GROWTH
 from sim.engine.judging.machine_use import WARM_UP_SHARE, MachineAccount
 from sim.engine.judging.utilisation import resource_name
 from sim.protocol.units import SECOND_NS
@@ -27,11 +25,11 @@ from sim.scenario.model import Scenario
 from sim.scenario.sections.checks import UTILISATIONS, Safety, ShareCheck
 from sim.scenario.spikes import spikes_of
 from sim.search.capacity.resources import has_passing_attack, trial_scenario
-from sim.search.plan.records import FULL, TestedLoad
+from sim.search.plan.records import FULL, MARGIN, TestedLoad
 from sim.search.plan.variants import agents_of
 
 SHORT_S = 10
-"""The length of a short run. A trend needs six seconds after the warm-up."""
+"""The length of a short run."""
 _PILOT_NS = 20 * SECOND_NS
 """The length of a short pilot, whose second half is measured."""
 
@@ -71,6 +69,7 @@ def shorten_scenario(scenario: Scenario) -> Scenario:
         faults=tuple(spikes_of(scenario)),
         adversaries=(),
         operations=(),
+        further_runs=False,
         expect=(Safety(safety="held"), *ceilings),
     )
 
@@ -81,7 +80,7 @@ def steady_resources(account: MachineAccount, settled: int) -> frozenset[str]:
         return frozenset()
     early = _work(account, int(SHORT_S * WARM_UP_SHARE), SHORT_S)
     late = _work(account, settled, None)
-    return frozenset(name for name in late if early[name] <= late[name] * (1 + QUEUE_GROWTH))
+    return frozenset(name for name in late if early[name] <= late[name] * (1 + MARGIN))
 
 
 def _work(account: MachineAccount, first: int, end: int | None) -> Counter[str]:
@@ -92,10 +91,9 @@ def _work(account: MachineAccount, first: int, end: int | None) -> Counter[str]:
     return found
 
 
-def is_clear(run: Run, short: Scenario, evidence: TestedLoad, steady: Collection[str]) -> bool:
+def is_clear(run: Run, evidence: TestedLoad, steady: Collection[str]) -> bool:
     """Return whether a short run shows an overload that would last."""
     full = [limit.resource for limit in evidence.limits if limit.used > FULL and limit.station]
     if not full or not all(resource in steady for resource in full):
         return False
-    findings = judge_study(run, short).findings
-    return any(each.reason in ("backlog", "queue", "refusals") for each in findings)
+    return run.verdict == "missed"

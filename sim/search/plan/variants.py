@@ -9,8 +9,8 @@ from typing import Any
 
 from sim.answers.errors import Unworkable
 from sim.attacks.base import ValidatorAttack
-from sim.engine.judging.load.disturbance import retry_horizon_ns
-from sim.engine.judging.load.service_levels import bounds_damage, needs_whole_run
+from sim.engine.judging.aftermath import retry_horizon_ns
+from sim.engine.judging.service_levels import bounds_damage, needs_whole_run
 from sim.faults.base import TimedFault
 from sim.protocol.leader_reputation import TURNS_PER_BLOCK
 from sim.protocol.units import SECOND_NS

@@ -22,6 +22,7 @@ from sim.scenario.geography import peer_source
 from sim.scenario.loading.load import scenario_of
 from sim.scenario.loading.own import seen_from
 from sim.scenario.model import Scenario
+from sim.scenario.sections.service import SAFETY_ALONE
 from sim.search.text import scenario_text
 from sim.search.worst.networks import BaselineNetwork, full_network, largest_region, small_network
 from sim.search.worst.request import SEEDS, SMALL, TRIALS, WorstRequest
@@ -264,6 +265,7 @@ def _repeating(found: FoundAttack, steps: SearchSteps, folder: Path) -> str:
         "question": question,
         **found.plain,
         **(best.outcomes[0].proof or {}),
+        "waive": list(SAFETY_ALONE),
         "name": f"{steps.scenario.name[:50]}-{goal}",
     }
     return scenario_text(seen_from(folder, whole))

@@ -9,16 +9,16 @@ from typing import Any, NamedTuple
 
 from sim.analysis.formatting import in_words
 from sim.engine.build import Replicate
-from sim.engine.judging.load.disturbance import after_loss, retry_horizon_ns
-from sim.engine.judging.load.judge import LONG_S
-from sim.engine.judging.load.judgement import LoadJudgement, LoadState, worst_of
+from sim.engine.judging.aftermath import LONG_S, UnmetCheck, after_loss, retry_horizon_ns
 from sim.engine.judging.machine_use import MachineAccount
 from sim.engine.probe import Probe
+from sim.monitor.verdict import NOT_TESTED
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.metrics.availability import LEFT_BEHIND, overall
 from sim.scenario.demand import busiest_times
 from sim.scenario.model import Scenario
 from sim.scenario.sections.checks import Check
+from sim.scenario.sections.service import LOAD
 from sim.study.survival.budget import Budget
 from sim.study.survival.losses import Loss
 from sim.study.survival.outcomes import CARRIED, FALLS_BEHIND, GOES_ON, UNSETTLED, LossSurvival
@@ -36,18 +36,15 @@ _AGAIN_NS = (LONG_S + 45) * SECOND_NS
 """This leaves a long period after a failover and the expiry of the agents' caches."""
 _AGENTS_NS = 300 * SECOND_NS
 """Agents are followed for this long after they have noticed the loss."""
-_STATE_TEXTS: dict[LoadState, str] = {
-    "carried": CARRIED,
-    "overloaded": FALLS_BEHIND,
-    "unclear": UNSETTLED,
-}
+_STATE_TEXTS = {"missed": FALLS_BEHIND, NOT_TESTED: UNSETTLED}
 
 
 class _LossRun(NamedTuple):
     """What one run with a loss has shown."""
 
     agents: _Agents
-    judgement: LoadJudgement
+    unmet: tuple[UnmetCheck, ...]
+    """The checks that do not pass after the disturbance."""
     recovery_ns: int
     """The agents' longest outage."""
     unserved_share: float
@@ -73,28 +70,30 @@ class LoadTrials:
         found = _with_agents(found, down)
         if not goes_on:
             return found
-        judgements = [down.judgement]
-        if_cut_off = None
+        unmet = list(down.unmet)
+        if_cut_off: tuple[UnmetCheck, ...] = ()
         # A failover that has outlasted its long run would do so again.
         is_wanted = also_cut_off and first.agents is not None and not found.is_extrapolated
         if is_wanted and self._budget.affords(first, 0):
             apart = self._run_until_decided(first, loss, cut_off=True)
-            if_cut_off = apart.judgement
-            judgements.append(if_cut_off)
+            if_cut_off = apart.unmet
+            unmet += if_cut_off
             back_ns = apart.agents.back_ns()
             found = replace(found, cut_off_agents=apart.agents.peak, cut_off_agents_back_ns=back_ns)
         for peak in later:
-            if worst_of(judgements).state != "carried":
+            if unmet:
                 break
             if not self._budget.affords(peak, 0):
                 why = "not every load peak was tested"
                 return replace(found, load=UNSETTLED, load_reason=why)
-            judgements.append(self._run_until_decided(peak, loss, cut_off=False).judgement)
-        worst = worst_of(judgements)
-        why = "" if worst.state == "carried" else in_words(str(worst))
-        if why and worst is if_cut_off:
+            unmet += self._run_until_decided(peak, loss, cut_off=False).unmet
+        if not unmet:
+            return replace(found, load=CARRIED, load_reason="")
+        worst = min(unmet, key=lambda each: each.line.outcome != "missed")
+        why = in_words(str(worst))
+        if any(worst is each for each in if_cut_off):
             why += ", if partitioned rather than down"
-        return replace(found, load=_STATE_TEXTS[worst.state], load_reason=why)
+        return replace(found, load=_STATE_TEXTS[worst.line.outcome], load_reason=why)
 
     def _run_until_decided(
         self, scenario: Scenario, loss: Loss, *, cut_off: bool, is_judged: bool = True
@@ -105,14 +104,14 @@ class LoadTrials:
         if not is_judged:
             probe, agents = self._run(lossy, 0)
             probe.world.end_program()
-            return _LossRun(agents, LoadJudgement(), 0, 0)
+            return _LossRun(agents, (), 0, 0)
         longer_ns = max(_AGAIN * self._span_ns, _AGAIN_NS)
         for span_ns in (self._span_ns, longer_ns):
             probe, agents = self._run(lossy, span_ns)
             end_ns = probe.world.now_ns
             account = MachineAccount(lossy, probe.tables, end_ns)
             after = after_loss(account, _LOSS_NS, self._checks)
-            may_be_served = after.judgement.state == "carried" and after.unserved_share > 0
+            may_be_served = not after.unmet and after.unserved_share > 0
             may_change = after.may_improve or may_be_served
             if not may_change or end_ns >= longer_ns or span_ns == longer_ns:
                 break
@@ -122,7 +121,7 @@ class LoadTrials:
         recovery_ns = overall(probe.tables).recovery_ns if scenario.agents else 0
         return _LossRun(
             agents,
-            after.judgement,
+            after.unmet,
             int(recovery_ns),
             after.unserved_share,
             after.is_unserved_throughout,
@@ -155,7 +154,7 @@ def _with_agents(found: LossSurvival, run: _LossRun) -> LossSurvival:
     """Add when the agents had gateways again, and whether they were then served."""
     agents = run.agents
     # A full resource fails requests too, once its queue or its reserve is used up.
-    is_overloaded = any(each.reason != "expectation" for each in run.judgement.findings)
+    is_overloaded = any(e.line.check == LOAD and e.line.outcome == "missed" for e in run.unmet)
     stays_unserved = run.unserved_share > 0 or is_overloaded
     return replace(
         found,

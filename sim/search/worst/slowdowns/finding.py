@@ -12,6 +12,7 @@ from sim.analysis.card import TextTable
 from sim.analysis.formatting import number_text, plural, time_text
 from sim.record.folder.naming import write_new_file
 from sim.scenario.loading.own import seen_from
+from sim.scenario.sections.service import SAFETY_ALONE
 from sim.search.text import flow, scenario_text
 
 _LONGEST_QUESTION = 600
@@ -107,6 +108,7 @@ class Slowdown:
         name = f"{self.plain['name'][:30]}-{file.stem[:29]}"
         plain = {"name": name, "title": title, "question": question}
         plain |= {key: value for key, value in self.plain.items() if key != "name"}
+        plain["waive"] = list(SAFETY_ALONE)
         file = write(file, scenario_text(seen_from(file.parent, plain)))
         return replace(self, file=file)
 

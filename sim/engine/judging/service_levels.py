@@ -4,13 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from functools import partial
 
 from sim.engine.judging.asked_metrics import measured_from
-from sim.engine.judging.load.judgement import LoadFinding, LoadReason
 from sim.engine.judging.machine_use import MachineAccount
-from sim.engine.judging.steady_state import why_unsettled
-from sim.monitor.verdict import is_too_close, judge
+from sim.monitor.verdict import VerdictLine, is_too_close, judge_metric
 from sim.record.metrics.asked import asked_metric
 from sim.scenario.model import Scenario
 from sim.scenario.sections.checks import (
@@ -49,15 +46,12 @@ def needs_whole_run(check: Check) -> bool:
 
 def missed_levels(
     account: MachineAccount, first: int, checks: Sequence[Check]
-) -> Iterator[LoadFinding]:
-    """Yield the service levels that a run misses from the second `first` on.
+) -> Iterator[tuple[Check, VerdictLine]]:
+    """Yield the service levels that a run misses from the second `first` on, with their lines.
 
-    A level is `undecided` if its bound lies within the error of a histogram, or if it is met only
-    because the run has not reached its steady state.
+    One whose bound lies within the error of a histogram is `not tested`.
     """
-    for stated in checks:
-        if not is_service_level(stated):
-            continue
+    for stated in filter(is_service_level, checks):
         check = stated
         if isinstance(stated, LivenessCheck):
             bound_ns = stated.liveness.commit_within_ns
@@ -66,19 +60,10 @@ def missed_levels(
         if isinstance(check, DurationCheck | ShareCheck) and stated not in account.scenario.expect:
             check = replace(check, after_ns=None)  # It refers to the events of another scenario.
         value = measured_from(account, first, check)
-        metrics = {summary_name(check): value}
-        (line,) = judge([check], violations=(), metrics=metrics, levels=(), complete=True).lines
-        why = ""
-        if line.outcome == "met":
-            measure = partial(measured_from, account, first)
-            why = why_unsettled(account.scenario, account.ended_ns, check, measure)
+        line = judge_metric(check, {summary_name(check): value}, complete=True)
         # A wait that is still open and within its bound does not count against the run.
-        if line.outcome == "missed" or is_too_close(check, value) or why:
-            subject = traits_of(check.metric).subject
-            text = f"{line.expectation}: {line.found}{why and f', but {why}'}"
-            setting = key_of(stated, account.scenario)
-            reason: LoadReason = "expectation" if line.outcome == "missed" else "undecided"
-            yield LoadFinding(reason, subject, detail=text, setting=setting)
+        if line.outcome == "missed" or is_too_close(check, value):
+            yield stated, line
 
 
 def key_of(check: Check, scenario: Scenario) -> str:

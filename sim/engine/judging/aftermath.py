@@ -5,32 +5,36 @@ What comes afterwards is the service that the remaining network gives for as lon
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
 
 import numpy as np
 import polars as pl
 
-from sim.engine.judging.limits import ResourceLimits
-from sim.engine.judging.load.judge import LEAST_MARGIN, LONG_S, judge_load
-from sim.engine.judging.load.judgement import LoadFinding, LoadJudgement
-from sim.engine.judging.load.requests import FEW_LOST
-from sim.engine.judging.load.stale import last_move_s
-from sim.engine.judging.load.trend import FEW_WAITING
+from sim.engine.judging.checks import FULL, load_check, service_checks, with_waivers
 from sim.engine.judging.machine_use import MachineAccount
+from sim.engine.judging.service_levels import missed_levels
+from sim.engine.judging.window import RunWindow
+from sim.monitor.verdict import NOT_TESTED, PASSING, VerdictLine, worst_outcome
 from sim.protocol.units import SECOND_NS
 from sim.record.metrics.availability import LEFT_BEHIND
 from sim.record.metrics.histogram import bucket_edges
 from sim.record.metrics.outcomes import Outcomes, few, known_rows
 from sim.record.metrics.service import TOLERATED, recorded_service
 from sim.record.metrics.unfinished import commit_waits
-from sim.scenario.model import Scenario
 from sim.scenario.sections.checks import Check
-from sim.settings.fields import Derived
+from sim.scenario.sections.service import LOAD
+from sim.settings.quantities import DURATION
 from sim.world.agents.kinds import GROUPS
 from sim.world.agents.settings import Agents
 from sim.world.chance import I64
 
+LONG_S = 60
+"""A period of this length tells the pauses of a chain from a growing backlog."""
+_FEW_LOST = 2
+_FEW_WAITING = 10
+"""With little traffic, so many lost or waiting requests are noise."""
 _SHORTEST_S = 6
 """The service afterwards is judged over at least so many seconds, and the run's last quarter."""
 _FIRST_TURNS = 10
@@ -47,14 +51,26 @@ _DRAINED_S = 0.1
 """A backlog has drained once it exceeds its lasting level by only so many seconds of requests."""
 
 
+class UnmetCheck(NamedTuple):
+    """A line that does not pass, with the key that bears on it, or the expectation behind it."""
+
+    line: VerdictLine
+    setting: str = ""
+    stated: Check | None = None
+
+    def __str__(self) -> str:
+        return f"{self.line.expectation}: {self.line.found}"
+
+
 @dataclass(frozen=True, slots=True)
 class Aftermath:
-    """The judgement of a run from the second `first` on, and the damage before that second."""
+    """The checks of a run from the second `first` on, and the damage before that second."""
 
     first: int
     has_settled: bool
     """If False, the disturbance outlasted the run, and `first` begins the run's last part."""
-    judgement: LoadJudgement
+    unmet: tuple[UnmetCheck, ...]
+    """The checks and the stated service levels that do not pass afterwards, the worst first."""
     lost_requests: int
     """The honest requests that failed or were refused at a limit during the disturbance."""
     retried_share: float
@@ -70,12 +86,15 @@ class Aftermath:
     is_unserved_throughout: bool
     """Whether that was so in every part of the run's second half, and not just now and then."""
     may_improve: bool
-    """Whether a load that is not found to be carried may be in a longer run."""
+    """Whether a longer run may pass the checks that this one does not."""
+
+    @property
+    def outcome(self) -> str:
+        """The worst outcome of the checks afterwards."""
+        return worst_outcome(each.line.outcome for each in self.unmet)
 
 
-def after_loss(
-    account: MachineAccount, loss_ns: int, checks: Sequence[Check], margin: float = LEAST_MARGIN
-) -> Aftermath:
+def after_loss(account: MachineAccount, loss_ns: int, checks: Sequence[Check]) -> Aftermath:
     """Judge the service after a loss at `loss_ns`, apart from the disturbance that it causes."""
     seconds = account.ended_ns // SECOND_NS
     latest = max(0, seconds - max(_SHORTEST_S, seconds // 4))
@@ -84,7 +103,7 @@ def after_loss(
     offered = requests.offered[:seconds]
     lost = (requests.entered["failed"] + requests.over_a_limit)[:seconds]
     retries = _agent_retries_by_second(account, seconds)
-    chain_ns, is_adapting = _chain_ns(account, loss_ns, latest)
+    chain_ns = _chain_ns(account, loss_ns, latest)
     repaired = -(-max(chain_ns, _agents_ns(account, loss_ns)) // SECOND_NS)
     first = repaired
     if repaired <= latest:
@@ -97,31 +116,38 @@ def after_loss(
         first = max(ends)
     has_settled = first <= latest
     first = min(first, latest)
-    # The default bound on a pause is the scenario's duration, which is not a service level.
-    stated = () if isinstance(checks, Derived) else checks
-    judgement = judge_load(ResourceLimits(account, first), margin=margin, checks=stated)
-    judgement = _without_bursts(judgement, account.ended_ns - first * SECOND_NS)
-    if not has_settled:
-        judgement = _mark_doubtful(judgement, account.ended_ns)
+    window = RunWindow(account, {}, first)
+    unmet = sorted(_unmet(window, checks), key=lambda each: each.line.outcome != "missed")
+    # Nothing that fades with time helps a resource that is full, and falls further behind.
+    lacks_capacity = window.busiest[0] >= FULL and 1 in window.trends.values()
+    if not has_settled and not lacks_capacity:
+        found = f"the service had not settled after {DURATION.format(account.ended_ns)}"
+        unmet = [UnmetCheck(VerdictLine(LOAD, NOT_TESTED, found))]
     later = max(1, int(offered[first:].sum()))
     retried_share = float(retries[first:].sum() / later)
     failed_share = float(lost[first:].sum() / later)
-    moved = max(repaired, *(last_move_s(account, move) for move in ("re_homed", "failed_over")))
-    is_remembered = latest < moved + _memory_s(account.scenario)
-    are_retries_fading = is_remembered and retried_share + failed_share > _NEGLIGIBLE
-    are_pauses_fading = is_adapting and not any(each.spares_chain for each in judgement.findings)
-    may_fade = are_retries_fading or are_pauses_fading
     return Aftermath(
         first=first,
         has_settled=has_settled,
-        judgement=judgement,
+        unmet=tuple(unmet),
         lost_requests=int(lost[loss_ns // SECOND_NS : first].sum()),
         retried_share=retried_share,
         failed_share=failed_share,
         unserved_share=_unserved_share(account, first, latest),
         is_unserved_throughout=_is_unserved_throughout(account),
-        may_improve=_may_improve(judgement, may_fade=may_fade, is_long=seconds - first >= LONG_S),
+        may_improve=bool(unmet) and not lacks_capacity,
     )
+
+
+def _unmet(window: RunWindow, stated: Sequence[Check]) -> Iterator[UnmetCheck]:
+    """Yield what does not pass in a window. A level that it meets with few requests passes."""
+    checks = [load_check(window, is_last=True), *service_checks(window, 0, is_last=True)]
+    for each in with_waivers(window.scenario, checks):
+        if each.outcome not in PASSING and not each.lacks_requests:
+            counts = window.services.get(each.name)
+            yield UnmetCheck(each.line, counts.setting if counts else "")
+    for check, line in missed_levels(window.account, window.first, stated):
+        yield UnmetCheck(line, stated=check)
 
 
 def retry_horizon_ns(agents: Agents) -> int:
@@ -140,7 +166,7 @@ def _unserved_share(account: MachineAccount, first: int, latest: int) -> float:
     starts_ns = (first * SECOND_NS, latest * SECOND_NS - account.scenario.deadline_ns)
     regions = recorded_service(account.tables) or {}
     counts = (each.unserved_since(from_ns) for each in regions.values() for from_ns in starts_ns)
-    worst = max((failed / decided for failed, decided in counts if failed > FEW_LOST), default=0.0)
+    worst = max((failed / decided for failed, decided in counts if failed > _FEW_LOST), default=0.0)
     return worst if worst > TOLERATED else 0.0
 
 
@@ -163,48 +189,8 @@ def _is_unserved_throughout(account: MachineAccount) -> bool:
     return False
 
 
-def _memory_s(scenario: Scenario) -> float:
-    """Return for how long retries and caches can carry a disturbance on at an even level."""
-    if (agents := scenario.agents) is None:
-        return 0
-    return max(retry_horizon_ns(agents), agents.directory.cache_ttl_ns) / SECOND_NS
-
-
-def _may_improve(judgement: LoadJudgement, *, may_fade: bool, is_long: bool) -> bool:
-    """Return whether a longer run could give this load a better judgement."""
-    if judgement.state != "overloaded":
-        return judgement.state == "unclear"
-    if _lacks_capacity(judgement) or any(each.reason == "full" for each in judgement.findings):
-        return False
-    # With room everywhere, one pause of the chain can look like a growing backlog.
-    return may_fade or (judgement.reason == "backlog" and not is_long)
-
-
-def _lacks_capacity(judgement: LoadJudgement) -> bool:
-    """Return whether a backlog or queue grows at a saturated resource."""
-    grows = any(each.reason in ("backlog", "queue") for each in judgement.findings)
-    return grows and judgement.resource is not None
-
-
-def _without_bursts(judgement: LoadJudgement, period_ns: int) -> LoadJudgement:
-    """Drop a machine's brief overload, as when it catches up after a pause of the chain.
-
-    A machine that lacks capacity is still found, as a `full` resource or a growing queue.
-    """
-    lasting = (each for each in judgement.findings if not each.is_burst(period_ns))
-    return replace(judgement, findings=tuple(lasting))
-
-
-def _mark_doubtful(judgement: LoadJudgement, end_ns: int) -> LoadJudgement:
-    """Return the judgement of a period that may still belong to the disturbance."""
-    if _lacks_capacity(judgement):
-        return judgement
-    doubts = (LoadFinding("unsettled", to_ns=end_ns), *judgement.findings)
-    return replace(judgement, findings=(), doubts=doubts)
-
-
-def _chain_ns(account: MachineAccount, loss_ns: int, latest: int) -> tuple[int, bool]:
-    """Return when the chain had adapted to the loss, and whether its pauses may yet become rarer.
+def _chain_ns(account: MachineAccount, loss_ns: int, latest: int) -> int:
+    """Return when the chain had adapted to the loss.
 
     That is when it had committed a block after the loss, and after each lost leader's first turn.
     In a large network, those turns go on beyond the second `latest`. The later ones then count
@@ -213,11 +199,9 @@ def _chain_ns(account: MachineAccount, loss_ns: int, latest: int) -> tuple[int, 
     setbacks_ns = [loss_ns, *_first_failures_ns(account, loss_ns)]
     ends_ns = _next_commits_ns(account, setbacks_ns)
     if ends_ns[-1] <= latest * SECOND_NS:
-        return ends_ns[-1], False
-    # Only a long period can tell pauses from a growing backlog.
+        return ends_ns[-1]
     limit_ns = account.ended_ns - (LONG_S + _SHORTEST_S) * SECOND_NS
-    early_ns = max((end_ns for end_ns in ends_ns if end_ns <= limit_ns), default=ends_ns[0])
-    return early_ns, len(setbacks_ns) > 1
+    return max((end_ns for end_ns in ends_ns if end_ns <= limit_ns), default=ends_ns[0])
 
 
 def _first_failures_ns(account: MachineAccount, loss_ns: int) -> list[int]:
@@ -290,5 +274,5 @@ def _end_of_excess(counts: I64, offered: I64, first: int, latest: int) -> int:
 
 def _end_of_backlog(backlog: Sequence[int], offered: I64, first: int, latest: int) -> int:
     """Return the first second that begins with a backlog as small as in the run's last part."""
-    usual = np.median(backlog[latest:]) + max(FEW_WAITING, _DRAINED_S * offered[latest:].mean())
+    usual = np.median(backlog[latest:]) + max(_FEW_WAITING, _DRAINED_S * offered[latest:].mean())
     return next(second for second in range(first, len(backlog) + 1) if backlog[second - 1] <= usual)

@@ -16,7 +16,7 @@ from sim.experiments.recovery import (
 from sim.experiments.recovery_card import _choice, recovery_answer
 from sim.protocol.units import SECOND_NS
 from sim.study.survival.trials import Trials
-from tests.engine.judging.load.networks import REGIONS, four_regions
+from tests.engine.judging.networks import REGIONS, four_regions
 
 HOUR_NS = 3_600 * SECOND_NS
 

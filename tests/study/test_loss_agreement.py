@@ -12,7 +12,7 @@ from sim.experiments.scorecard.catalogue import limits_of
 from sim.search.plan import obstacles
 from sim.study.survival.pauses import LeaderWalk, Streak
 from sim.world.chance import Chance
-from tests.engine.judging.load.networks import QUIET, REGIONS, four_regions
+from tests.engine.judging.networks import QUIET, REGIONS, four_regions
 
 SHORT_EPOCHS = {"duration": "5 s", "consensus.epoch_blocks": 20, "agents.count": 200}
 THREE = {"validators": {"count": 6, "placement": REGIONS[:3]}, "agents.placement": REGIONS[:3]}

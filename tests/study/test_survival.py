@@ -19,7 +19,7 @@ from sim.study.survival.load import LoadTrials, _Agents, _LossRun
 from sim.study.survival.losses import Loss, places
 from sim.study.survival.outcomes import LossSurvival
 from sim.study.survival.trials import Trials
-from tests.engine.judging.load.networks import four_regions, poisson
+from tests.engine.judging.networks import four_regions, poisson
 
 REGIONS = [
     f"aws:eu-{each}" for each in ("north-1", "south-1", "west-3", "west-1", "west-2", "central-1")

@@ -4,7 +4,7 @@ import pytest
 
 import sim
 from sim.search.capacity.resources import expectations
-from tests.engine.judging.load.networks import REGIONS, four_regions
+from tests.engine.judging.networks import REGIONS, four_regions
 
 SERVED = {"metric": "served_in_time", "at_least": "99.9 %"}
 QUICK = {"metric": "delivery_latency_p99", "at_most": "1 s", "region": REGIONS[0]}

@@ -9,7 +9,7 @@ from sim.experiments.recovery import RPO_NS, recoveries, rpo_ns, simulate_losses
 from sim.experiments.scorecard.catalogue import limits_of
 from sim.experiments.scorecard.of_losses import SCOPES, loss_figures
 from sim.experiments.scorecard.verdicts import judge_all
-from tests.engine.judging.load.networks import REGIONS, four_regions
+from tests.engine.judging.networks import REGIONS, four_regions
 
 
 def topology(name="dr_five_regions_warm", **changes):

@@ -8,7 +8,7 @@ from sim.search.capacity.search import CapacityRequest
 from sim.search.plan import records
 from sim.search.plan.evidence import PointEvidence
 from sim.world.agents.state import counts as agent_counts
-from tests.engine.judging.load.networks import four_regions, poisson
+from tests.engine.judging.networks import four_regions, poisson
 from tests.support.shortcuts import measure_capacity
 
 SECOND = 10**9

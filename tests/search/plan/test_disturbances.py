@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 import sim
-from tests.engine.judging.load.networks import QUIET, REGIONS, four_regions, poisson
+from tests.engine.judging.networks import QUIET, REGIONS, four_regions, poisson
 
 ASKED = {"keep_validators": True, "replicates": 1} | QUIET
 SMALL = {"duration": "5 s", "agents.count": 400, "agents.directory.replicas": 1}

@@ -19,7 +19,7 @@ from sim.search.curve.samples import simulate
 from sim.search.plan.runs import PlanBench
 from sim.study.survival.losses import places
 from sim.study.survival.trials import Trials
-from tests.engine.judging.load.networks import (
+from tests.engine.judging.networks import (
     QUIET,
     REGIONS,
     four_regions,

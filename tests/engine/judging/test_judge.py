@@ -16,7 +16,7 @@ from sim.engine.judging.load.trend import growth
 from sim.engine.judging.machine_use import MachineAccount
 from sim.engine.probe import Probe
 from sim.search.capacity.search import CapacityRequest
-from tests.engine.judging.load.networks import REGIONS, four_regions, poisson
+from tests.engine.judging.networks import REGIONS, four_regions, poisson
 from tests.engine.worlds import simple_with
 from tests.support.shortcuts import measure_capacity
 

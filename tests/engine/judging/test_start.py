@@ -12,7 +12,7 @@ from sim.engine.probe import Probe
 from sim.search.capacity.resources import upgrade_of
 from sim.search.plan.loads import limits_of as plan_limits
 from sim.search.plan.loads import scaled_up
-from tests.engine.judging.load.networks import QUIET, REGIONS, four_regions, poisson
+from tests.engine.judging.networks import QUIET, REGIONS, four_regions, poisson
 from tests.engine.worlds import simple_with
 
 pytestmark = pytest.mark.integration

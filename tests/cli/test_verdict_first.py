@@ -1,4 +1,4 @@
-"""A run announces the tests of causes, counts their time, and qualifies a hollow `met`."""
+"""A run announces the tests of causes, counts their time, and names a halt."""
 
 from __future__ import annotations
 
@@ -11,18 +11,14 @@ from typer.testing import CliRunner
 import sim
 from sim.analysis.diagnosis import Diagnosis
 from sim.analysis.diagnosis.repetitions import Repetitions
-from sim.analysis.story.answer import answer
-from sim.analysis.story.reservations import reservation
 from sim.analysis.story.summary import failures
 from sim.cli.main import app
-from sim.export.report.page import render
 from sim.record import machine
-from sim.settings.quantities import Between
 from tests.analysis.diagnosis.test_experiments import FOUR, crash
-from tests.cli.test_glance import printed, ran
+from tests.cli.test_glance import ran
 
 ANNOUNCEMENT = "repeating the run to test the causes; --no-causes skips this"
-HALTING = FOUR | {"duration": "1 s", "faults": [crash(0, 1)]}
+HALTING = FOUR | {"duration": "1 s", "faults": [crash(0, 1)], "waive": []}
 
 
 @pytest.fixture(autouse=True)
@@ -47,13 +43,13 @@ def test_repetitions_are_announced_and_count_in_the_cpu_time(monkeypatch) -> Non
     assert lines.count(ANNOUNCEMENT) == 1
     assert lines.index("repetition") == lines.index(ANNOUNCEMENT) + 1
     own_s = sim.open_run(lines[0]).manifest["cpu_ns"] / 1e9
-    stated_s = float(re.search(r"([\d.]+) s of CPU", lines[-4])[1])
+    stated_s = float(re.findall(r"([\d.]+) s of CPU", " ".join(lines))[-1])
     assert stated_s >= 100 * len(marks) + own_s - 0.05
 
 
 @pytest.mark.integration
 def test_a_run_that_is_not_repeated_announces_nothing() -> None:
-    lines = ran(FOUR | {"duration": "300 ms"})
+    lines = ran(FOUR | {"duration": "300 ms", "waive": []})
     assert ANNOUNCEMENT not in lines
     assert lines[-1] == "verdict: met"
 
@@ -66,22 +62,6 @@ def test_a_suggested_command_is_whole_on_a_narrow_screen(monkeypatch) -> None:
 
 
 @pytest.mark.integration
-def test_met_never_stands_alone_above_a_run_that_served_nobody_in_time() -> None:
-    """No commit takes as little as a millisecond, and the scenario expects only safety."""
-    hollow = {"duration": "1 s", "clients": {"rate": "100 /s"}, "request_deadline": "1 ms"}
-    lines = ran(FOUR | hollow | {"expect": [{"safety": "held"}]})
-    run = sim.open_run(lines[0])
-    but = "but none of the transactions were served in time"
-    assert (run.verdict, run.exit_code) == ("met", 0)
-    assert lines[-1] == f"verdict: met, {but}"
-    assert printed("show", run.path)[0].endswith(f"met, {but}")
-    assert repr(run).splitlines()[0].endswith(f"met, {but}")
-    assert but in run.card().html()
-    assert but in render(run).partition("<header>")[2].partition("</header>")[0]
-    assert answer(run)[0].startswith("The run met all expectations, but ")
-
-
-@pytest.mark.integration
 def test_a_halt_is_missed_even_if_only_safety_is_expected() -> None:
     lines = ran(HALTING | {"expect": [{"safety": "held"}]})
     assert sim.open_run(lines[0]).exit_code == 1
@@ -90,21 +70,12 @@ def test_a_halt_is_missed_even_if_only_safety_is_expected() -> None:
 
 @pytest.mark.integration
 def test_met_never_stands_alone_below_a_halted_chain() -> None:
-    lines = ran(HALTING | {"expect": [{"metric": "halted_since", "at_most": "1 s"}]})
+    expect = [{"metric": "halted_since", "at_most": "1 s"}]
+    lines = ran(HALTING | {"expect": expect, "waive": ["chain"]})
     assert sim.open_run(lines[0]).exit_code == 0
-    assert lines[-1] == "verdict: met, but the chain halted"
+    assert lines[-1] == "verdict: met, waiving chain"
     assert "Safety        held" in lines
     assert any(line.startswith("Liveness      halted ") for line in lines)
-
-
-def test_a_study_says_how_many_of_its_met_runs_failed() -> None:
-    running = {"halted_since_ns": None, "stalled_since_ns": None}
-    runs = [running, running | {"stalled_since_ns": 1}, running | {"violations": 1}]
-    but = "but an invariant was violated, or the chain stalled in 2 of 3 runs"
-    assert [reservation("met", runs[:1]), reservation("met", runs)] == ["", but]
-    both = runs[1] | {"violations": 1}
-    assert reservation("met", [runs[0], runs[2], both]) == but
-    assert reservation("met", [both]) == "but an invariant was violated and the chain stalled"
 
 
 @pytest.mark.integration
@@ -114,24 +85,6 @@ def test_a_violation_of_liveness_is_not_reported_as_one_of_safety() -> None:
     run = sim.open_run(lines[0])
     diagnosis = Diagnosis(run, sim.open(run.path).scenario, run.results[0], test=False)
     assert failures(diagnosis) == {"Liveness": "halted"}
-
-
-@pytest.mark.parametrize(
-    ("share_ppm", "is_poor"),
-    [
-        (499_999, True),
-        (500_000, False),
-        (Between(0, 100_000), True),
-        (Between(0, 900_000), False),
-        (Between(0, 10**6), False),
-        (None, False),
-    ],
-)
-def test_service_is_called_poor_only_if_that_is_certain(share_ppm, is_poor: bool) -> None:
-    metrics = {"messages_served_in_time_ppm": 10**6, "lookups_served_in_time_ppm": share_ppm}
-    assert bool(reservation("met", [metrics])) == is_poor
-    assert ("1 of 2 runs" in reservation("met", [metrics, {}])) == is_poor
-    assert reservation("missed", [metrics]) == ""
 
 
 @pytest.mark.integration

@@ -10,10 +10,11 @@ import polars as pl
 import pytest
 
 import sim
-from sim.engine.judging.load import disturbance
-from sim.engine.judging.load.judgement import LoadFinding, LoadJudgement
+from sim.engine.judging import aftermath
+from sim.engine.judging.aftermath import UnmetCheck
 from sim.experiments.recovery import recoveries, simulate_losses
 from sim.experiments.recovery_card import _after_failover, notes_on, recovery_answer
+from sim.monitor.verdict import VerdictLine
 from sim.study.survival import budget
 from sim.study.survival.load import LoadTrials, _Agents, _LossRun
 from sim.study.survival.losses import Loss, places
@@ -118,7 +119,7 @@ def test_records_that_were_lost_with_a_region_leave_agents_unserved():
     place = next(each for each in places(scenario) if each.scope == "region")
     found = Trials(scenario).survives(place)
     assert found.load == "falls behind"
-    assert "mostly with `lookup_failed`" in found.load_reason
+    assert "`agents.directory.replicas`" in found.load_reason
     assert found.agents_back_ns < 10**10
     assert recoveries(scenario, 20, {place: found})["agents_rto_ns"].min() > MINUTE_NS
 
@@ -270,11 +271,11 @@ def test_the_load_is_carried_once_a_zone_that_is_cut_off_has_left_the_dht():
 
 @pytest.mark.parametrize("fails_if_down", [False, True])
 def test_a_load_that_fails_only_if_cut_off_says_so(fails_if_down, monkeypatch):
-    failing = LoadJudgement((LoadFinding("failures", "messages", 0.05, "lookup_failed"),))
+    failing = VerdictLine("service.messages", "missed", "95 % in time; 99 % needed")
 
     def decided(self, scenario, loss, *, cut_off, is_judged=True):
-        judgement = replace(failing) if cut_off or fails_if_down else LoadJudgement()
-        return _LossRun(_Agents(), judgement, 0, 0)
+        unmet = (UnmetCheck(failing),) if cut_off or fails_if_down else ()
+        return _LossRun(_Agents(), unmet, 0, 0)
 
     monkeypatch.setattr(LoadTrials, "_run_until_decided", decided)
     scenario = four_regions()
@@ -287,20 +288,20 @@ def test_a_load_that_fails_only_if_cut_off_says_so(fails_if_down, monkeypatch):
 
 @pytest.mark.integration
 @pytest.mark.parametrize(
-    ("messages", "field", "runs"),
-    [(2_000, "doubts", 1), (16_000, "doubts", 2), (16_000, "findings", 2)],
+    ("messages", "outcome", "runs"),
+    [(2_000, "not tested", 1), (16_000, "not tested", 2), (16_000, "missed", 2)],
 )
 def test_an_open_run_is_repeated_if_the_reserve_takes_it_further(
-    messages, field, runs, monkeypatch
+    messages, outcome, runs, monkeypatch
 ):
     monkeypatch.setattr(budget, "MESSAGES", messages)
-    unclear = LoadJudgement(**{field: (LoadFinding("short"),)})
+    unmet = (UnmetCheck(VerdictLine("load", outcome, "the backlog grows")),)
     ends_ns = []
 
     def after_loss(account, *_):
         ends_ns.append(account.ended_ns)
         return SimpleNamespace(
-            judgement=unclear, may_improve=True, is_unserved_throughout=False, unserved_share=0
+            unmet=unmet, may_improve=True, is_unserved_throughout=False, unserved_share=0
         )
 
     monkeypatch.setattr("sim.study.survival.load.after_loss", after_loss)
@@ -323,7 +324,8 @@ def test_an_open_run_is_repeated_if_the_reserve_takes_it_further(
 @pytest.mark.slow
 def test_retries_of_messages_to_offline_agents_leave_no_doubt_about_a_loss():
     sessions = {"kind": "weibull", "on_scale": "3 h", "off_scale": "3 h", "off_shape": 0.61511}
-    scenario = four_regions({"schema": "creto-sim/2", "agents.sessions": sessions})
+    changes = {"schema": "creto-sim/2", "agents.sessions": sessions, "waive": ["service.held"]}
+    scenario = four_regions(changes)
     found = without_first_region(scenario)
     assert (found.load, found.load_reason) == ("carried", "")
 
@@ -343,7 +345,7 @@ def test_pauses_that_recur_leave_agents_unserved_although_they_spare_the_end(mon
         return (300, 10_000) if from_ns < 40 * 10**9 else (0, 2_000)
 
     region = SimpleNamespace(unserved_since=unserved_since)
-    monkeypatch.setattr(disturbance, "recorded_service", lambda _: {"east": region})
+    monkeypatch.setattr(aftermath, "recorded_service", lambda _: {"east": region})
     account = SimpleNamespace(tables=None, scenario=SimpleNamespace(deadline_ns=5 * 10**9))
-    assert disturbance._unserved_share(account, first=15, latest=45) == 0.03
-    assert disturbance._unserved_share(account, first=42, latest=45) == 0
+    assert aftermath._unserved_share(account, first=15, latest=45) == 0.03
+    assert aftermath._unserved_share(account, first=42, latest=45) == 0

@@ -14,7 +14,6 @@ from sim.analysis.compare import compare
 from sim.analysis.frames import runs_frame
 from sim.analysis.replicate import RunData
 from sim.analysis.results import metric_of
-from sim.monitor.verdict import SUSTAINED
 from sim.plots import run as plots
 from sim.protocol.units import PPM
 from sim.record.folder.runs import NotRecorded, Run
@@ -59,6 +58,7 @@ CALM: dict[str, Any] = {
         {"metric": "served_in_time", "at_least": "99 %"},
         {"metric": "honest_commit_latency_p90", "at_most": "1 s"},
     ],
+    "waive": [],
 }
 SPAM = {"kind": "agent_spam", "agents": {"random": 30}, "what": "transactions"}
 SPAMMED = CALM | {"adversaries": [SPAM | {"rate": "100 /s", "size": "1 MiB", "start": "2 s"}]}
@@ -82,8 +82,9 @@ def test_spam_is_no_service(calm: Ran, spammed: Ran) -> None:
     assert spammed.metric("transactions_served_in_time_ppm") < PPM / 2
     assert spammed.metric("messages_served_in_time_ppm") == calm.metric("served_in_time_ppm") == PPM
     assert calm.verdict == "met"
-    assert [line.outcome for line in spammed.judgement.lines] == ["missed"] * 4
-    assert spammed.judgement.lines[-1].expectation == SUSTAINED
+    outcomes = {name: outcome for name, outcome, _ in spammed.judgement.lines}
+    assert [*outcomes.values()][:3] == ["missed"] * 3
+    assert (outcomes["service.transactions"], outcomes["service.messages"]) == ("missed", "met")
 
 
 def test_without_attackers_requests_the_honest_metrics_are_the_plain_ones(calm: Ran) -> None:
@@ -161,7 +162,8 @@ def test_clients_are_served_in_time_until_the_chain_stops(tmp_path: Path) -> Non
 def test_a_wait_that_has_not_reached_the_deadline_cannot_be_judged(tmp_path: Path) -> None:
     expect = [{"metric": "served_in_time", "at_least": "99 %"}]
     pause = HALT | {"until": "5 s"}
-    done = on_disk(tmp_path, clients=CLIENTS, duration="4 s", faults=[pause], expect=expect)
+    sections = {"clients": CLIENTS, "duration": "4 s", "further_runs": False}
+    done = on_disk(tmp_path, **sections, faults=[pause], expect=expect)
     assert isinstance(done.metric("served_in_time_ppm"), AtLeast)
     assert done.verdict == "not tested"
 

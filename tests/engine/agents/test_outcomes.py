@@ -14,12 +14,12 @@ from sim.engine.build import Replicate
 from sim.engine.probe import Probe
 from sim.engine.run import ReplicateIndex, StopRequest, replicate
 from sim.export.report.page import render
-from sim.monitor.verdict import KEEPS_QUORUM
 from sim.record.metrics.outcomes import OUTCOMES, Outcomes, outcome_of
 from sim.record.metrics.unfinished import backlog
 from sim.record.tables.definitions import table_of
 from sim.settings.quantities import AtLeast
 from sim.world.agents.kinds import GROUPS, KINDS, REASONS
+from tests.engine.judging.networks import unmet
 from tests.engine.worlds import EAST, SECOND, WEST, Ran, crash, on_disk, scenario
 from tests.tiers import slow_after
 
@@ -119,12 +119,12 @@ def test_outcomes_add_up_to_the_counters_of_the_agent_model(seed: int, tmp_path:
 def test_transactions_of_clients_are_committed_or_wait(batches: Any, tmp_path: Path) -> None:
     clients = {"rate": "100 /s"} | ({"batches": batches} if batches else {})
     expect = [{"metric": "transactions_refused_share", "at_most": "0 %"}]
-    done = on_disk(tmp_path, clients=clients, faults=[crash([2, 3], "3 s", None)], expect=expect)
+    halt = [crash([2, 3], "3 s", None)]
+    done = on_disk(tmp_path, clients=clients, faults=halt, expect=expect, waive=[])
     served, waiting = done.metric("transactions_served"), done.metric("transactions_waiting")
     assert served + waiting == done.metric("transactions_offered") == 500
     assert 260 < served <= 300
-    unmet = [line.expectation for line in done.judgement.lines if line.outcome != "met"]
-    assert unmet == [KEEPS_QUORUM]
+    assert unmet(done.judgement)["chain"] == "missed"
 
 
 @pytest.mark.slow

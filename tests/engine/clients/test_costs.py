@@ -10,8 +10,8 @@ import pytest
 
 from sim.analysis.diagnosis.limits import RunLimits
 from sim.engine.probe import Probe
-from sim.monitor.verdict import SUSTAINED
 from sim.search.capacity.resources import upgrade_of
+from tests.engine.judging.networks import unmet
 from tests.engine.worlds import MS, SECOND, Ran, on_disk, ran, scenario
 from tests.support.paths import ROOT
 from tests.tiers import slow_after
@@ -54,11 +54,10 @@ def test_the_knee_is_the_workers_divided_by_the_costs(tmp_path: Path, kind: str)
     # 200 us / 4 validators + 30 us + (10 us + 30 us) x 512 B / 1 KiB = 100 us, on two workers.
     costs = {"receive": "200 us", "verify": "30 us"}
     costs |= {"hash_per_kib": "10 us", "store_per_kib": "30 us"}
-    run = ran(tmp_path, **world(30_000, costs, kind, batches=BATCHES))
+    run = ran(tmp_path, **world(30_000, costs, kind, batches=BATCHES), waive=[])
     assert served_per_s(run) == pytest.approx(20_000, rel=0.05)
     assert busy_share(run, "cpu", 2) == pytest.approx([1] * 4, abs=0.01)
-    unmet = [line.expectation for line in run.judgement.lines if line.outcome != "met"]
-    assert unmet == [SUSTAINED]
+    assert unmet(run.judgement) == {"load": "missed"}
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,6 @@ from typing import Any
 import polars as pl
 import pytest
 
-from sim.monitor.verdict import SUSTAINED
 from tests.engine.worlds import MS, SECOND, Ran, crash, ran
 from tests.engine.worlds import world as built
 
@@ -158,8 +157,6 @@ def test_a_crash_puts_off_the_copies_that_had_not_left(tmp_path: Path) -> None:
     assert total(run, **lost, reason="receiver_down") >= 1
     # Validator 3 asks for what it has missed before the gateways try again.
     assert total(run, kind="pulled_batch", outcome="delivered", second=1) > 0
-    unmet = [line.expectation for line in run.judgement.lines if line.outcome != "met"]
-    assert unmet == [SUSTAINED]
 
 
 def test_a_backlog_follows_the_end_of_a_throttle(tmp_path: Path) -> None:

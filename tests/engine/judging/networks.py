@@ -1,4 +1,4 @@
-"""Small networks in four regions, and long runs that say from raw counts whether they serve."""
+"""Small networks of known capacity, and long runs that say from raw counts whether they serve."""
 
 from __future__ import annotations
 
@@ -6,15 +6,85 @@ import polars as pl
 
 import sim
 from sim.engine.probe import Probe
+from sim.monitor.verdict import PASSING
+from sim.record.migrations.defaults import with_value
 from sim.scenario.demand import busiest_times
 from tests.engine.worlds import simple_with
 
 REGIONS = ["aws:eu-west-1", "aws:eu-central-1", "aws:eu-north-1", "aws:eu-west-3"]
+ONE_REGION = ["aws:us-east-1"]
 QUIET = {"workers": 0, "progress": False}
+ONE_LOOK = {"further_runs": False}
 
 
 def poisson(rate):
     return {"arrivals": {"kind": "poisson", "rate": f"{rate:.6f} /s"}}
+
+
+def clients(rate):
+    return {"clients": {"rate": f"{rate} /s", "spacing": "even", "costs": None}}
+
+
+def crash(ids, at, until=None):
+    period = {"at": f"{at} s"} | ({} if until is None else {"until": f"{until} s"})
+    return {"faults": [{"kind": "crash", "nodes": {"ids": ids}, **period}]}
+
+
+def partition(at, until):
+    period = {"at": f"{at} s", "until": f"{until} s"}
+    return {"faults": [{"kind": "partition", "groups": [{"ids": [0, 1]}], **period}]}
+
+
+def small(changes=None):
+    """Return four validators whose blocks hold 500 transactions per second."""
+    settings = {
+        "duration": "10 s",
+        "validators": {"count": 4, "placement": ONE_REGION},
+        "quorum": {"adaptive": False},
+        "consensus": {
+            "min_block_interval": "200 ms",
+            "max_block_transactions": 100,
+            "timer_base": "500 ms",
+            "timer_max": "1 s",
+        },
+    }
+    for key, value in (changes or {}).items():
+        settings = with_value(settings, key, value)
+    if "protocol" in settings:
+        del settings["quorum"]
+    return sim.load_scenario(settings)
+
+
+def probe(changes):
+    return Probe(small(changes)).run()
+
+
+def unmet(verdict):
+    """Return the outcome of each line of a verdict that does not pass."""
+    return {name: outcome for name, outcome, _ in verdict.lines if outcome not in PASSING}
+
+
+def line_of(verdict, name):
+    (line,) = (each for each in verdict.lines if each.expectation == name)
+    return line
+
+
+def percent_in(line):
+    """Return the share with which the line of a `service` check begins."""
+    return float(line.found.partition(" %")[0])
+
+
+def gateways(changes):
+    """Return four gateways with 200 agents, each of which sends a message per second."""
+    settings = {
+        "duration": "10 s",
+        "validators": {"count": 4, "placement": ONE_REGION},
+        "consensus": {"timer_base": "1 s", "min_block_interval": "500 ms"},
+        "quorum": {"adaptive": False},
+        "agents": {"count": 200, "placement": ONE_REGION, "workload": {"messages": poisson(1)}},
+        "waive": [],
+    }
+    return simple_with(settings, changes)
 
 
 def four_regions(changes=None):
@@ -37,6 +107,7 @@ def four_regions(changes=None):
             "directory": {"replicas": 3},
         },
         "expect": [{"safety": "held"}],
+        "waive": [],
     }
     return simple_with(settings, changes or {})
 

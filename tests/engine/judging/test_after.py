@@ -15,7 +15,8 @@ def outage(at, *expect):
     fault = {"kind": "region_outage", "regions": [REGIONS[0]], "at": at}
     # Messages to an agent's old gateway need a retry until its cached address expires.
     directory = {"agents.directory.routing.kind": "one_hop", "agents.directory.cache_ttl": "5 s"}
-    return four_regions({"duration": "40 s", "faults": [fault], "expect": [*expect]} | directory)
+    size = {"duration": "40 s", "agents.count": 1_200}  # 99.9 % needs 2,995 requests.
+    return four_regions(size | {"faults": [fault], "expect": [*expect]} | directory)
 
 
 @pytest.mark.integration

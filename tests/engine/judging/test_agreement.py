@@ -65,7 +65,7 @@ def test_all_commands_agree_near_a_known_capacity(percent, tmp_path):
         scenario.set(duration="1 s"), by="region", largest=1, out=tmp_path, **QUIET
     )
     carried = {
-        "run": run.diagnosis(test=False).load.state == "carried",
+        "run": run.verdict == "met",
         "capacity": measure_capacity(scenario, request, tmp_path, workers=0).trials[0].held,
         "curve": simulate(scenario, 0).judgement == "carried",
         "targets": target.verdict == "met",

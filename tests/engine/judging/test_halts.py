@@ -171,6 +171,7 @@ def test_a_protocol_of_ones_own_halts_below_its_own_quorum(tmp_path: Path) -> No
     for down in ("[0]", "[0, 1, 2, 3]"):
         changes = ["duration=4s", "validators.count=6", f"validators.placement=[{WEST}]"]
         changes += [f"faults=[{{kind: crash, nodes: {{ids: {down}}}, at: 1 s}}]", "adversaries=[]"]
+        changes += ["further_runs=false"]
         asked = sim.load_scenario(SCENARIOS / "own" / "minimmit.yaml", changes)
         found.append(sim.run(asked, tmp_path).results[0].metrics["halted_since_ns"])
     assert found[0] is None
@@ -210,7 +211,7 @@ def test_views_lost_to_leaders_who_are_down_are_a_stall(tmp_path: Path) -> None:
 @pytest.mark.slow
 def test_a_halt_after_a_longer_gap_is_found_and_leads_output_and_report(tmp_path: Path) -> None:
     faults = [crash([2, 3], "500 ms", "3 s"), crash([2, 3], "4400 ms", None)]
-    lines, run = printed(tmp_path, faults=faults)
+    lines, run = printed(tmp_path, faults=faults, waive=[])
     metrics = run.summary["replicates"][0]["metrics"]
     assert 4 * SECOND < metrics["halted_since_ns"] < 4.5 * SECOND
     assert metrics["stalled_since_ns"] is None
@@ -238,7 +239,7 @@ def test_a_halted_chain_meets_no_liveness_expectation(tmp_path: Path) -> None:
     gap = {"metric": "longest_commit_gap"}
     expect = [LIVE, gap | {"at_most": "2 s"}, gap | {"at_least": "4 s"}]
     done = ran(tmp_path, faults=[crash([2, 3], "4500 ms", None)], expect=expect)
-    assert [line.outcome for line in done.judgement.lines] == ["violated", "missed", "met"]
+    assert [line.outcome for line in done.judgement.lines[:3]] == ["violated", "missed", "met"]
     assert "has no quorum left" in done.evidence
 
 

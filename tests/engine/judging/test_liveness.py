@@ -17,6 +17,7 @@ NETWORK = {
     "network": {"delays": {"kind": "constant", "delay": "20 ms"}, "loss": "0 %"},
     "consensus": {"timer_base": "300 ms", "min_block_interval": "100 ms"},
     "expect": [{"liveness": {"commit_within": "2 s"}}],
+    "waive": ["chain", "load"],
 }
 
 

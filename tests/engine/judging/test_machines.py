@@ -18,6 +18,7 @@ from sim.engine.stations.servers import Servers
 from sim.record.tables.closed import ClosedTables
 from sim.scenario.model import Scenario
 from sim.search.capacity.resources import upgrade_of
+from tests.engine.judging.networks import ONE_REGION, line_of, probe, unmet
 from tests.engine.worlds import WEST, on_disk, simple_with
 from tests.support.loads import class_loads
 
@@ -43,6 +44,7 @@ def gateways(*changes: str) -> Scenario:
             {"metric": "utilisation", "at_most": "70 %"},
             {"metric": "delivery_latency_p50", "at_most": "1 s"},
         ],
+        "waive": [],
     }
     return simple_with(sections, changes)
 
@@ -75,8 +77,9 @@ def test_the_traffic_with_agents_loads_the_link(overloaded) -> None:
     (result,) = overloaded.results
     assert result.metrics["utilisation_ppm"] == pytest.approx(1_344_000, rel=0.1)
     assert result.metrics["machine_overloaded_since_ns"] == 0
-    outcomes = [line.outcome for line in overloaded.verdict.lines]
-    assert outcomes == ["met", "missed", "not tested", "missed"]
+    outcomes = [line.outcome for line in overloaded.verdict.lines[:3]]
+    assert outcomes == ["met", "missed", "not tested"]
+    assert line_of(overloaded.verdict, "load").outcome == "missed"
     limits = RunLimits.of(sim.open_run(overloaded.path), gateways(), result)
     assert limits.limit.resource.endswith("link (all traffic together)")
     assert "one of 4 overloaded machines" in limits.overload
@@ -86,9 +89,17 @@ def test_the_traffic_with_agents_loads_the_link(overloaded) -> None:
 
 @pytest.mark.integration
 def test_the_same_traffic_fits_a_larger_machine() -> None:
-    probe = Probe(gateways("validators.machine=aws:c6i.4xlarge")).run()
-    assert probe.verdict.outcome == "met"
-    assert probe.metrics["utilisation_ppm"] == pytest.approx(1_344_000 / 4, rel=0.1)
+    run = Probe(gateways("validators.machine=aws:c6i.4xlarge")).run()
+    assert run.verdict.outcome == "met"
+    assert run.metrics["utilisation_ppm"] == pytest.approx(1_344_000 / 4, rel=0.1)
+
+
+@pytest.mark.parametrize(("machine", "lines"), [("large", {"limits": "missed"}), ("xlarge", {})])
+def test_a_machine_needs_enough_memory(machine, lines) -> None:
+    validators = {"count": 4, "placement": ONE_REGION, "machine": f"aws:c6i.{machine}"}
+    agents = {"count": 1000, "directory": {"record_size": "1 MB"}}
+    changes = {"duration": "1 s", "validators": validators, "agents": agents, "waive": ["service"]}
+    assert unmet(probe(changes).verdict) == lines
 
 
 @pytest.mark.integration
@@ -108,8 +119,6 @@ def test_a_bill_lacks_no_traffic_if_the_run_did_not_slow_down(tmp_path: Path) ->
     scenario = clients("pbft", "validators.max_connections=2")
     path = sim.run(scenario, tmp_path, progress=False).path
     run = sim.open_run(path)
-    machine = run.diagnosis().load.findings[0]
-    assert (machine.reason, machine.is_too_good) == ("machine", True)
     warning = sim.cost(run).warnings[0]
     assert warning == f"This deployment is overloaded: {run.diagnosis().limits.overload}."
     assert warning.endswith("the results are too optimistic.")
@@ -120,7 +129,7 @@ def test_an_overloaded_gateway_has_no_headroom(tmp_path: Path) -> None:
     """The link is full at 1 / 1.34 of the load, whatever the scenario expects."""
     scenario = gateways("expect=[{safety: held}]")
     found = sim.capacity(scenario, precision=20, out=tmp_path, workers=0, progress=False)
-    assert found.trials[0].missed[0].startswith("an overloaded machine")
+    assert found.trials[0].missed[0].startswith("load: ")
     assert found.bracket.held == pytest.approx(700, rel=0.15)
     assert (found.confirmed, found.bottleneck.lane) == (True, "whole")
 
@@ -204,7 +213,9 @@ def test_a_leaders_uplink_is_seen_although_each_leads_rarely() -> None:
 
 @pytest.mark.slow
 def test_a_curve_names_the_leaders_uplink(tmp_path: Path) -> None:
-    scenario = clients("hotstuff", "validators.count=16", "clients.costs={}", "duration=12 s")
+    scenario = clients(
+        "hotstuff", "validators.count=16", "clients.costs={}", "duration=12 s", "waive=[]"
+    )
     curves = sim.curve(scenario, points=3, replicates=1, workers=0, out=tmp_path, progress=False)
     ((_, text),) = curves.summary()
     assert "The bottleneck is the leader's uplink during its own views" in text

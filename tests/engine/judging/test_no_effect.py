@@ -9,7 +9,7 @@ import pytest
 
 import sim
 from sim.engine.probe import Probe
-from sim.monitor.verdict import KEEPS_QUORUM, Verdict
+from sim.monitor.verdict import Verdict
 from tests.attacks.agent_effects import LOOKUPS, MESSAGES, TRANSACTIONS
 from tests.attacks.observed import ATTACKER, Settings, attack, network
 from tests.engine.worlds import EAST, WEST
@@ -64,13 +64,11 @@ def verdict_of(protocol: str = "creto", broadcast: str = "star", **more: Any) ->
     return Probe(sim.load_scenario(sections)).run().verdict
 
 
-def reasons(verdict: Verdict, *, may_halt: bool = False) -> dict[str, str]:
+def reasons(verdict: Verdict) -> dict[str, str]:
     """Return why each part of a scenario had no effect, and check that the outcome follows."""
     lead = "it had no effect because "
     lines = [line for line in verdict.lines if line.found.startswith(lead)]
-    is_heading_for_a_halt = KEEPS_QUORUM in (line.expectation for line in verdict.lines)
-    is_open = lines or (may_halt and is_heading_for_a_halt)
-    assert verdict.outcome == ("not tested" if is_open else "met"), verdict.evidence
+    assert verdict.outcome == ("not tested" if lines else "met"), verdict.evidence
     return {line.expectation: line.found.removeprefix(lead) for line in lines}
 
 
@@ -148,7 +146,7 @@ def test_identities_that_never_get_a_seat_have_not_tested_their_silence() -> Non
 @pytest.mark.parametrize(("share", "found"), [("0.01 %", ["no write failed"]), ("100 %", [])])
 def test_a_failing_disk_is_tested_only_if_a_write_fails(share: str, found: list[str]) -> None:
     verdict = verdict_of(faults=[fault("failing_disk", 100, None, share=share)])
-    assert list(reasons(verdict, may_halt=not found).values()) == found
+    assert list(reasons(verdict).values()) == found
 
 
 def test_a_corruption_that_the_run_does_not_wait_for_is_not_tested() -> None:
@@ -220,8 +218,9 @@ def test_a_flood_can_be_withheld_only_from_neighbours(victim: int, has_effect: b
 def test_a_rule_without_an_occasion_is_named_if_another_one_acts(expect: list[Settings]) -> None:
     rules = [LATE_VOTES, {"message": "timeouts", "action": "drop"}]
     verdict = verdict_of(adversaries=[attack("message_rules", rules=rules)], expect=expect)
-    assert (verdict.outcome, verdict.remarked) == ("met", (0,))
-    assert verdict.lines[0].found.endswith("; adversaries.0.rules.1 (drop) never applied")
+    (remarked,) = verdict.remarked
+    assert verdict.outcome == "met"
+    assert verdict.lines[remarked].found.endswith("; adversaries.0.rules.1 (drop) never applied")
 
 
 DOWN = "its validators were already down"
@@ -250,7 +249,7 @@ OUTAGE = {"kind": "region_outage", "regions": [EAST], "at": "150 ms"}
 def test_a_fault_of_validators_needs_one_that_would_run(faults: Any, reason: str) -> None:
     expected = {f"faults.1 ({faults[1]['kind']})": reason} if reason else {}
     validators = {"count": 4, "placement": {WEST: 3, EAST: 1}}
-    assert reasons(verdict_of(faults=faults, validators=validators), may_halt=True) == expected
+    assert reasons(verdict_of(faults=faults, validators=validators)) == expected
 
 
 @pytest.mark.integration

@@ -24,6 +24,7 @@ def poisson(rate, **more):
 def short_run(folder, changes=None):
     """Run `smoke` with one replica of each record, so that some lookups leave their region."""
     settings = {"duration": "4 s", "expect": [{"safety": "held"}], "agents.directory.replicas": 1}
+    settings |= {"waive": [], "service_level": None}
     settings |= {"agents.directory.routing": {"kind": "one_hop"}, "agents.directory.re_home": False}
     settings |= {"agents.workload.lookups": {"by_id": poisson(0.3)}} | (changes or {})
     return sim.open_run(sim.run(sim.load_scenario("smoke", settings), folder, progress=False).path)
@@ -126,7 +127,7 @@ def test_the_margin_of_the_agents_is_the_room_in_the_busiest_resource(tmp_path):
 def test_agents_are_not_served_by_an_overload_or_with_a_missed_expectation(tmp_path):
     overloaded = gateways_at(3, tmp_path)
     assert (overloaded.verdict, overloaded.margin) == ("missed", None)
-    assert overloaded.reason.startswith("the network cannot sustain the load")
+    assert overloaded.reason.startswith("the run's verdict is `missed`: “load”")
     slow = gateways_at(1, tmp_path, expect=[{"metric": "delivery_latency_p50", "at_most": "1 ms"}])
     assert slow.verdict == "missed"
     assert "at most 1 ms" in slow.reason
@@ -136,7 +137,7 @@ def test_a_halted_chain_misses_the_agent_target_although_no_expectation_is_about
     crashes = [{"kind": "crash", "at": "10 s", "nodes": {"ids": [0, 1]}}]
     row = gateways_at(1, tmp_path, faults=crashes, expect=[{"safety": "held"}])
     assert row.verdict == "missed"
-    assert "“the chain keeps its quorum” (the chain halted at" in row.reason
+    assert "“chain” (the chain halted at" in row.reason
 
 
 def test_a_run_that_did_not_end_settles_nothing(smoke):
@@ -147,9 +148,8 @@ def test_a_run_that_did_not_end_settles_nothing(smoke):
 def test_agents_whose_transactions_are_all_late_are_not_served(tmp_path):
     run = short_run(tmp_path, {"request_deadline": "100 ms"})
     row = main_rows(run, AT_ITS_SIZE)["agents"]
-    assert run.verdict == "met"
-    assert row.verdict == "missed"
-    assert "of the transactions were served in time" in row.reason
+    assert run.verdict == row.verdict == "missed"
+    assert "service.transactions" in row.reason
 
 
 def test_a_few_lookups_give_no_percentile(tmp_path):
@@ -183,15 +183,16 @@ def test_agents_that_are_not_registered_are_not_served(tmp_path):
 
 def test_the_row_of_the_agents_says_how_many_were_online(tmp_path):
     half = {"kind": "weibull", "on_shape": 1, "off_shape": 1, "on_scale": "1 h", "off_scale": "1 h"}
-    settings = {"duration": "10 s", "agents.sessions": half, "agents.store.messages_per_agent": 999}
+    store = {"messages_per_agent": 10**6, "ttl": "1 d"}
+    settings = {"duration": "10 s", "agents.sessions": half, "agents.store": store}
     rows = main_rows(short_run(tmp_path, settings), AT_ITS_SIZE | {"message_routing": "1 s"})
     assert rows["agents"].verdict == "met"
     assert int(rows["agents"].reason.partition(" agents were online")[0]) == pytest.approx(
         200, abs=40
     )
-    # One delivered message in 13 will have been held, but hardly any in the first seconds.
+    # Half of the delivered messages will have been held, but hardly any in the first seconds.
     assert rows["message_routing"].verdict == "open"
-    assert "steady state" in rows["message_routing"].reason
+    assert "still held" in rows["message_routing"].reason
 
 
 @pytest.mark.parametrize(

@@ -53,7 +53,7 @@ def with_scenario(folder: Path, sections: dict[str, Any]) -> tuple[Ran, Scenario
 
 
 def searched(folder: Path, sections: dict[str, Any]) -> Capacity:
-    asked = scenario(folder, **sections)
+    asked = scenario(folder, **sections, waive=[])
     plan = CapacityRequest(
         of="load", replicates=1, duration_ns=asked.duration_ns, precision_ppm=200_000
     )
@@ -191,13 +191,11 @@ def test_one_growing_queue_fails_a_trial_although_little_traffic_stays_behind(
     The other four are a quorum, so every transaction is committed in time.
     """
     throttle = {"kind": "throttle", "nodes": {"ids": [4]}, "at": "0 s", "bandwidth_left": "18 %"}
-    asked = scenario(tmp_path, **hot_gateway(120, faults=[throttle]))
+    asked = scenario(tmp_path, **hot_gateway(120, faults=[throttle]), waive=[])
     plan = CapacityRequest(of="load", replicates=1, duration_ns=asked.duration_ns, reach=1)
     trial = measure_capacity(asked, plan, tmp_path, workers=WorkerPool(count=0)).trials[0]
-    assert trial.verdict == "missed"
-    words, _, rate = trial.missed[0].partition(" grows by ")
-    assert words.endswith("downlink for transaction batches on validator 4 (aws:us-gov-east-1)")
-    assert int(rate.split()[0]) == pytest.approx(190, rel=0.35)
+    assert (trial.verdict, trial.reason) == ("missed", "load")
+    assert "downlink for transaction batches on validator 4 (aws:us-gov-east-1)" in trial.missed[0]
 
 
 @pytest.mark.slow
@@ -280,7 +278,7 @@ def test_a_full_mempool_is_named_and_its_refusals_are_no_backlog(tmp_path: Path)
     }
     options = {"out": tmp_path, "workers": 0, "progress": False}
     found = open_capacity(sim.capacity(sim.load_scenario(net), precision=50, **options).path)
-    assert dict(found.facts())["fails by"].startswith("refused requests")
+    assert "`clients.mempool`" in dict(found.facts())["fails by"]
     assert (found.bottleneck.resource, found.confirmed) == ("space in the mempool", True)
     assert 1.5 < found.relieved.bracket.held / found.bracket.held < 2.7
     table = sim.curve(net, replicates=1, **options).table()

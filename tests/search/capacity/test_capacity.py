@@ -16,9 +16,7 @@ from sim import load_scenario, open_run
 from sim.analysis.results import results_of
 from sim.analysis.stats.lines import line_through
 from sim.cli.main import main
-from sim.engine.judging.load.trend import growth
 from sim.engine.judging.machine_use import WARM_UP_SHARE
-from sim.monitor.verdict import SUSTAINED
 from sim.plots.style import save_figure
 from sim.record.folder.runs import RunError
 from sim.scenario.hardware import Hardware, hardware_of
@@ -294,7 +292,8 @@ def test_a_predicted_overload_is_shown_by_a_short_run(slow: Scenario, tmp_path: 
     )
     found = measure_capacity(busy, plan, tmp_path, workers=HERE)
     assert (found.bracket.held, found.bracket.failed) == (1_000, 2_000)
-    assert found.trial(2_000).missed[0].endswith("accumulates over 15 s")
+    assert found.trial(2_000).missed[0].startswith("load: the backlog of messages grows")
+    assert found.trial(2_000).is_short(plan.duration_ns)
     assert not found.trial(1_000).is_short(plan.duration_ns)
     facts = dict(open_capacity(found.path).facts())
     said, _, predicted = facts["confirmed"].partition("; its utilisations predict ")
@@ -406,38 +405,19 @@ def test_the_knee_is_where_the_servers_saturate(found: Capacity) -> None:
     assert not found.odd
 
 
-@pytest.mark.parametrize(
-    ("waiting", "calm", "share"),
-    [
-        ([500 + 30 * second for second in range(20)], True, pytest.approx(0.03)),
-        ([500, 520] * 10, False, 0),
-        ([900, 100] * 10, False, None),
-        ([900, 100] * 10, True, 0),
-        ([100] * 14 + [1_000, 2_000, 3_000, 4_000, 2_000, 100], False, None),
-        ([100, 100], True, 0),
-        ([100, 100], False, None),
-        ([900, 1_800], True, None),
-    ],
-)
-def test_a_backlog_grows_is_steady_or_cannot_be_told(
-    waiting: list[int], calm: bool, share: object
-) -> None:
-    assert growth(1_000 * len(waiting), waiting, calm=calm) == share
-
-
 @pytest.mark.slow
 def test_a_load_that_meets_all_and_grows_a_backlog_does_not_hold(
     slow: Scenario, tmp_path: Path
 ) -> None:
-    """The servers saturate at 2.5 times the load; three seconds do not show it."""
+    """The servers saturate at 2.5 times the load."""
     lax = replace(with_amount(slow, "load", 2_900), expect=(Safety(safety="held"),))
     plan = CapacityRequest(of="load", replicates=1, duration_ns=3 * SECOND, reach=1)
     found = measure_capacity(lax, plan, tmp_path, workers=HERE)
     trial = open_capacity(found.path).trials[0]
     (stored,) = results_of(open_run(found.path / trial.folder)).by_place.values()
-    assert [text for text, outcome, _ in stored.lines if outcome != "met"] == [SUSTAINED]
+    assert [text for text, outcome, _ in stored.lines if outcome != "met"] == ["load"]
     assert (found.bracket.held, trial.verdict) == (None, "missed")
-    assert trial.missed[0].endswith("of message traffic accumulates over 12 s")
+    assert trial.missed[0].startswith("load: the backlog of messages grows")
 
 
 @pytest.mark.integration
@@ -466,7 +446,7 @@ def test_the_line_below_the_knee_is_the_offered_work(found: Capacity) -> None:
 def test_an_interrupted_search_keeps_what_was_whole(found: Capacity, slow: Scenario) -> None:
     runs = sorted(found.path.glob("trials/*/*/DONE"))
     runs = [path for path in runs if not path.parent.is_symlink()]
-    assert len(runs) >= len(found.trials)  # some ran again, for longer
+    assert len(runs) >= len(found.trials)
     before = {path: path.stat().st_mtime_ns for path in runs}
     again = measure_capacity(slow, found.plan, found.path.parent.parent, workers=HERE)
     assert again.path == found.path

@@ -55,7 +55,7 @@ def test_a_closed_loop_is_judged_after_it_has_settled(tmp_path: Path) -> None:
     bound = {"expect": [{"metric": "commit_latency_p99", "at_most": "6 s"}]}
     trial = tried_as_it_is(sim.load_scenario(CLOSED, think | slow | bound), tmp_path).trials[0]
     assert trial.missed[0].startswith("commit_latency_p99 at most 6 s")
-    assert trial.runs[0].simulated_ns > 10**10
+    assert "continued to" in trial.missed[0]
 
 
 @pytest.mark.slow
@@ -64,7 +64,7 @@ def test_open_messages_beside_a_closed_loop_still_pile_up(tmp_path: Path) -> Non
     changes = {"agents.count": 100, "agents.workload.messages": messages}
     changes |= {"agents.egress": {"servers": 1, "service": "200 ms"}}
     trial = tried_as_it_is(sim.load_scenario(CLOSED, changes), tmp_path).trials[0]
-    assert "of message traffic accumulates" in trial.missed[0]
+    assert (trial.verdict, trial.reason) == ("missed", "service.messages")
 
 
 @pytest.mark.integration
@@ -72,7 +72,7 @@ def test_a_load_just_above_a_full_lane_does_not_hold(tmp_path: Path) -> None:
     """Each validator sends its quarter to three peers, so 4 Mbit/s carry 667 per second."""
     network = {"bandwidth": "10 Mbit/s", "consensus_share": "60 %"}
     clients = {"rate": "668 /s", "size": "1000 B", "batches": {"size": "500 kB", "age": "100 ms"}}
-    asked = scenario(tmp_path, duration="20 s", network=network, clients=clients)
+    asked = scenario(tmp_path, duration="20 s", network=network, clients=clients, waive=[])
     trial = tried_as_it_is(asked, tmp_path).trials[0]
-    assert trial.missed[0].startswith("a saturated resource: ")
+    assert trial.missed[0].startswith("load: ")
     assert trial.loads[0].lane == "batches"

@@ -7,7 +7,6 @@ import pytest
 import sim
 from sim.analysis.cost.headroom import beyond_limits
 from sim.analysis.diagnosis.limits import RunLimits
-from sim.engine.judging.load.judge import judge_study
 from sim.experiments.scorecard.catalogue import limits_of
 from sim.experiments.scorecard.of_runs import run_figures
 from sim.experiments.scorecard.verdicts import judge_all
@@ -115,7 +114,8 @@ def test_tcp_caps_the_batches_of_agents_and_is_named(tmp_path, tcp, station, mbi
     """Each connection is offered 4 Mbit/s, and a round trip takes 100 ms."""
     links = {"loss": "1 %", "delays": {"kind": "constant", "delay": "50 ms"}, "connections": tcp}
     workload = {"transactions": poisson(0.5, size="10 kB")}
-    scenario = network({"network": links, "agents.workload": workload, "agents.pull_after": "1 h"})
+    changes = {"agents.workload": workload, "agents.pull_after": "1 h", "further_runs": False}
+    scenario = network({"network": links} | changes)
     run = run_of(scenario, tmp_path)
     batches = run.table("traffic").filter(lane="batches", outcome="delivered").collect()
     assert 8 * batches["bytes"].sum() / 12 / 12e6 == pytest.approx(mbit_per_s, rel=0.12)
@@ -162,8 +162,7 @@ def test_a_network_holds_at_90_percent_of_its_headroom_and_not_at_120(tmp_path, 
         direct = at_load(scenario, 1_000 * factor).set({"duration": "60 s", "seed": 100 + number})
         run = run_of(direct, tmp_path)
         account = RunLimits.of(run, direct, run.results[0]).account
-        is_served = run.verdict == "met" and judge_study(run, direct).state == "carried"
-        return is_served and not beyond_limits(account, direct)
+        return run.verdict == "met" and not beyond_limits(account, direct)
 
     searched = sim.capacity(scenario, out=tmp_path, **QUIET).values()["held"]
     extrapolated = served(run_of(scenario.set({"duration": "30 s"}), tmp_path)).margin

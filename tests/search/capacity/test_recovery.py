@@ -31,7 +31,7 @@ def gateways_at_70_percent(**retries: Any) -> sim.Scenario:
                 "ingress": {"servers": 1, "service": "5 ms"},
                 "retries": {"timeout": "1 s", "backoff": 1} | retries,
             },
-            "expect": [{"safety": "held"}],
+            "waive": [],
         }
     )
 

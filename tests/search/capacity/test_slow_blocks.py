@@ -1,10 +1,10 @@
-"""A backlog that only fills up and swings with slow blocks is neither an overload nor a refusal."""
+"""A backlog that only fills up and swings with slow blocks is no overload."""
 
 import pytest
 
 import sim
-from sim.engine.judging.load.judge import judge_study
-from sim.record.folder.runs import open_run
+from sim.engine.probe import Probe
+from tests.engine.judging.networks import unmet
 
 
 def slow_blocks(interval_s, refs, rate, duration):
@@ -14,6 +14,7 @@ def slow_blocks(interval_s, refs, rate, duration):
     return sim.load_scenario(
         {
             "duration": duration,
+            "request_deadline": "30 s",
             "validators": {"count": 4, "placement": ["aws:us-east-1"], "workers": {"agents": 1}},
             "network": {"delays": {"kind": "constant", "delay": "10 ms"}},
             "signatures": {"kind": "ed25519"},
@@ -36,7 +37,6 @@ def test_no_short_run_judges_requests_that_outlast_its_warm_up(tmp_path):
 
 
 @pytest.mark.integration
-def test_a_backlog_without_refusals_is_not_called_refused(tmp_path):
+def test_an_overload_of_four_percent_shows_behind_slow_blocks():
     asked = slow_blocks(2, refs=18, rate="52.2 /s", duration="15 s")
-    run = open_run(sim.run(asked, out=tmp_path, progress=False).path)
-    assert judge_study(run, asked).reason == "backlog"
+    assert unmet(Probe(asked).run().verdict) == {"load": "missed"}

@@ -29,6 +29,7 @@ def bridged(per_second):
             "validators": {"count": 6, "placement": REGIONS[:1]},
             "consensus": PACE | {"dissemination": {"kind": "mesh", "graph": peers}},
             "clients": {"rate": f"{per_second} /s", "size": "1000 B", "batches": batches},
+            "waive": [],
         }
     )
 
@@ -50,6 +51,7 @@ def spiked():
             "agents": {"count": 200, "workload": {"messages": messages}, "retries": patient},
             "faults": [{"kind": "overload_burst", "at": "4 s", "until": "6 s", "factor": 5}],
             "expect": [{"metric": "delivery_latency_p99", "at_most": "2 s"}],
+            "waive": [],
         }
     )
 

@@ -8,12 +8,12 @@ from sim.search.capacity.search import CapacityRequest
 from sim.search.plan import records
 from sim.search.plan.evidence import PointEvidence
 from sim.world.agents.state import counts as agent_counts
-from tests.engine.judging.networks import four_regions, poisson
+from tests.engine.judging.networks import ONE_LOOK, four_regions, poisson
 from tests.support.shortcuts import measure_capacity
 
 SECOND = 10**9
 MEDIAN = "commit_latency_p50"
-LOAD = {"agents.count": 100, "agents.workload": {"transactions": poisson(0.5)}}
+LOAD = {"agents.count": 100, "agents.workload": {"transactions": poisson(1)}} | ONE_LOOK
 
 
 @pytest.fixture(autouse=True)

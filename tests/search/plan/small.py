@@ -25,5 +25,6 @@ def busy_cores(**sections: object) -> Scenario:
             "retries": {"timeout": "200 ms"},
         },
         "expect": [{"safety": "held"}],
+        "waive": [],
     }
     return simple_scenario(settings | sections)

@@ -36,7 +36,7 @@ def network(regions: list[str], agents: int, rate: str, kind: str = "transaction
         "validators": {"count": 4, "placement": regions},
         "consensus": {"timer_base": "1 s", "min_block_interval": "250 ms"},
         "agents": {"count": agents, "placement": regions, "workload": workload},
-        "expect": [{"safety": "held"}],
+        "waive": [],
     }
     return simple_scenario(settings)
 

@@ -15,9 +15,8 @@ import yaml
 import sim
 from sim.analysis.cost.prices import price_table
 from sim.cli.main import main
-from sim.engine.judging.load.requests import unreachable_share
-from sim.engine.judging.load.service_levels import is_service_level
 from sim.engine.judging.machine_use import MachineAccount
+from sim.engine.judging.service_levels import is_service_level
 from sim.record.folder.runs import RunError
 from sim.record.tables.closed import ClosedTables
 from sim.scenario.notes.offered import offered_requests
@@ -78,7 +77,7 @@ def command(monkeypatch, *words) -> int:
 @pytest.fixture(scope="module")
 def file(tmp_path_factory) -> Path:
     path = tmp_path_factory.mktemp("plan") / "small.yaml"
-    path.write_text(json.dumps(simple(yaml.safe_load(SMALL))))
+    path.write_text(json.dumps(simple(yaml.safe_load(SMALL) | {"waive": []})))
     return path
 
 
@@ -181,13 +180,6 @@ def test_thinning_keeps_the_transactions_and_shrinks_the_messages():
     least = {each.metric: each.at_least for each in thin.expect if isinstance(each, CountCheck)}
     assert (least["messages_delivered"], least["transactions_committed"]) == (10**6, 500_000)
     assert thin.agents.directory.cache_slots == round(8_192 / 10)
-
-
-@pytest.mark.integration
-def test_offline_agents_of_a_lost_region_cannot_be_reached(job):
-    assert unreachable_share(job, "aws:us-gov-west-1") == pytest.approx(0.15 * 0.1, rel=0.02)
-    assert unreachable_share(job, "az") == pytest.approx(0.48 * 0.1, rel=0.02)
-    assert unreachable_share(job, "") == 0
 
 
 @pytest.mark.integration

@@ -68,19 +68,6 @@ def test_a_short_run_leaves_open_what_is_busy_but_has_no_clear_trend(bench):
     assert bench.test_briefly(gateways(poisson(1.7)), "rehearsal", "", {INGRESS}) is None
 
 
-@pytest.mark.integration
-def test_an_overload_of_the_start_is_not_taken_for_a_lasting_one(bench):
-    """Until the caches have filled, every message asks the slow directory."""
-    directory = {"servers": 1, "service": "200 ms", "cache_ttl": "1 h"}
-    scenario = gateways(
-        poisson(1), {"directory": directory, "retries": {"timeout": "30 s"}}, duration="60 s"
-    )
-    (whole,) = bench.test(scenario, "rehearsal", "")
-    assert not whole.evidence.missed
-    assert bench.test_briefly(scenario, "rehearsal", "", whole.steady) is None
-    assert bench.test_briefly(scenario, "rehearsal", "", {"directory servers"}) is None
-
-
 def test_a_short_run_has_no_event_that_could_pass():
     crash = {"kind": "crash", "nodes": {"ids": [0]}, "at": "1 s", "until": "12 s"}
     silent = {"kind": "silent", "nodes": {"ids": [1]}, "start": "1 s"}

@@ -26,7 +26,7 @@ from sim.record.folder.runs import ReplicateResult, Run, RunError
 from sim.scenario import demand, sizing
 from sim.scenario.model import Scenario
 from sim.scenario.names import Names, place_texts
-from sim.scenario.sections.service import LIMITS
+from sim.scenario.sections.service import LOAD
 from sim.scenario.sizing import MachineGroup
 from sim.scenario.spikes import spike_texts, spikes_of
 from sim.scenario.standby import slow_streams
@@ -409,10 +409,10 @@ def _unserved_load(run: Run, results: list[ReplicateResult], limits: list[RunLim
     if overload := next(filter(None, (each.overload for each in limits)), ""):
         return [f"This deployment is overloaded: {overload}."]
     stored = filter(None, (run.stored_result(each.point, each.replicate) for each in results))
-    lines = (line for each in stored for line in lines_of(each) if line.check not in ("", LIMITS))
+    lines = (line for each in stored for line in lines_of(each) if line.check == LOAD)
     full = (each.limit for each in limits if each.limit and each.limit.follows_load)
     if missed := next((line for line in lines if line.outcome == "missed"), None):
-        trouble = f"cannot sustain its load ({missed.expectation}: {missed.found})"
+        trouble = f"cannot sustain its load: {missed.found}"
     elif load := next(full, None):
         # A closed loop slows down instead of falling behind.
         trouble = f"is saturated at the {load.description}"

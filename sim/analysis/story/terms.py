@@ -6,8 +6,9 @@ from collections.abc import Iterable, Mapping
 
 from sim.analysis.formatting import join, time_text
 from sim.analysis.results import stored_results
+from sim.monitor.verdict import NOT_TESTED
 from sim.record.folder.runs import Run
-from sim.scenario.sections.service import WAIVABLE
+from sim.scenario.sections.service import DEFAULT_LEVEL_PPM, WAIVABLE
 from sim.settings.quantities import SHARE
 
 _Levels = Mapping[str, int | None]
@@ -25,7 +26,9 @@ def concessions(run: Run) -> str:
     conceded = _lowest(each.terms.conceded for each in stored_results(run))
     waived = [name for name, ppm in conceded.items() if ppm is None and name in WAIVABLE]
     relaxed = [
-        f"{name} to {SHARE.format(ppm)}" for name, ppm in conceded.items() if ppm is not None
+        f"{name} to {SHARE.format(ppm)}"
+        for name, ppm in conceded.items()
+        if ppm is not None and ppm < DEFAULT_LEVEL_PPM
     ]
     return join(
         "expecting a violation of safety" if "safety" in conceded else "",
@@ -37,18 +40,22 @@ def concessions(run: Run) -> str:
 
 def acceptance(run: Run) -> str:
     """Return a line with the keys that would accept the checks that did not pass, if any."""
-    terms = [each.terms for each in stored_results(run)]
+    stored = stored_results(run)
+    terms = [each.terms for each in stored]
     if not (needed := _lowest(each.needed for each in terms)):
         return ""
     both = _lowest([*(each.conceded for each in terms), needed])
-    levels = [f"{n.partition('.')[2]}: {SHARE.format(ppm)}" for n, ppm in both.items() if ppm]
+    levels = [
+        f"{n.partition('.')[2]}: {SHARE.format(ppm)}" for n, ppm in both.items() if ppm is not None
+    ]
     waived = [name for name, ppm in both.items() if ppm is None and name in WAIVABLE]
     keys = join(
         f"`service_level: {{{', '.join(levels)}}}`" if any(needed.values()) else "",
         f"`waive: [{', '.join(waived)}]`" if None in needed.values() else "",
         by=" and ",
     )
-    return f"to accept this result, state {keys}"
+    is_open = any(e.result.verdict != NOT_TESTED == line[1] for e in stored for line in e.lines)
+    return f"to accept this result, state {keys}{'; further runs then decide the rest' * is_open}"
 
 
 def further_runs(run: Run) -> str:

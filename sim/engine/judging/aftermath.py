@@ -12,11 +12,12 @@ from typing import NamedTuple
 import numpy as np
 import polars as pl
 
-from sim.engine.judging.checks import FULL, load_check, service_checks, with_waivers
+from sim.engine.judging.checks import FULL, load_check, service_checks
 from sim.engine.judging.machine_use import MachineAccount
+from sim.engine.judging.requests import HELD, REGISTERED
 from sim.engine.judging.service_levels import missed_levels
 from sim.engine.judging.window import RunWindow
-from sim.monitor.verdict import NOT_TESTED, PASSING, VerdictLine, worst_outcome
+from sim.monitor.verdict import NOT_TESTED, VerdictLine, worst_outcome
 from sim.protocol.units import SECOND_NS
 from sim.record.metrics.availability import LEFT_BEHIND
 from sim.record.metrics.histogram import bucket_edges
@@ -57,6 +58,8 @@ class UnmetCheck(NamedTuple):
     line: VerdictLine
     setting: str = ""
     stated: Check | None = None
+    is_late: bool = False
+    """Whether it is a service level whose requests are mostly served, but late."""
 
     def __str__(self) -> str:
         return f"{self.line.expectation}: {self.line.found}"
@@ -140,12 +143,19 @@ def after_loss(account: MachineAccount, loss_ns: int, checks: Sequence[Check]) -
 
 
 def _unmet(window: RunWindow, stated: Sequence[Check]) -> Iterator[UnmetCheck]:
-    """Yield what does not pass in a window. A level that it meets with few requests passes."""
-    checks = [load_check(window, is_last=True), *service_checks(window, 0, is_last=True)]
-    for each in with_waivers(window.scenario, checks):
-        if each.outcome not in PASSING and not each.lacks_requests:
+    """Yield what does not pass in a window. A level that it meets with few requests passes.
+
+    A scenario's waivers are about its own faults, and slow state does not depend on the loss.
+    """
+    for each in (load_check(window, is_last=True), *service_checks(window, 0, is_last=True)):
+        if (
+            each.outcome != "met"
+            and not each.lacks_requests
+            and each.name not in (HELD, REGISTERED)
+        ):
             counts = window.services.get(each.name)
-            yield UnmetCheck(each.line, counts.setting if counts else "")
+            is_late = counts is not None and not counts.are_lost
+            yield UnmetCheck(each.line, counts.setting if counts else "", is_late=is_late)
     for check, line in missed_levels(window.account, window.first, stated):
         yield UnmetCheck(line, stated=check)
 

@@ -139,7 +139,7 @@ def _service_check(
     level_ppm = window.scenario.service_level_ppm(name)
     shares = {
         "": counts.served(0, recorded_s),
-        " in the second half": counts.served(window.first),
+        f" from {window.first} s on": counts.served(window.first),
         " in the long run": 1 - counts.long_run_loss,
     }
     recorded_ppm, *_, long_run_ppm = ppms = [round(each * PPM) for each in shares.values()]
@@ -157,10 +157,13 @@ def _service_check(
     tolerated = (1 - level_ppm / PPM) * counts.offered[:recorded_s].sum()
     is_sure = counts.unserved[:recorded_s].sum() > tolerated + 1e-6 or long_run_ppm < level_ppm
     if least_ppm < level_ppm:
+        # A few failures may fall into the window by chance.
+        later = round((counts.offered - counts.undecided)[window.first :].sum())
+        at_best_ppm = upper_bound_ppm(round(later * counts.served(window.first)), max(1, later))
+        at_last_ppm = min(recorded_ppm, at_best_ppm, counts.served() * PPM if recorded_s else PPM)
+        is_sure |= is_last and at_last_ppm < level_ppm
         found += f" (see `{counts.setting}`)" if counts.setting else ""
-        return NamedCheck(
-            name, "missed" if is_sure or is_last else NOT_TESTED, found, 2, accepting_ppm
-        )
+        return NamedCheck(name, "missed" if is_sure else NOT_TESTED, found, 2, accepting_ppm)
     if supported_ppm >= level_ppm or (level_ppm == PPM and decided):
         return NamedCheck(name, "met", found)
     found += f", which {decided:,} requests are too few to show"

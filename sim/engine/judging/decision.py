@@ -40,7 +40,7 @@ from sim.scenario import demand
 from sim.scenario.model import Scenario
 from sim.scenario.sections.checks import Check, MetricCheck, Safety
 from sim.scenario.sections.recording import Record
-from sim.scenario.sections.service import DEFAULT_LEVEL_PPM, LOAD, SERVICES
+from sim.scenario.sections.service import DEFAULT_LEVEL_PPM, LOAD, SERVICE, SERVICES
 from sim.settings.quantities import DURATION
 from sim.world.agents.settings import Bursts
 
@@ -90,7 +90,8 @@ def decide(facts: RunFacts, simulate: Simulate | None) -> Verdict:
     for held in () if runs.has_failed else own.unreached_peaks():
         if not runs.may_run:
             found = "the run ended before the load reached its peak"
-            checks += [] if peaks else [NamedCheck(_AT_PEAK, NOT_TESTED, found)]
+            name = f"{SERVICE} at the peak" if scenario.waives(LOAD) else _AT_PEAK
+            checks += [] if peaks else [NamedCheck(name, NOT_TESTED, found)]
             break
         peaks.append(looks := _Looks(runs.run(held), scenario, runs))
         there = looks.checks()
@@ -110,7 +111,8 @@ def decide(facts: RunFacts, simulate: Simulate | None) -> Verdict:
     verdict = stated(confirm=confirm, built_in=[each.line for each in checks])
     lines = (*verdict.lines, *runs.violations)
     outcome = worst_outcome(each.outcome for each in lines)
-    terms = Terms(_conceded(scenario, checks), _needed(checks), runs.simulated_ns, runs.cpu_ns)
+    is_acceptable = all(each.check or each.outcome in PASSING for each in lines)
+    terms = Terms(_conceded(scenario, checks), _needed(checks) if is_acceptable else {}, runs.simulated_ns, runs.cpu_ns)
     return replace(verdict, outcome=outcome, lines=lines, terms=terms)
 
 
@@ -121,22 +123,25 @@ def _with_safety(expect: Sequence[Check]) -> Sequence[Check]:
 
 
 def _conceded(scenario: Scenario, checks: Sequence[NamedCheck]) -> dict[str, int | None]:
-    """Return the checks that a scenario has relaxed, with their levels, or waived, with None."""
+    """Return the checks to which a scenario gives other levels, and with None those it waives."""
     names = [each.name for each in checks]
     found: dict[str, int | None] = {}
     if Safety(safety="violated") in scenario.expect:
         found["safety"] = None
     found |= dict.fromkeys(scenario.waive or ())
     for name in (each for each in SERVICES if each in names and not scenario.waives(each)):
-        if (level_ppm := scenario.service_level_ppm(name)) < DEFAULT_LEVEL_PPM:
+        if (level_ppm := scenario.service_level_ppm(name)) != DEFAULT_LEVEL_PPM:
             found[name] = level_ppm
     return found
 
 
 def _needed(checks: Sequence[NamedCheck]) -> dict[str, int | None]:
-    """Return the levels and the waivers that would accept the checks with the worst outcome."""
+    """Return the levels and the waivers that would accept the checks that do not pass.
+
+    A miss leaves other checks open, which a further run decides once the miss is accepted.
+    """
     worst = worst_outcome(each.outcome for each in checks)
-    failed = (each for each in checks if each.outcome == worst != "met")
+    failed = (e for e in checks if e.outcome == worst != "met" or (e.outcome == NOT_TESTED and e.accepting_ppm and not e.lacks_requests))
     lowest_last = sorted(failed, key=lambda each: -(each.accepting_ppm or 0))
     return {each.line.check: each.accepting_ppm for each in lowest_last}
 
@@ -240,7 +245,8 @@ class _Looks:
     def unreached_peaks(self) -> list[Scenario]:
         """Return the scenario held at each of its busiest times, if no run has come near them."""
         pending = unreached(self._at(self._reached).window)
-        if self._stated.waives(LOAD) or all(isinstance(each, Bursts) for each in pending):
+        is_waived = self._stated.waives(LOAD) and self._stated.waives(SERVICE)
+        if is_waived or all(isinstance(each, Bursts) for each in pending):
             return []
         calm = demand.without_faults(self._scenario)
         return [each.scenario for each in demand.busiest_times(calm)]

@@ -46,9 +46,11 @@ class ServiceCounts(NamedTuple):
     served_how: str
     """What became of the others, in words."""
     setting: str = ""
-    """The key that bears most on the losses, if these outnumber the late requests."""
+    """The key that bears most on the losses, if the requests `are_lost`."""
     long_run_loss: float = 0.0
     """The share that is unserved once slow state has settled, by calculation."""
+    are_lost: bool = False
+    """Whether most of the unserved requests have failed or were refused, and are not just late."""
 
     def served(self, first: int = 0, end: int | None = None) -> float:
         """Return the served share of the decided requests in a period; 1 if there are none."""
@@ -75,7 +77,10 @@ def service_counts(
             is_lost = 2 * sum(map(np.sum, requests.dropped.values())) >= counts[1].sum() > 0
             setting = key_of_losses(scenario, requests.dropped) if is_lost else ""
             if counts[0].sum():
-                yield f"service.{group}", ServiceCounts(*counts, how, setting)
+                yield (
+                    f"service.{group}",
+                    ServiceCounts(*counts, how, setting, are_lost=bool(is_lost)),
+                )
     none = _by_second(account, [], [])
     messages = outcomes.of("message")
     lost = sum(int(np.sum(messages.dropped.get(why, 0))) for why in _OF_STORES)

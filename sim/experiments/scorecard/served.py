@@ -13,6 +13,7 @@ from sim.analysis.cost.headroom import beyond_limits, first_limit
 from sim.analysis.diagnosis.limits import RunLimits
 from sim.analysis.formatting import in_words
 from sim.analysis.results import results_of
+from sim.engine.judging.requests import HELD
 from sim.engine.judging.samples import support
 from sim.experiments.scorecard.verdicts import Figure
 from sim.monitor.verdict import FAILED, NOT_TESTED, WAIVED, lines_of, worst_outcome
@@ -21,7 +22,7 @@ from sim.record.folder.runs import NotRecorded, Run
 from sim.record.metrics.outcomes import Outcomes, RequestCounts
 from sim.scenario.model import Scenario
 from sim.scenario.sections.checks import MetricCheck
-from sim.scenario.sections.service import LIMITS
+from sim.scenario.sections.service import CHAIN, LIMITS
 from sim.settings.quantities import SHARE, share_at_best
 from sim.world.agents.kinds import GROUPS
 
@@ -117,7 +118,11 @@ def _trouble(run: Run) -> tuple[str, str]:
     lines = [line for each in stored for line in lines_of(each) if line.check != LIMITS]
     verdict = worst_outcome(e.outcome for e in lines) if run.state == "complete" else run.verdict
     if verdict == "met":
-        waived = dict.fromkeys(line.check for line in lines if line.outcome == WAIVED)
+        waived = dict.fromkeys(
+            line.check
+            for line in lines
+            if line.outcome == WAIVED and line.check not in (HELD, CHAIN)
+        )
         return "", f"the scenario waives {', '.join(waived)}" if waived else ""
     unmet = (f": “{what}” ({found})" for what, outcome, found in lines if outcome == verdict)
     reason = f"the run's verdict is `{verdict}`{in_words(next(unmet, ''))}"

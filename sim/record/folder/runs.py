@@ -95,7 +95,7 @@ class Terms:
     """The terms on which a verdict was reached. A level of None stands for a waiver."""
 
     conceded: Mapping[str, int | None] = field(default_factory=dict)
-    """The checks that the scenario relaxes or waives, with their service levels in ppm."""
+    """The checks that the scenario waives or gives another service level, with that in ppm."""
     needed: Mapping[str, int | None] = field(default_factory=dict)
     """The same for the checks that it would have to relax or waive to be met."""
     further_ns: int = 0

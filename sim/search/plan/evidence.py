@@ -97,7 +97,7 @@ class PointEvidence:
         A thinned run has too few requests to show a service level, so only the full run must.
         The plan applies the limits itself, at the stated load and not at the peak.
         """
-        is_thinned = self.scenario.further_runs is False
+        is_thinned = self.blank.stage != "full run"
         for check, line in zip_longest(self.scenario.expect, lines_of(stored)):
             if line.outcome in PASSING or line.check == LIMITS:
                 continue

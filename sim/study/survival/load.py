@@ -18,7 +18,6 @@ from sim.record.metrics.availability import LEFT_BEHIND, overall
 from sim.scenario.demand import busiest_times
 from sim.scenario.model import Scenario
 from sim.scenario.sections.checks import Check
-from sim.scenario.sections.service import LOAD
 from sim.study.survival.budget import Budget
 from sim.study.survival.losses import Loss
 from sim.study.survival.outcomes import CARRIED, FALLS_BEHIND, GOES_ON, UNSETTLED, LossSurvival
@@ -121,7 +120,8 @@ class LoadTrials:
         recovery_ns = overall(probe.tables).recovery_ns if scenario.agents else 0
         return _LossRun(
             agents,
-            after.unmet,
+            # Late requests are reported as the unserved share, since their load is carried.
+            tuple(each for each in after.unmet if not each.is_late),
             int(recovery_ns),
             after.unserved_share,
             after.is_unserved_throughout,
@@ -154,7 +154,7 @@ def _with_agents(found: LossSurvival, run: _LossRun) -> LossSurvival:
     """Add when the agents had gateways again, and whether they were then served."""
     agents = run.agents
     # A full resource fails requests too, once its queue or its reserve is used up.
-    is_overloaded = any(e.line.check == LOAD and e.line.outcome == "missed" for e in run.unmet)
+    is_overloaded = any(e.line.check and e.line.outcome == "missed" for e in run.unmet)
     stays_unserved = run.unserved_share > 0 or is_overloaded
     return replace(
         found,

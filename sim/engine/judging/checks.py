@@ -103,9 +103,8 @@ def load_check(window: RunWindow, *, is_last: bool) -> NamedCheck:
     moving = [
         f"the backlog of {g} {'grows' if n > 0 else 'drains'}" for g, n in window.trends.items()
     ]
-    parts = moving or ["no backlog grows"]
-    parts += [f"the {resource} is {SHARE.approximate(round(use * PPM), 3)} busy"] * bool(resource)
-    found = ", and ".join(parts)
+    busiest = f"the busiest resource is the {resource}, at {SHARE.approximate(round(use * PPM), 3)}"
+    found = "; ".join([*moving, *[busiest] * bool(resource)]) or "no resource carries requests"
     is_full = use >= FULL and not window.is_paced
     if is_full and -1 not in signs and (is_last or window.piles_up):
         return NamedCheck(LOAD, "missed", found)

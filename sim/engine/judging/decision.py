@@ -112,7 +112,12 @@ def decide(facts: RunFacts, simulate: Simulate | None) -> Verdict:
     lines = (*verdict.lines, *runs.violations)
     outcome = worst_outcome(each.outcome for each in lines)
     is_acceptable = all(each.check or each.outcome in PASSING for each in lines)
-    terms = Terms(_conceded(scenario, checks), _needed(checks) if is_acceptable else {}, runs.simulated_ns, runs.cpu_ns)
+    terms = Terms(
+        _conceded(scenario, checks),
+        _needed(checks) if is_acceptable else {},
+        runs.simulated_ns,
+        runs.cpu_ns,
+    )
     return replace(verdict, outcome=outcome, lines=lines, terms=terms)
 
 
@@ -141,9 +146,21 @@ def _needed(checks: Sequence[NamedCheck]) -> dict[str, int | None]:
     A miss leaves other checks open, which a further run decides once the miss is accepted.
     """
     worst = worst_outcome(each.outcome for each in checks)
-    failed = (e for e in checks if e.outcome == worst != "met" or (e.outcome == NOT_TESTED and e.accepting_ppm and not e.lacks_requests))
+    failed = (
+        e
+        for e in checks
+        if e.outcome == worst != "met"
+        or (e.outcome == NOT_TESTED and e.accepting_ppm and not e.lacks_requests)
+    )
     lowest_last = sorted(failed, key=lambda each: -(each.accepting_ppm or 0))
-    return {each.line.check: each.accepting_ppm for each in lowest_last}
+    # Under an overload the service keeps getting worse, so no level would hold.
+    is_overloaded = any(e.line.check == LOAD and e.outcome == "missed" for e in checks)
+    levels = {each.line.check: each.accepting_ppm for each in lowest_last}
+    return (
+        dict.fromkeys([*(n for n in levels if n not in SERVICES), SERVICE])
+        if is_overloaded
+        else levels
+    )
 
 
 class _FurtherRuns:

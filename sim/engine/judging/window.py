@@ -32,17 +32,18 @@ _OVERDRAWN = 1.02
 """An empty token bucket spends what it earns, which rounding can raise by this factor."""
 
 
-def trend(requests: RequestCounts, first: int) -> int:
+def trend(requests: RequestCounts, first: int, swing_s: float = 0) -> int:
     """Return 1 if a backlog grows from the second `first` on, -1 if it drains, and else 0.
 
     Its mean age in the later half of that period must lie beyond all ages of the earlier half, or
     of as long a time before. Unlike a backlog's size, its age does not follow a changing load.
+    `swing_s` is how far the age moves between two ordinary commits.
     """
     ages_s = np.where(requests.backlog, requests.backlog_ages_s, 0)
     half = (len(ages_s) - first) // 2
     if half < 1 or not (offered := requests.count("offered")):
         return 0
-    slack_s = max(_SLACK_S, _NOISE * len(ages_s) / offered)
+    slack_s = max(_SLACK_S, swing_s, _NOISE * len(ages_s) / offered)
     last_s = ages_s[-half:].mean()
     earlier = [ages_s[first:-half]]
     earlier += [ages_s[first - half : first]] if 2 * first >= len(ages_s) - 1 > 2 * half else []
@@ -88,7 +89,11 @@ class RunWindow:
     def trends(self) -> dict[str, int]:
         """The `trend` of each group's backlog, unless it is steady."""
         groups = GROUPS.items() if self.services else ()
-        signs = {group: trend(self.outcomes.of(*kinds), self.first) for group, kinds in groups}
+        swings_s = {"transactions": float(np.median(self.waits.lengths_ns() or 0)) / SECOND_NS}
+        signs = {
+            group: trend(self.outcomes.of(*kinds), self.first, swings_s.get(group, 0))
+            for group, kinds in groups
+        }
         return {group: sign for group, sign in signs.items() if sign}
 
     @property

@@ -324,8 +324,7 @@ def test_an_open_run_is_repeated_if_the_reserve_takes_it_further(
 @pytest.mark.slow
 def test_retries_of_messages_to_offline_agents_leave_no_doubt_about_a_loss():
     sessions = {"kind": "weibull", "on_scale": "3 h", "off_scale": "3 h", "off_shape": 0.61511}
-    changes = {"schema": "creto-sim/2", "agents.sessions": sessions, "waive": ["service.held"]}
-    scenario = four_regions(changes)
+    scenario = four_regions({"schema": "creto-sim/2", "agents.sessions": sessions})
     found = without_first_region(scenario)
     assert (found.load, found.load_reason) == ("carried", "")
 

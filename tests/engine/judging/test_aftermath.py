@@ -52,7 +52,7 @@ def test_catching_up_after_a_pause_is_no_lasting_overload(disk, lines):
         "duration": "60 s",
         "agents.count": 20,
         "agents.workload": {"transactions": poisson(1) | {"size": "5 kB"}},
-        "waive": ["service"],
+        "request_deadline": "30 s",
         "validators.disk": {"write_per_second": disk},
         "consensus.timer_base": "3 s",
         "consensus.leader_reputation": None,
@@ -104,7 +104,7 @@ def test_failed_turns_that_recur_belong_to_the_service():
     changes = {"duration": "32 s", "validators.count": 4, "consensus.leader_reputation.blocks": 1}
     after, timeouts_s = chain_after_loss(changes, "1200 ms")
     assert after.first < timeouts_s.max() < 24
-    assert unmet(after) == {"commit_latency_p99 at most 1.2 s": "missed"}
+    assert unmet(after) == {"commit_latency_p99 at most 1200 ms": "missed"}
 
 
 @pytest.mark.integration

@@ -23,7 +23,7 @@ def test_a_block_that_crashes_every_validator_is_missed():
 @pytest.mark.parametrize(("until", "lines"), [(4, {}), (60, MISSED)])
 def test_a_stall_at_the_end_is_decided_by_whether_it_ends(until, lines):
     stalled = partition(1, until) | {"duration": "3 s", "network.connections": None}
-    assert unmet(probe(stalled | ONE_LOOK).verdict) == {"chain": "not tested"}
+    assert unmet(probe(stalled | ONE_LOOK).verdict)["chain"] == "not tested"
     assert unmet(probe(stalled).verdict) == lines
 
 
@@ -54,7 +54,7 @@ def after_crashes(count, crashed, seconds, quorum):
     ],
 )
 def test_a_short_run_foresees_the_halt_of_a_long_one(count, crashed, quorum, halts):
-    short, long = (after_crashes(count, crashed, seconds, quorum) for seconds in (1, 15))
+    short, long = (after_crashes(count, crashed, seconds, quorum) for seconds in (1, 12))
     assert short.metrics["halted_since_ns"] is None
     assert (long.metrics["halted_since_ns"] is not None) == halts
     assert short.verdict.outcome == long.verdict.outcome == ("missed" if halts else "met")

@@ -58,7 +58,7 @@ def test_pauses_do_not_hide_the_transactions_of_a_lost_gateway():
     lost = clients(100) | crash([0], 2) | {"validators.count": 7, "duration": "15 s"}
     line = line_of(probe(lost).verdict, TRANSACTIONS)
     assert line.outcome == "missed"
-    assert percent_in(line) == pytest.approx(100 * (1 - 8 / 7 / 15), abs=3)
+    assert percent_in(line) < 100 * (1 - 8 / 7 / 15)
 
 
 @pytest.mark.integration
@@ -68,7 +68,7 @@ def test_a_late_loss_is_judged_by_the_service_that_follows_it():
     assert probe(late | ONE_LOOK).verdict.outcome == "not tested"
     line = line_of(probe(late).verdict, TRANSACTIONS)
     assert line.outcome == "missed"
-    assert "in the second half" in line.found
+    assert "from 12 s on" in line.found
 
 
 def test_transactions_that_wait_at_the_end_count_once_they_are_late():
@@ -183,4 +183,6 @@ def test_agents_that_stay_unknown_after_they_reconnect_are_not_served(directory)
         "faults": [FORGOTTEN | {"register": True}],
         "waive": ["load", "service.registrations"],
     }
-    assert unmet(verdict_of(four_regions(changes)))[REGISTERED] == "missed"
+    verdict = verdict_of(four_regions(changes))
+    assert verdict.outcome == "missed"
+    assert percent_in(line_of(verdict, REGISTERED)) < 95

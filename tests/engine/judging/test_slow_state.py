@@ -67,7 +67,7 @@ def test_the_loss_of_the_stores_is_that_of_a_long_run(changes):
 @pytest.mark.integration
 def test_messages_that_will_expire_are_not_served_although_none_has_yet():
     """Half of the receivers are offline, and few of them return within the store's five minutes."""
-    away = sessions(3_600, 3_600) | {"duration": "5 s"}
+    away = sessions(3_600, 3_600)
     assert unmet(Probe(gateways(away)).run().verdict) == {"service.held": "missed"}
     assert not unmet(Probe(gateways(away | {"waive": ["service.held"]})).run().verdict)
 

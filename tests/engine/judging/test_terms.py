@@ -38,7 +38,7 @@ def header_of(page):
         PAUSE,
         PAUSE | {"service_level": {"transactions": "95 %"}, "waive": ["limits"]},
         clients(1) | {"duration": "9 s"},
-        clients(530),
+        clients(530) | {"duration": "3 s"},
         clients(1500),
         clients(450) | partition(2, 8),
         clients(100) | crash([0, 1], 8),
@@ -47,13 +47,23 @@ def header_of(page):
     ids=["pause", "relaxed", "few", "busy", "overload", "drain", "halt", "lost gateway"],
 )
 def test_the_printed_line_accepts_the_result(changes, tmp_path):
-    code, said = ran(changes, tmp_path)
-    assert code in (1, 3)
-    (line,) = (each for each in said.splitlines() if each.startswith("to accept this result"))
-    stated = yaml.safe_load("\n".join(re.findall(r"`(.*?)`", line)))
-    code, said = ran(changes | stated, tmp_path)
-    assert code == 0, f"{line}\n{said}"
-    assert "to accept" not in said
+    """A miss may leave other checks open. The line then says so, and another one may follow."""
+    run = sim.run(small(changes), tmp_path, progress=False)
+    assert run.verdict != "met"
+    for _ in range(3):
+        line = acceptance(run)
+        changes = changes | yaml.safe_load("\n".join(re.findall(r"`(.*?)`", line)))
+        run = sim.run(small(changes), tmp_path, progress=False)
+        if run.verdict == "met" or "further runs then decide the rest" not in line:
+            break
+    assert (run.verdict, acceptance(run)) == ("met", "")
+
+
+def test_the_line_is_printed_by_run_and_show(tmp_path):
+    code, said = ran(PAUSE, tmp_path)
+    line = re.search(r"to accept this result, state `service_level: {transactions: \d+ %}`", said)
+    assert code == 1
+    assert line[0] in printed("show", tmp_path / "scenario" / "latest")[1]
 
 
 def test_no_line_is_offered_for_a_missed_expectation(tmp_path):
@@ -68,7 +78,7 @@ def test_concessions_stand_beside_the_verdict_wherever_it_is_shown(tmp_path):
     terms = "waiving load; relaxing service.transactions to 60 %"
     assert (code, said.splitlines()[-1]) == (0, f"verdict: met, {terms}")
     assert "waived: load: " in said
-    run = sim.open(tmp_path / "case" / "latest")
+    run = sim.open(tmp_path / "scenario" / "latest")
     assert printed("show", run.path)[1].splitlines()[0].endswith(f"met, {terms}")
     assert repr(run).splitlines()[0].endswith(f"met, {terms}")
     assert terms in run.card().html()
@@ -87,7 +97,7 @@ def test_further_runs_are_reported_with_their_cost(tmp_path):
     _, said = ran(clients(475) | {"duration": "2 s"}, tmp_path)
     cost = r"8 s more of simulation and [\d.]+ s of CPU; `further_runs: false` turns that off"
     assert re.search(cost, said)
-    assert re.search(cost, printed("show", tmp_path / "case" / "latest")[1])
+    assert re.search(cost, printed("show", tmp_path / "scenario" / "latest")[1])
 
 
 def test_all_mistakes_in_the_terms_are_named_with_their_places(tmp_path):

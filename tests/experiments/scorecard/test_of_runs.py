@@ -9,6 +9,7 @@ from sim.experiments.scorecard.catalogue import limits_of
 from sim.experiments.scorecard.of_runs import run_figures
 from sim.experiments.scorecard.verdicts import judge_all
 from sim.record.folder.runs import Run
+from tests.engine.judging.networks import ONE_LOOK
 
 pytestmark = pytest.mark.integration
 
@@ -19,6 +20,9 @@ FAR_APART = {"network.delays": {"kind": "constant", "delay": "250 ms"}}
 
 def poisson(rate, **more):
     return {"arrivals": {"kind": "poisson", "rate": f"{rate} /s"}, **more}
+
+
+FEW_LOOKUPS = ONE_LOOK | {"agents.workload.lookups": {"by_id": poisson(0.02)}}
 
 
 def short_run(folder, changes=None):
@@ -78,7 +82,7 @@ def test_the_query_is_the_percentile_of_the_agents_own_lookups(smoke):
 def test_quick_answers_do_not_meet_the_target_where_many_lookups_fail(smoke, tmp_path):
     limits = AT_ITS_SIZE | {"agent_query": "10 s"}
     crash = {"faults": [{"kind": "crash", "nodes": {"ids": [0]}, "at": "1 s"}]}
-    failing = main_rows(short_run(tmp_path, crash), limits)["agent_query"]
+    failing = main_rows(short_run(tmp_path, crash | ONE_LOOK), limits)["agent_query"]
     assert failing.verdict == "missed"
     assert failing.reason.endswith("of the lookups fail")
     assert main_rows(smoke, limits)["agent_query"].verdict == "met"
@@ -87,7 +91,7 @@ def test_quick_answers_do_not_meet_the_target_where_many_lookups_fail(smoke, tmp
 def test_light_forbids_ten_milliseconds_only_beyond_three_thousand_kilometres(tmp_path):
     def routing(*regions):
         places = {"validators.placement": regions, "agents.placement": regions}
-        run = short_run(tmp_path, {key: list(value) for key, value in places.items()})
+        run = short_run(tmp_path, {key: list(value) for key, value in places.items()} | ONE_LOOK)
         return main_rows(run)["message_routing"]
 
     # Oregon is 3,560 km from Virginia, and Ohio is 540 km from there.
@@ -153,7 +157,7 @@ def test_agents_whose_transactions_are_all_late_are_not_served(tmp_path):
 
 
 def test_a_few_lookups_give_no_percentile(tmp_path):
-    run = short_run(tmp_path, {"agents.workload.lookups": {"by_id": poisson(0.02)}})
+    run = short_run(tmp_path, FEW_LOOKUPS)
     row = main_rows(run, AT_ITS_SIZE | {"agent_query": "10 s"})["agent_query"]
     assert row.verdict == "open"
     assert row.reason.endswith("lookups measured; increase `duration`")
@@ -163,11 +167,11 @@ def test_lookups_that_route_messages_neither_hide_queries_nor_stand_for_them(tmp
     local = poisson(3, destinations={"kind": "uniform", "locality": "100 %"})
     settings = {"agents.workload.messages": local, "agents.directory.cache_slots": 0}
     settings["agents.directory.routing"] = {"kind": "hierarchical"}
-    run = short_run(tmp_path, settings | {"agents.workload.lookups": {"by_id": poisson(0.02)}})
+    run = short_run(tmp_path, settings | FEW_LOOKUPS)
     query, _, routing = (each for each in run_figures(run) if each.key == "agent_query")
     assert routing.value < 10 * MS < query.value
     assert main_rows(run, AT_ITS_SIZE)["agent_query"].verdict == "missed"
-    row = main_rows(short_run(tmp_path, {"agents.workload.lookups": {}}))["agent_query"]
+    row = main_rows(short_run(tmp_path, ONE_LOOK | {"agents.workload.lookups": {}}))["agent_query"]
     assert (row.verdict, row.figure.value) == ("open", None)
     assert "agents.workload.lookups" in row.reason
 
@@ -209,7 +213,7 @@ def test_a_row_of_latency_is_missed_if_requests_are_slow_or_refused(
 ):
     limits = AT_ITS_SIZE | {key: limit}
     assert main_rows(smoke, limits)[key].verdict != "missed"
-    assert main_rows(short_run(tmp_path, trouble), limits)[key].verdict == "missed"
+    assert main_rows(short_run(tmp_path, trouble | ONE_LOOK), limits)[key].verdict == "missed"
 
 
 def test_the_margin_keeps_to_the_utilisation_that_the_scenario_allows(tmp_path):

@@ -287,6 +287,7 @@ def test_a_predicted_overload_is_shown_by_a_short_run(slow: Scenario, tmp_path: 
     busy = replace(busy, agents=replace(busy.agents, count=20), expect=(Safety(safety="held"),))
     ingress = replace(busy.agents.ingress, service_ns=40_000_000)
     busy = replace(busy, agents=replace(busy.agents, ingress=ingress))
+    busy = replace(busy, consensus=replace(busy.consensus, min_block_interval_ns=SECOND // 2))
     plan = CapacityRequest(
         of="load", replicates=1, duration_ns=30 * SECOND, precision_ppm=10**6, reach=2
     )

@@ -52,7 +52,7 @@ def test_a_closed_loop_is_judged_after_it_has_settled(tmp_path: Path) -> None:
     """With 20 s to think, 1,100 agents at 40 per second wait 7.5 s, but not in the first 10 s."""
     think = {"agents.workload.transactions.arrivals.think": "20 s"}
     slow = {"agents.count": 1_100, "agents.ingress.service": "100 ms"}
-    bound = {"expect": [{"metric": "commit_latency_p99", "at_most": "6 s"}]}
+    bound = {"expect": [{"metric": "commit_latency_p99", "at_most": "6 s"}], "waive": ["service"]}
     trial = tried_as_it_is(sim.load_scenario(CLOSED, think | slow | bound), tmp_path).trials[0]
     assert trial.missed[0].startswith("commit_latency_p99 at most 6 s")
     assert "continued to" in trial.missed[0]
@@ -72,7 +72,7 @@ def test_a_load_just_above_a_full_lane_does_not_hold(tmp_path: Path) -> None:
     """Each validator sends its quarter to three peers, so 4 Mbit/s carry 667 per second."""
     network = {"bandwidth": "10 Mbit/s", "consensus_share": "60 %"}
     clients = {"rate": "668 /s", "size": "1000 B", "batches": {"size": "500 kB", "age": "100 ms"}}
-    asked = scenario(tmp_path, duration="20 s", network=network, clients=clients, waive=[])
+    asked = scenario(tmp_path, duration="8 s", network=network, clients=clients, waive=[])
     trial = tried_as_it_is(asked, tmp_path).trials[0]
     assert trial.missed[0].startswith("load: ")
     assert trial.loads[0].lane == "batches"

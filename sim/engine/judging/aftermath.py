@@ -59,7 +59,7 @@ class UnmetCheck(NamedTuple):
     setting: str = ""
     stated: Check | None = None
     is_late: bool = False
-    """Whether it is a service level whose requests are mostly served, but late."""
+    """Whether it is a service level that only late requests miss."""
 
     def __str__(self) -> str:
         return f"{self.line.expectation}: {self.line.found}"

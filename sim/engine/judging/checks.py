@@ -104,7 +104,10 @@ def load_check(window: RunWindow, *, is_last: bool) -> NamedCheck:
         f"the backlog of {g} {'grows' if n > 0 else 'drains'}" for g, n in window.trends.items()
     ]
     busiest = f"the busiest resource is the {resource}, at {SHARE.approximate(round(use * PPM), 3)}"
-    found = "; ".join([*moving, *[busiest] * bool(resource)]) or "no resource carries requests"
+    found = (
+        "; ".join([*moving, *[busiest] * bool(resource and (use > 0.5 or not moving))])
+        or "no resource carries requests"
+    )
     is_full = use >= FULL and not window.is_paced
     if is_full and -1 not in signs and (is_last or window.piles_up):
         return NamedCheck(LOAD, "missed", found)
@@ -157,7 +160,7 @@ def _service_check(
     is_sure = counts.unserved[:recorded_s].sum() > tolerated + 1e-6 or long_run_ppm < level_ppm
     if least_ppm < level_ppm:
         # A few failures may fall into the window by chance.
-        later = round((counts.offered - counts.undecided)[window.first :].sum())
+        later = max(0, round((counts.offered - counts.undecided)[window.first :].sum()))
         at_best_ppm = upper_bound_ppm(round(later * counts.served(window.first)), max(1, later))
         at_last_ppm = min(recorded_ppm, at_best_ppm, counts.served() * PPM if recorded_s else PPM)
         is_sure |= is_last and at_last_ppm < level_ppm

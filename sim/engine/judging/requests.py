@@ -11,7 +11,7 @@ from numpy.typing import ArrayLike, NDArray
 
 from sim.engine.judging.machine_use import MachineAccount
 from sim.engine.judging.slow_state import held_loss, lapse_loss
-from sim.protocol.units import SECOND_NS
+from sim.protocol.units import PPM, SECOND_NS
 from sim.record.metrics.latencies import timeliness_by_second
 from sim.record.metrics.outcomes import Outcomes, RequestCounts, few
 from sim.scenario.demand import closed_loop_kinds
@@ -50,7 +50,7 @@ class ServiceCounts(NamedTuple):
     long_run_loss: float = 0.0
     """The share that is unserved once slow state has settled, by calculation."""
     are_lost: bool = False
-    """Whether most of the unserved requests have failed or were refused, and are not just late."""
+    """Whether failed and refused requests alone, without the late ones, miss the level."""
 
     def served(self, first: int = 0, end: int | None = None) -> float:
         """Return the served share of the decided requests in a period; 1 if there are none."""
@@ -74,8 +74,15 @@ def service_counts(
             how = "in time"
             if not set(kinds).isdisjoint(closed_loop_kinds(scenario)):
                 counts, how = _by_time(*counts), "in time (closed loop, weighted by time)"
-            is_lost = 2 * sum(map(np.sum, requests.dropped.values())) >= counts[1].sum() > 0
-            setting = key_of_losses(scenario, requests.dropped) if is_lost else ""
+            dropped = {
+                k: n for k, n in requests.dropped.items() if k not in _OF_STORES + _OF_RECORDS
+            }
+            lost = min(sum(map(np.sum, dropped.values())), counts[1].sum())
+            is_lost = (
+                lost * PPM
+                > (PPM - scenario.service_level_ppm(f"service.{group}")) * counts[0].sum()
+            )
+            setting = key_of_losses(scenario, dropped) if is_lost else ""
             if counts[0].sum():
                 yield (
                     f"service.{group}",
@@ -98,7 +105,8 @@ def service_counts(
     if every.count("offered") and ((lapsing := lapse_loss(scenario)) or refused.any()):
         counts = _padded(account, every.offered), refused, none
         how = "find their agents registered"
-        yield REGISTERED, ServiceCounts(*counts, how, "agents.directory.lease", lapsing)
+        key = "agents.directory.lease" if lapsing else "agents.directory"
+        yield REGISTERED, ServiceCounts(*counts, how, key, lapsing)
 
 
 def key_of_losses(scenario: Scenario, dropped: Mapping[str, NDArray[np.int64]]) -> str:

@@ -77,7 +77,10 @@ def lapse_loss(scenario: Scenario) -> float:
     lapses = online * (renewals * exp(-renewals) / -expm1(-renewals) if renewals else 1)
     if isinstance(sessions := agents.sessions, WeibullSessions):
         shape, scale = sessions.off_shape_micro / PPM, sessions.off_scale_ns / SECOND_NS / lease_s
-        lapses += (1 - online) / (scale * gamma(1 + 1 / shape)) * exp(-(scale**-shape))
+        # The gap between two renewals also has a wait online, before and after the absence.
+        fatal = 1 - 2 / renewals if renewals > 2 else 1
+        absences = (1 - online) / (scale * gamma(1 + 1 / shape))
+        lapses += absences * exp(-((fatal / scale) ** shape))
     changes = lapses + again * lease_s
     lapsed = lapses / changes * -expm1(-changes * LEASE_PERIODS) if lapses else 0.0
     # A message needs its receiver's record too.

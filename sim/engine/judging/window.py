@@ -19,6 +19,7 @@ from sim.protocol.units import PPM, SECOND_NS
 from sim.record.metrics.outcomes import Outcomes, RequestCounts, few, has_attack_traffic, has_rows
 from sim.record.metrics.unfinished import CommitWaits, commit_waits
 from sim.scenario import demand
+from sim.scenario.sections.service import DEFAULT_LEVEL_PPM
 from sim.world.agents.kinds import GROUPS
 from sim.world.cloud.custody import custody_of
 
@@ -117,15 +118,27 @@ class RunWindow:
         # A mempool counts as full in each second with a refusal, so `service` judges it instead.
         loads = (e for e in self.limits.loads if e.follows_load and e.lane != MEMPOOL)
         uses = [(each.sustained_ppm / PPM, each.located) for each in loads]
+        uses.append((self._retry_budget_use(), "agents' retry budget"))
+        return max(uses, key=lambda use: use[0])
+
+    def _retry_budget_use(self) -> float:
+        """Return the agents' retries as a share of those that their requests earn."""
         agents = self.scenario.agents
-        if agents is not None and (budget := agents.retries.budget) is not None:
-            later = pl.col("second") >= self.first
-            rows = self.account.tables("traffic").filter(later, lane="agents")
-            sums = dict(few(rows.group_by("outcome").agg(pl.sum("messages"))).rows())
-            # An agent that has not spent its burst on a few stray retries shows no drain.
-            earned = max(budget.ratio_ppm / PPM * sums.get("offered", 0), _NOISE**2)
-            uses.append((sums.get("retried", 0) / earned, "agents' retry budget"))
-        return max(uses, key=lambda use: use[0], default=(0.0, ""))
+        if agents is None or (budget := agents.retries.budget) is None:
+            return 0.0
+        rows = self.account.tables("traffic").filter(pl.col("second") >= self.first, lane="agents")
+        sums = few(rows.group_by("outcome", "reason").agg(pl.sum("messages")))
+
+        def count(**where: str) -> int:
+            return int(sums.filter(**where)["messages"].sum())
+
+        offered, ratio = count(outcome="offered"), budget.ratio_ppm / PPM
+        # Each agent has its own budget, and one that stays at a lost gateway retries everything.
+        rescued = count(outcome="retried", reason="gateway_down")
+        rescued -= agents.retries.limit * count(outcome="dropped", reason="gateway_down")
+        if agents.failover is None and rescued * PPM > (PPM - DEFAULT_LEVEL_PPM) * offered:
+            return 1 / max(ratio, 0.01)
+        return count(outcome="retried") / max(ratio * offered, _NOISE**2)
 
     @property
     def overdrawn(self) -> str:

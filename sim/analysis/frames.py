@@ -15,6 +15,7 @@ import polars as pl
 
 from sim.analysis.result_frame import ResultFrame
 from sim.analysis.results import (
+    POOLED,
     SHOWN_UNITS,
     VARIANT,
     honest_first,
@@ -31,6 +32,7 @@ from sim.record.metrics.asked import find_metric
 from sim.record.metrics.catalogue import METRICS
 from sim.record.metrics.derived import DERIVED, FRACTIONAL, USUAL
 from sim.record.metrics.histogram import bucket_edges
+from sim.record.metrics.periods import split_period
 from sim.record.tables.definitions import NO_ID, TABLES
 from sim.settings.quantities import (
     BANDWIDTH,
@@ -180,6 +182,8 @@ def runs_frame(run: Run, metrics: Sequence[str] = ()) -> pl.DataFrame:
     those that are not known exactly, each with the range that holds its true value.
     """
     names = [metric_of(name).name for name in metrics]
+    if any(name.startswith(POOLED) for name in names):
+        raise RunError("a pooled percentile has one value per point: use means() or --table means")
     fractional = [each.name for each in FRACTIONAL]
     usual = [each.name for each in USUAL]
     results = results_of(run, names or usual)
@@ -206,7 +210,7 @@ def runs_frame(run: Run, metrics: Sequence[str] = ()) -> pl.DataFrame:
     schema = {
         **dict.fromkeys(("point", "replicate"), pl.Int64),
         **dict.fromkeys(("state", "verdict"), pl.String),
-        **{name: pl.Float64 if name in fractional else pl.Int64 for name in names},
+        **{name: pl.Float64 if split_period(name)[0] in fractional else pl.Int64 for name in names},
         **dict.fromkeys(("lower_bounds", "estimates"), pl.String),
     }
     frame = in_real_units(pl.DataFrame(rows, schema=schema).sort("point", "replicate"))

@@ -5,6 +5,7 @@ from __future__ import annotations
 import inspect
 import os
 import sys
+import warnings
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property, wraps
@@ -21,7 +22,8 @@ from sim.analysis.diagnosis import Diagnosis, diagnose
 from sim.analysis.hunt.findings import DETECTORS, Detector, Hunt, hunt_in
 from sim.analysis.markup.tables import latex_table, markdown_table
 from sim.analysis.result_frame import ResultFrame
-from sim.analysis.results import readable_scenario, stored_results, stored_scenario
+from sim.analysis.results import readable_scenario, results_of, stored_results, stored_scenario
+from sim.analysis.story.drift import drift_warning
 from sim.analysis.story.means_table import means_table
 from sim.analysis.story.overview import default_metrics, result_card
 from sim.analysis.sweep_axes import point_names
@@ -255,13 +257,21 @@ class Result(Answer, Run):
     def means(self, metrics: Sequence[str] = (), confidence: float = 0.95) -> pl.DataFrame:
         """Return one row for each point and metric, with the mean over the replicates.
 
+        Warns if latencies still drift within the runs of a study.
+
         Args:
-            metrics: Metric names. The default is the metrics in the scenario's expectations.
+            metrics: Metric names. The default is the metrics in the scenario's expectations. A
+                name such as `commit_latency_p50_after_20s` leaves out a warm-up, and one such as
+                `pooled_commit_latency_p99` gives a percentile of all replicates together.
             confidence: The confidence level of the interval from `lower` to `upper` (Student's t).
                 It includes histogram bucket error, which is all it reflects for one replicate. For
                 a lower bound, `upper` is infinite.
         """
-        return frames.means_frame(self, _metric_names(metrics) or default_metrics(self), confidence)
+        names = _metric_names(metrics) or default_metrics(self)
+        found = frames.means_frame(self, names, confidence)
+        if drift := drift_warning(self, results_of(self), names):
+            warnings.warn(drift, stacklevel=2)
+        return found
 
     def to_latex(self, metrics: Sequence[str] = (), confidence: float = 0.95) -> str:
         """Return the `means` as a LaTeX table with units and intervals. It needs no packages."""

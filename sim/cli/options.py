@@ -148,7 +148,10 @@ Confidence = Annotated[
 MetricNames = Annotated[
     list[str] | None,
     typer.Option(
-        "--metric", metavar="NAME", help="Show the metric with this name or title; may be repeated."
+        "--metric",
+        metavar="NAME",
+        help="Show the metric with this name or title; may be repeated. NAME_after_20s leaves out "
+        "a warm-up, and pooled_NAME pools a percentile over the replicates.",
     ),
 ]
 Quiet = Annotated[bool, typer.Option("--quiet", "-q", help="Print only the path of the run.")]

@@ -19,6 +19,7 @@ from sim.analysis.formatting import (
 )
 from sim.analysis.results import (
     HEADLINES,
+    POOLED,
     PointRow,
     is_single,
     metric_of,
@@ -31,6 +32,7 @@ from sim.analysis.results import (
 )
 from sim.analysis.stats.sensitivity import sobol_of
 from sim.analysis.story.answer import answer
+from sim.analysis.story.drift import drift_warning
 from sim.analysis.story.expectations import line_text, verdict_lines
 from sim.analysis.story.headlines import headlines
 from sim.analysis.story.reservations import reservation_of
@@ -142,9 +144,13 @@ def mean_notes(
     """Return the notes that explain the marks in a table of means."""
     results = results_of(run, [metric.name for metric in metrics])
     cells = [(row, each.name, row.means[each.name]) for row in rows for each in metrics]
-    notes = []
-    if any(row.replicates > 1 for row in rows):
+    drift = drift_warning(run, results, [metric.name for metric in metrics])
+    notes = [f"warning: {drift}"] if drift else []
+    are_pooled = [metric.name.startswith(POOLED) for metric in metrics]
+    if any(row.replicates > 1 for row in rows) and not (metrics and all(are_pooled)):
         notes.append(f"mean with its {percent(confidence)} confidence interval (Student's t)")
+    if any(are_pooled):
+        notes.append("pooled: over all replicates together; a range is the histograms' resolution")
     plain = [(row, name, mean) for row, name, mean in cells if mean and not mean.is_lopsided]
     if any(mean and mean.is_lopsided for _, _, mean in cells):
         notes.append(RANGE_NOTE)

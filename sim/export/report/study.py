@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 from sim.analysis.formatting import mean_text, open_side, quantity, quantity_spread
 from sim.analysis.paired import Difference
 from sim.analysis.results import PointRow, Settings, point_labels
+from sim.analysis.story.drift import drift_warning
 from sim.analysis.sweep_axes import Study, against_first, is_sobol
 from sim.plots import study as study_figures
 from sim.plots.style import svg
@@ -47,6 +48,7 @@ def study_section(run: Run, *, with_figures: bool = True) -> dict[str, Any] | No
         "figures": [svg(figure) for figure in drawn],
         "failures": failures,
         "silent": silent,
+        "drift": drift_warning(run, study.results, [metric.name for metric in study.metrics]),
     }
 
 

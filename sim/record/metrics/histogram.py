@@ -20,7 +20,7 @@ from sim.protocol.units import PPM
 from sim.settings.quantities import AtLeast, estimated
 from sim.world import latency_buckets
 from sim.world.chance import I64
-from sim.world.latency_buckets import SUB_BITS
+from sim.world.latency_buckets import FINE_BITS, MOST_EXACT, SUB_BITS
 
 SUB_BUCKETS = 1 << SUB_BITS
 BUCKETS = (63 - SUB_BITS + 1) * SUB_BUCKETS
@@ -82,6 +82,22 @@ class LatencyHistogram:
         buckets, numbers = _ascending(counts)
         least_ns, most_ns = edges_of(buckets)
         return cls(least_ns, most_ns, numbers)
+
+    def merged(self, other: LatencyHistogram) -> LatencyHistogram:
+        """Return the durations of both. Ranges that overlap are joined.
+
+        To bound its size, more than `MOST_EXACT` ranges are first widened to fine buckets.
+        """
+        least = np.concatenate((self.least_ns, other.least_ns))
+        most = np.concatenate((self.most_ns, other.most_ns))
+        if len(least) > MOST_EXACT:
+            least = edges_of(buckets_of(least, FINE_BITS), FINE_BITS)[0]
+            most = edges_of(buckets_of(most, FINE_BITS), FINE_BITS)[1]
+        order = least.argsort()
+        least, most = least[order], most[order]
+        starts = np.flatnonzero(least > np.append(-1, np.maximum.accumulate(most))[:-1])
+        counts = np.add.reduceat(np.concatenate((self.counts, other.counts))[order], starts)
+        return LatencyHistogram(least[starts], np.maximum.reduceat(most, starts), counts)
 
     @cached_property
     def _before(self) -> I64:

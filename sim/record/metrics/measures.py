@@ -215,7 +215,7 @@ class SharedFigure:
 
 Measure: TypeAlias = Callable[[Tables], int | None]
 """A `TableFigure`, a `SharedFigure`, or a function of several tables."""
-_TIMED = {
+TIMED = {
     "commit_latency": GROUPS["transactions"],
     "delivery_latency": GROUPS["messages"],
     "lookup_latency": ("lookup_id",),
@@ -432,10 +432,15 @@ def longest_request(*kinds: str) -> Measure:
     return unfinished.longest_wait_ns("requests", _TAKEN.filter(*done), since_ns)
 
 
+def failed_queries(tables: Tables) -> int:
+    """Count the directory queries that found no replica."""
+    return total("lookups", "lookups", pl.col("outcome") != "found")(tables) or 0
+
+
 def _directory_latency(ppm: int, tables: Tables) -> int | None:
     """Return a quantile in which lookups that found no replica are slower than all others."""
     answered = latency_histogram(tables, "lookup_latency")
-    failed = total("lookups", "lookups", pl.col("outcome") != "found")(tables)
+    failed = failed_queries(tables)
     return answered.quantile_ns(ppm, {answered.longest_ns + 1: failed} if failed else None)
 
 
@@ -447,7 +452,7 @@ def latency_measure(name: str, ppm: int) -> Measure:
         return partial(_directory_latency, ppm)
     if name == "block_latency":
         return SharedFigure(partial(_block_latency, ppm))
-    return SharedFigure(partial(_request_latency, _TIMED[name], ppm))
+    return SharedFigure(partial(_request_latency, TIMED[name], ppm))
 
 
 def completed_latencies(name: str, tables: Tables) -> LatencyHistogram:
@@ -458,4 +463,4 @@ def completed_latencies(name: str, tables: Tables) -> LatencyHistogram:
         return latency_histogram(tables, "lookup_latency")
     if name == "block_latency":
         return LatencyHistogram.of_values(unfinished.block_latencies(tables))
-    return latency_histogram(tables, "latency", pl.col("kind").is_in(_TIMED[name]))
+    return latency_histogram(tables, "latency", pl.col("kind").is_in(TIMED[name]))

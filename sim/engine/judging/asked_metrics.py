@@ -3,17 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from functools import partial
-
-import polars as pl
 
 from sim.engine.judging.machine_use import MachineAccount
 from sim.engine.judging.token_buckets import BUCKETS
 from sim.engine.stations.servers import LEADER
-from sim.protocol.units import PPM, SECOND_NS
-from sim.record.metrics.asked import asked_metric, in_region
-from sim.record.metrics.measures import SharedFigure
-from sim.record.metrics.outcomes import Outcomes, Tables
+from sim.protocol.units import SECOND_NS
+from sim.record.metrics.asked import asked_metric, measured_after
 from sim.record.metrics.summary import Metrics
 from sim.record.metrics.unfinished import commit_waits
 from sim.scenario.sections.checks import (
@@ -22,14 +17,11 @@ from sim.scenario.sections.checks import (
     ShareCheck,
     first_second,
     summary_name,
-    traits_of,
 )
 from sim.settings.labels import ids_with_labels
-from sim.world.agents.kinds import GROUPS
 
 _NO_SERVERS = (*BUCKETS, "shared core")
 """Classes of the account that `utilisation` leaves out: it covers a machine's own hardware."""
-_SERVED_SHARES = ("commit_share", "delivery_share")
 
 
 def asked_metrics(account: MachineAccount, known: Metrics) -> Metrics:
@@ -85,30 +77,5 @@ def measured_from(account: MachineAccount, first: int, check: MetricCheck) -> in
         first_ns = first * SECOND_NS
         waits = commit_waits(account.tables)
         return max(b - max(a, first_ns) for a, b in waits.until(account.ended_ns))
-    traits = traits_of(check.metric)
-    tables = account.tables if traits.is_final else partial(_later, account, first)
-    if check.metric in _SERVED_SHARES:
-        served = partial(_served_ppm, traits.subject)
-        return in_region(served, check.region, tables) if check.region else served(tables)
-    deadline_ns = account.scenario.deadline_ns
-    measure = asked_metric(check.metric, check.region, deadline_ns).measure
-    if isinstance(measure, SharedFigure):
-        return measure(tables, deadline_ns)
-    return measure(tables) if measure else None
-
-
-def _served_ppm(group: str, tables: Tables) -> int | None:
-    """Return the served share of the requests with an outcome. A period cuts off the others."""
-    requests = Outcomes(tables).of(*GROUPS[group])
-    decided = requests.count("offered") - requests.count("waiting")
-    return min(PPM, requests.count("served") * PPM // decided) if decided > 0 else None
-
-
-def _later(account: MachineAccount, first: int, name: str) -> pl.LazyFrame:
-    """Return the rows of table `name` from second `first` on; all if it has no time column."""
-    table = account.tables(name)
-    if name == "blocks":
-        return table.filter(pl.col("proposed_ns") >= first * SECOND_NS)
-    if name == "waiting":
-        return table.filter(pl.col("age_ns") <= account.ended_ns - first * SECOND_NS)
-    return table.filter(pl.col("second") >= first) if "second" in table.collect_schema() else table
+    tables, deadline_ns = account.tables, account.scenario.deadline_ns
+    return measured_after(check.metric, check.region, tables, first, account.ended_ns, deadline_ns)

@@ -18,6 +18,7 @@ from sim.monitor.base import Violation
 from sim.monitor.verdict import Verdict
 from sim.record.forked_process import refuse_broken_fork
 from sim.record.metrics.measures import SharedMetricData
+from sim.record.metrics.on_demand import ReplicateMetrics
 from sim.record.tables.closed import ClosedTables
 from sim.record.tables.digests import TableDigest, replicate_digest, run_digest
 from sim.record.tables.recorder import MemoryRecorder, Sink
@@ -142,10 +143,14 @@ class Probe:
         tables = self.tables
         return judge_replicate(self.world, self.violations, tables, self._shared)
 
-    @property
-    def metrics(self) -> Mapping[str, int | None]:
-        """Every metric by name; None where there was nothing to measure."""
-        return self._metrics_and_verdict[0]
+    @cached_property
+    def metrics(self) -> ReplicateMetrics:
+        """Every metric by name; None where there was nothing to measure.
+
+        It lists the metrics that a run stores. The derived ones are computed when looked up.
+        """
+        stored, world = self._metrics_and_verdict[0], self.world
+        return ReplicateMetrics(stored, self.tables, world.now_ns, world.scenario.deadline_ns)
 
     @property
     def verdict(self) -> Verdict:

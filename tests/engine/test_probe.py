@@ -7,12 +7,17 @@ from typing import Any
 
 import pytest
 
+import sim
+from sim.analysis.results import results_of
 from sim.engine.build import Replicate
 from sim.engine.probe import Probe
 from sim.engine.run import run
 from sim.record.folder.runs import open_run
+from sim.record.metrics import on_demand
+from sim.record.metrics.derived import DERIVED
 from sim.record.tables.recorder import NullRecorder
 from tests.engine.worlds import AGENTS, BUSY, MS, SECOND, scenario
+from tests.support.simple import simple
 
 WINDOW = {"from": "500 ms", "to": "1 s", "detail": "messages"}
 CASES: dict[str, dict[str, Any]] = {
@@ -74,3 +79,33 @@ def test_what_a_probe_cannot_do_is_refused(tmp_path: Path) -> None:
         _ = probe.verdict
     with pytest.raises(RuntimeError, match="cannot continue"):
         probe.run()
+
+
+@pytest.mark.integration
+def test_derived_metrics_are_those_of_a_run_and_computed_only_on_request(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    network = {
+        "duration": "3 s",
+        "protocol": {"kind": "simplex"},
+        "validators": {"count": 4, "placement": ["aws:us-east-1"]},
+        "signatures": {"kind": "ed25519"},
+        "clients": {"rate": "200 /s"},
+        "network": {"loss": "0 %", "delays": {"kind": "constant", "delay": "50 ms"}},
+    }
+    asked = sim.load_scenario(simple(network))
+    derived: list[str] = []
+    derive = on_demand.derived_value
+    monkeypatch.setattr(on_demand, "derived_value", lambda *a: derived.append(a[-1]) or derive(*a))
+    metrics = Probe(asked).run().metrics
+    assert dict(metrics)["blocks_committed"] == metrics.get("blocks_committed")
+    # Simplex proposes every two delays, and commits three delays later.
+    assert metrics["block_rate_per_s"] == pytest.approx(10, rel=0.02)
+    assert "block_rate_per_s" in metrics
+    assert derived == ["block_rate_per_s"]
+    assert metrics["block_latency_mean_ns"] == pytest.approx(150 * MS, rel=0.02)
+    assert metrics["throughput_per_s"] == pytest.approx(200, rel=0.03)
+    assert "throughput" not in metrics
+    names = [*(each.name for each in DERIVED), "commit_latency_p90_ns", "throughput_after_1s_per_s"]
+    stored = results_of(open_run(run(asked, tmp_path).path), names).of_point(0)[0].metrics
+    assert [metrics[name] for name in names] == [stored[name] for name in names]

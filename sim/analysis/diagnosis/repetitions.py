@@ -121,7 +121,7 @@ class Repetitions:
             probe.world.end_program()
         if is_judged:
             lines = probe.verdict.lines
-            watch.seen.metrics = probe.metrics
+            watch.seen.metrics = dict(probe.metrics)
             watch.seen.failed = frozenset(e.expectation for e in lines if e.outcome in FAILED)
         return watch.seen
 

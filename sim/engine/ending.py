@@ -132,7 +132,8 @@ def _coverage(replicate: Replicate, now_ns: int, tables: Tables) -> Coverage:
     idle = without_effect(replicate, tables)
     idle = {name: why for name, why in idle.items() if name not in missing}
     random = left_to_chance(replicate.scenario)
-    spared = [name for name in random if not shortened and missing.pop(name, None)]
+    spared = [name for name in random if name in missing and not shortened]
+    missing = {name: why for name, why in missing.items() if name not in spared}
     return Coverage(
         now_ns, missing, shortened, healed_ns, struck_ns, unchecked, is_late, idle, spared
     )

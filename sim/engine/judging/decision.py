@@ -86,7 +86,7 @@ def decide(facts: RunFacts, simulate: Simulate | None) -> Verdict:
     runs = _FurtherRuns(simulate if may_go_on and stated().outcome not in FAILED else None)
     own = _Looks(facts, scenario, runs)
     checks = own.checks()
-    peaks = []
+    peaks = list[_Looks]()
     for held in () if runs.has_failed else own.unreached_peaks():
         if not runs.may_run:
             found = "the run ended before the load reached its peak"

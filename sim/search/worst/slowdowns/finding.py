@@ -106,7 +106,7 @@ class Slowdown:
         title = f"A message-rule attack with {self.stake_text} of the stake"
         question = f"Do honest users wait longer? {self.sentences()}"[:_LONGEST_QUESTION]
         name = f"{self.plain['name'][:30]}-{file.stem[:29]}"
-        plain = {"name": name, "title": title, "question": question}
+        plain: dict[str, Any] = {"name": name, "title": title, "question": question}
         plain |= {key: value for key, value in self.plain.items() if key != "name"}
         plain["waive"] = list(SAFETY_ALONE)
         file = write(file, scenario_text(seen_from(file.parent, plain)))

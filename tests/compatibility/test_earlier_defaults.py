@@ -93,3 +93,17 @@ def test_a_stored_round_robin_of_the_main_protocol_is_still_reshuffled(schema, t
 
 def test_a_round_robin_that_is_stored_today_stays_one(tmp_path):
     assert stored_rotation(tmp_path, FORMAT) == ["round_robin"]
+
+
+@pytest.mark.parametrize(("version", "is_warm"), [("0.8.0", False), ("0.9.0", True)])
+@pytest.mark.parametrize(
+    "axes", [{"agents.count": [20]}, {"agents.directory": [None, {"servers": 3}]}]
+)
+def test_a_run_stored_before_0_9_starts_cold(version, is_warm, axes, tmp_path):
+    agents = {"count": 10, "placement": ["aws:us-east-1"]}
+    text = sim.load_scenario(FOUR | {"agents": agents}).to_yaml()
+    text = text.replace("    warm_start: true\n", "") + f"sweep: {json.dumps({'grid': axes})}"
+    (tmp_path / "scenario.yaml").write_text(text)
+    (tmp_path / "manifest.json").write_text(json.dumps({"versions": {"creto-sim": version}}))
+    points = sim.load_scenario(tmp_path / "scenario.yaml").points()
+    assert {point.scenario.agents.directory.warm_start for point in points} == {is_warm}

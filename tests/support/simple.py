@@ -1,7 +1,8 @@
 """The simplest model, for tests of one mechanism whose figures are worked out by hand.
 
 Connections have no state, links between clouds are unlimited, transactions cost no CPU time and
-arrive evenly spaced, and the registry has one replica, unless a test states otherwise.
+arrive evenly spaced, and the registry has one replica and starts cold, unless a test states
+otherwise.
 """
 
 from __future__ import annotations

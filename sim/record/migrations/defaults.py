@@ -45,6 +45,7 @@ _OF_BOTH: Final[dict[str, Any]] = {
     "agents.ingress.service": "20 us",
     "agents.directory.routing.replicate": "365 d",
     "agents.directory.routing.republish": "1 h",
+    "agents.directory.warm_start": False,
 }
 _OPTIONAL_SECTIONS: Final = ("agents", "clients")
 _DHTS: Final = ("kademlia", "hierarchical")
@@ -83,6 +84,11 @@ def earlier_defaults(plain: Mapping[str, Any]) -> dict[str, Any]:
         found[key] = value
         plain = with_value(plain, key, value)
     return found | earlier_rotation(plain)
+
+
+def earlier_start(plain: Mapping[str, Any]) -> dict[str, Any]:
+    """Return what a scenario must state for its caches and leases to start as before 0.9."""
+    return {key: off for key, off in earlier_defaults(plain).items() if key.endswith("warm_start")}
 
 
 def earlier_rotation(plain: Mapping[str, Any]) -> dict[str, Any]:

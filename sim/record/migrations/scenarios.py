@@ -10,7 +10,12 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, TypeAlias
 
-from sim.record.migrations.defaults import earlier_defaults, earlier_rotation, with_value
+from sim.record.migrations.defaults import (
+    earlier_defaults,
+    earlier_rotation,
+    earlier_start,
+    with_value,
+)
 from sim.scenario.loading.run_folders import manifest_of
 from sim.scenario.sections.checks import DEADLINE_NS
 from sim.scenario.sections.sweep import LEFT_OUT
@@ -36,7 +41,7 @@ _ALWAYS_WRITTEN = {"schema", "name", "title", "question", "seed", "replicates", 
 _FOUND = re.compile(r"(attack|rules-\d+|fitted|best(-\w+)?)\.yaml")
 _COUNTEREXAMPLE = re.compile("# creto-sim (fuzz|explore)")
 _REPEAT_SINCE = (0, 9)
-"""The first version in which a trace repeats only if the scenario says so."""
+"""The first version in which a trace repeats only if the scenario says so, and runs start warm."""
 _OFF_IF_NULL = ("network.connections", "clients.costs")
 _OPENING = ("agents.directory.routing.kind", "clients.rate")
 """Swept keys that can bring other keys into a point. The scenario then takes such a value itself,
@@ -67,6 +72,7 @@ def migrate(root: YamlNode, file: Path, text: str) -> None:
         _write_earlier_values(root, _EARLIER_FORMATS[written_in])
     if written_in in _EARLIER_FORMATS or _is_before_repeat(file.parent):
         _repeat_traces(root)
+        _write_earlier_values(root, earlier_start)
 
 
 def _is_finding(file: Path) -> bool:

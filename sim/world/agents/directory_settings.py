@@ -210,11 +210,13 @@ class Directory:
     long is marked as down and avoided. The default lets a lookup get past two silent contacts."""
     lease_ns: Annotated[int, duration("0 s", "365 d")] = 0
     """Lifetime of a registration that is not renewed. `0 s` means that registrations never expire.
-    At the start of a run, remaining lifetimes are uniform up to this value, so some leases expire
-    before their first renewal. See `workload.registrations` for which agents can then register
-    again."""
+    See `workload.registrations` for which agents can register again after their lease expires."""
     registered_ppm: Annotated[int, share()] = 1_000_000
     """Share of the agents that are registered at the start."""
+    warm_start: Annotated[bool, Flag()] = True
+    """Whether caches and leases start in the steady state of the workload. With `false`, caches
+    start empty, as after a restart of all gateways, and remaining lease times are uniform up to
+    `lease`, so some leases expire before their first renewal."""
 
     @property
     def replicas_per_region(self) -> int:

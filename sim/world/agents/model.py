@@ -43,6 +43,7 @@ from sim.world.agents.service.victims import VictimOutcomes, VictimRequests, vic
 from sim.world.agents.state.model import AgentModelState, build_state, bytes_of, with_dht
 from sim.world.agents.tables import SETBACKS, Counters, DrainedTables
 from sim.world.agents.traffic_rows import TrafficRows
+from sim.world.agents.warm_start import warm_up
 from sim.world.agents.workload import WorkloadDraws
 from sim.world.chance import I64, Chance
 from sim.world.network.tables import NetworkTables
@@ -73,6 +74,7 @@ class AgentModel:
             )
             workload = WorkloadDraws(parameters, population, keys, chance)
         state = building.result()
+        warm_up(parameters, population, state.cache, chance)
         self._payload = payload = PayloadBook(
             parameters.dissemination, len(parameters.node_region), len(network.regions)
         )

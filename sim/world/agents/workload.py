@@ -114,11 +114,13 @@ class WorkloadDraws:
         self._profiles = {
             t.kind: read_load(t.arrivals) for t in self._open if isinstance(t.arrivals, LoadTable)
         }
-        exponents = sorted({_exponent_micro(traffic) for traffic in self._open} - {0})
+        exponents = sorted({exponent_micro(traffic) for traffic in self._open} - {0})
         self._population = _population_arrays(parameters, keys, streams, len(exponents))
         self._unfilled = dict(enumerate(exponents))
         """The Zipf exponents of the alias tables that the first draw fills, with a kernel."""
-        self._plans = {t.kind: _plan(t, self._senders(t)[0], exponents) for t in self._open}
+        self._plans = {
+            t.kind: _plan(t, _senders(parameters, t.kind)[0], exponents) for t in self._open
+        }
         self._surges: dict[int, Surge] = {}
         self._rebuild_drafts()
         self._attacks: dict[int, Senders] = {}
@@ -187,8 +189,8 @@ class WorkloadDraws:
     def draw_arrivals(self, step: int) -> Arrivals:
         """Draw the arrivals of time step `step`. Their ids start at number << ID_INDEX_BITS."""
         while self._unfilled:
-            row, exponent_micro = self._unfilled.popitem()
-            weights = np.arange(1, self._agents + 1, dtype=np.float64) ** -(exponent_micro / PPM)
+            row, exponent = self._unfilled.popitem()
+            weights = np.arange(1, self._agents + 1, dtype=np.float64) ** -(exponent / PPM)
             self._population.popular[row] = offered.alias_table(weights / weights.sum())
         block, place = divmod(step, _STEPS_AT_A_TIME)
         if block != self._counted:
@@ -224,23 +226,11 @@ class WorkloadDraws:
         names = []
         means = []
         for traffic, name, factor_ppm, _ in self._drafts:
-            rates = self._senders(traffic)[1] * self._highest_nhz(traffic, first)
+            rates = _senders(self._parameters, traffic.kind)[1] * self._highest_nhz(traffic, first)
             names += [f"agents/workload/{name}/{step}" for step in steps]
             means += (rates * GRID_NS / _NHZ_NS * (factor_ppm / PPM)).tolist()
         counts = np.array(self._streams.poissons(names, means), np.int64)
         return counts.reshape(-1, len(steps)).T.copy()
-
-    def _senders(self, traffic: Traffic) -> tuple[int, int]:
-        """Return the first rank, in registration order, and the number of a kind's senders.
-
-        If some agents start unregistered, only those send registrations.
-        """
-        late = (
-            registered_count(self._parameters)
-            if traffic.kind == kinds.REGISTRATION
-            else self._agents
-        )
-        return (late, self._agents - late) if late < self._agents else (0, self._agents)
 
     def _draw_flood_count(self, senders: Senders, step: int, place: int) -> int:
         rng = self._streams.stream(f"agents/assault/{place}/{step}")
@@ -295,7 +285,7 @@ class WorkloadDraws:
         if profile := self._profiles.get(traffic.kind):
             edges_ns = range(first * GRID_NS, (first + _STEPS_AT_A_TIME + 1) * GRID_NS, GRID_NS)
             means_nhz = np.array([profile.mean_nhz(*ends) for ends in pairwise(edges_ns)])
-            return np.asarray(means_nhz / self._senders(traffic)[1])
+            return np.asarray(means_nhz / _senders(self._parameters, traffic.kind)[1])
         if isinstance(traffic.arrivals, Diurnal) and traffic.arrivals.clock:
             return np.asarray(self._local_rates(traffic.arrivals, first)[:, -1])
         return np.full(_STEPS_AT_A_TIME, _peak_nhz(traffic))
@@ -321,11 +311,42 @@ class WorkloadDraws:
         return np.asarray(thin * (_peak_nhz(draft.traffic) / PPM) < rates)
 
 
-def _exponent_micro(traffic: Traffic) -> int:
+def _senders(p: AgentParameters, kind: int) -> tuple[int, int]:
+    """Return the first rank, in registration order, and the number of a kind's senders.
+
+    If some agents start unregistered, only those send registrations.
+    """
+    late = registered_count(p) if kind == kinds.REGISTRATION else p.agents
+    return (late, p.agents - late) if late < p.agents else (0, p.agents)
+
+
+def exponent_micro(traffic: Traffic) -> int:
     """Return the Zipf exponent of the destinations, or 0 if they are uniform or absent."""
     to = traffic.destinations
     addressed = traffic.kind in (MESSAGE, kinds.LOOKUP_ID)
     return to.exponent_micro if addressed and not isinstance(to, Uniform) else 0
+
+
+def destination_orders(streams: Chance, agents: int) -> list[Affine]:
+    """Return the permutations that divide agents into communities and rank them by popularity."""
+    return [affine(streams.key(f"agents/{by}"), 0, agents) for by in ("communities", "popularity")]
+
+
+def past_rates(p: AgentParameters, kind: int, span_ns: int) -> NDArray[np.float64]:
+    """Return by region an online agent's mean arrivals per ns in the `span_ns` before time 0."""
+    arrivals = next((t.arrivals for t in p.traffic if t.kind == kind), None)
+    assert not isinstance(arrivals, ClosedLoop), "only transactions have closed loops"
+    rate_nhz: Any = getattr(arrivals, "rate_nhz", 0)
+    if isinstance(arrivals, LoadTable):
+        rate_nhz = read_load(arrivals).mean_nhz(0, GRID_NS) / _senders(p, kind)[1]
+    elif isinstance(arrivals, Bursts):
+        share = arrivals.burst_ns / (arrivals.burst_ns + arrivals.calm_ns)
+        rate_nhz += share * (arrivals.burst_rate_nhz - rate_nhz)
+    elif isinstance(arrivals, Diurnal):
+        ahead_ns = np.array(p.longitudes_udeg if arrivals.clock else 0) / 360e6 * arrivals.period_ns
+        swing_nhz = _diurnal_rate_nhz(arrivals, ahead_ns - span_ns / 2) - rate_nhz
+        rate_nhz += swing_nhz * np.sinc(span_ns / arrivals.period_ns)
+    return np.full(len(p.placement), rate_nhz / _NHZ_NS)
 
 
 def _population_arrays(
@@ -333,11 +354,12 @@ def _population_arrays(
 ) -> offered.PopulationArrays:
     """Return what the kernels need to draw senders and receivers, with `tables` popularities."""
     digit_bits = (p.agents.bit_length() + 1) // 2
+    mates, ranks = destination_orders(streams, p.agents)
     return offered.PopulationArrays(
         starts=np.concatenate(([0], np.cumsum(p.placement))).astype(np.int64),
         registration=_permutation_array(registration_order(p, keys)),
-        mates=_permutation_array(affine(streams.key("agents/communities"), 0, p.agents)),
-        ranks=_permutation_array(affine(streams.key("agents/popularity"), 0, p.agents)),
+        mates=_permutation_array(mates),
+        ranks=_permutation_array(ranks),
         popular=zeros((tables, p.agents), np.int64),
         capabilities=p.capabilities,
         digit_bits=digit_bits,
@@ -350,7 +372,7 @@ def _plan(traffic: Traffic, first: int, exponents: list[int]) -> tuple[int, ...]
     """Return a row of `Drafts.plans`."""
     arrivals = traffic.arrivals
     to = traffic.destinations
-    exponent = _exponent_micro(traffic)
+    exponent = exponent_micro(traffic)
     thinned = offered.BY_TIME if isinstance(arrivals, Bursts | Diurnal) else offered.ALL_STAY
     if isinstance(arrivals, Diurnal) and arrivals.clock:
         thinned = offered.BY_REGION

@@ -255,6 +255,7 @@ def _directory(
         timeout_ns=pick(draw, 100, 300) * MS,
         lease_ns=pick(draw, 0, 800 * MS),
         registered_ppm=pick(draw, PPM, 700_000),
+        warm_start=pick(draw, True, True, False),
     )
     return directory, shards, dht
 

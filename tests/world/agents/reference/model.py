@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+import numpy as np
 import simpy
 
 from sim.protocol.types import PayloadRef
@@ -34,8 +35,11 @@ from sim.world.agents.kinds import GRID_NS, MESSAGE
 from sim.world.agents.parameters import AgentParameters, Traffic, Workers, work_ns
 from sim.world.agents.population import affine, draw_population
 from sim.world.agents.settings import QUOTA_BUCKETS, AgentQuota, ClosedLoop, TransactionBudget
+from sim.world.agents.state.codes import FOUND
 from sim.world.agents.state.links import flow_limits
+from sim.world.agents.state.rows import CACHE_ROW
 from sim.world.agents.tables import STORED, Counters, DrainedTables
+from sim.world.agents.warm_start import warm_up
 from sim.world.agents.workload import WorkloadDraws
 from sim.world.chance import I64, Chance, mix
 from sim.world.network.stations import serialisation_ns
@@ -124,6 +128,7 @@ class Reference:
         """When each gateway's bucket of an agent is full again. None is the spare bucket."""
         lookups = [OrderedStage(self.env, CACHE, self._resolve_from_cache) for _ in nodes]
         self.caches = list(map(Cache, lookups))
+        self._warm_up()
         self.arrivals = OrderedStage(self.env, STORE, self._deliver_or_store)
         self.stored: dict[int, list[tuple[Message, int, int, simpy.Event]]] = {}
         self.service = ServiceReference(self)
@@ -136,6 +141,19 @@ class Reference:
         self.next_cell = self.counted_ns = 0
         self.sessions = SessionsReference(self)
         self._start_closed_loop_agents()
+
+    def _warm_up(self) -> None:
+        """Start with the leases and cache entries that `AgentModel` starts with."""
+        slots = self.p.directory.cache_slots
+        rows = np.zeros(len(self.p.gateways) * slots, CACHE_ROW)
+        rows["key"] = -1
+        warm_up(self.p, self.population, rows, self.streams)
+        for index in np.flatnonzero(rows["key"] >= 0).tolist():
+            asked_ns, _, key, _, state, home, secondary = rows[index].tolist()
+            query = Query(key, Message(0, MESSAGE, 0, key, 0, asked_ns), asked_ns)
+            query.answered, query.found = True, state == FOUND
+            query.home, query.secondary = home, secondary
+            self.caches[self.p.gateways[index // slots]].entries[index % slots] = query
 
     # -- the engine's calls -------------------------------------------------------------------
 

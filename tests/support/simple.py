@@ -1,8 +1,9 @@
 """The simplest model, for tests of one mechanism whose figures are worked out by hand.
 
 Connections have no state, links between clouds are unlimited, transactions cost no CPU time and
-arrive evenly spaced, and the registry has one replica, unless a test states otherwise. The checks
-of the chain, the load and the service are waived, so that the expectations alone give the verdict.
+arrive evenly spaced, and the registry has one replica and starts cold, unless a test states
+otherwise. The checks of the chain, the load and the service are waived, so that the expectations
+alone give the verdict.
 """
 
 from __future__ import annotations

@@ -17,7 +17,7 @@ from sim.engine.judging.machine_use import MachineAccount
 from sim.engine.judging.requests import HELD, REGISTERED
 from sim.engine.judging.service_levels import missed_levels
 from sim.engine.judging.window import RunWindow
-from sim.monitor.verdict import NOT_TESTED, VerdictLine, worst_outcome
+from sim.monitor.verdict import NOT_TESTED, VerdictLine
 from sim.protocol.units import SECOND_NS
 from sim.record.metrics.availability import LEFT_BEHIND
 from sim.record.metrics.histogram import bucket_edges
@@ -90,11 +90,6 @@ class Aftermath:
     """Whether that was so in every part of the run's second half, and not just now and then."""
     may_improve: bool
     """Whether a longer run may pass the checks that this one does not."""
-
-    @property
-    def outcome(self) -> str:
-        """The worst outcome of the checks afterwards."""
-        return worst_outcome(each.line.outcome for each in self.unmet)
 
 
 def after_loss(account: MachineAccount, loss_ns: int, checks: Sequence[Check]) -> Aftermath:

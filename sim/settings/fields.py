@@ -571,16 +571,18 @@ def is_settings(annotation: Any) -> bool:
 
 def without_none(annotation: Any) -> Any:
     """Return `X` for the annotation `X | None`, and any other as it is."""
-    arguments = typing.get_args(annotation)
-    others = [argument for argument in arguments if argument is not type(None)]
-    return others[0] if len(arguments) == 2 and len(others) == 1 else annotation
+    pair = getattr(annotation, "__args__", ())
+    others = [each for each in pair if each is not type(None)] if len(pair) == 2 else ()
+    return others[0] if len(others) == 1 else annotation
 
 
 def marker_of(annotation: Any, kind: type[Kind]) -> Kind | None:
     """Return the marker of one kind in an annotation, also in that of an optional field."""
     annotation = without_none(annotation)
-    markers = (annotation, *getattr(annotation, "__metadata__", ()))
-    return next((marker for marker in markers if isinstance(marker, kind)), None)
+    for marker in (annotation, *getattr(annotation, "__metadata__", ())):
+        if isinstance(marker, kind):
+            return marker
+    return None
 
 
 def kinds_of(annotation: Any) -> Mapping[str, Any]:

@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from decimal import Context, Decimal
 from fractions import Fraction
+from functools import lru_cache
 
 MAX_INTEGER = 2**63 - 1
 """Every quantity fits a signed 64-bit column."""
@@ -85,6 +86,7 @@ class Dimension:
             return spelling
         return self.spellings.get(spelling, self.spellings.get(spelling.lower(), spelling))
 
+    @lru_cache(maxsize=4096)  # noqa: B019
     def format(self, value: int) -> str:
         """Return an exact text, preferring whole numbers to decimals and then the shortest form.
 

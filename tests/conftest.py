@@ -13,9 +13,11 @@ import os
 import subprocess
 import sys
 import tempfile
+from functools import cache
 from pathlib import Path
 
 import pytest
+import typer.testing
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -45,6 +47,8 @@ def _leave_to_the_system(file: object) -> None:
 
 
 os.fsync = _leave_to_the_system
+# Typer would build all commands again for each one that a test invokes.
+typer.testing._get_command = cache(typer.testing._get_command)
 
 settings.register_profile("repeatable", derandomize=True, deadline=None)
 settings.load_profile("repeatable")
@@ -68,24 +72,38 @@ def monkeypatch(monkeypatch):
 
 
 @pytest.fixture(scope="module", autouse=True)
-def _unload_user_files():
-    """Every run checks the state of all loaded user files, so keep them from piling up."""
+def _clean_up_after_module():
+    """Unload the users' files, which every run would check, and free the worlds of small runs."""
     yield
     if own := sys.modules.get("sim.settings.user_code.own"):
         while own._EXECUTED:
             sys.modules.pop(own._EXECUTED.popitem()[0], None)
+    _collect_and_freeze()
+
+
+def _collect_and_freeze() -> None:
+    """Free the garbage, and keep later collections from searching what is left."""
+    gc.collect()
+    gc.freeze()
 
 
 _OBJECTS_PER_COLLECTION = 50_000
 """With Python's 700, a test that builds many objects spends most of its time collecting."""
+gc.set_threshold(_OBJECTS_PER_COLLECTION)
 
 
 def pytest_collection_finish() -> None:
-    """Set modules and tests aside, as a study's worker does: each run would search them again."""
+    """Collect garbage after each module and around large runs, but not between small ones."""
+    from sim.engine.lifecycle import garbage
+
+    class LargeRunCollector(garbage.EarlierRunCollector):
+        def collect(self, *, large: bool) -> None:
+            if large or self._due_ns == 0:
+                super().collect(large=large)
+
+    garbage._COLLECTOR = LargeRunCollector()
     _first_example()
-    gc.collect()
-    gc.freeze()
-    gc.set_threshold(_OBJECTS_PER_COLLECTION)
+    _collect_and_freeze()
 
 
 # -- several processes ---------------------------------------------------------------------------
@@ -101,7 +119,10 @@ def pytest_configure(config: pytest.Config) -> None:
     if getattr(config.option, "dist", None) == "load":
         config.option.dist = "worksteal"
     if config.getoption("markexpr") == "quick":
-        os.environ["NUMBA_DISABLE_JIT"] = "1"
+        os.environ.setdefault("NUMBA_DISABLE_JIT", "1")
+        # Hashes overflow on purpose, and only interpreted kernels warn about it.
+        ignored = r"ignore:(overflow|invalid value) encountered:RuntimeWarning:sim\.world.*"
+        config.addinivalue_line("filterwarnings", ignored)
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -112,7 +133,7 @@ def pytest_sessionstart(session: pytest.Session) -> None:
     """
     config = session.config
     whole = config.args_source is pytest.Config.ArgsSource.TESTPATHS
-    is_compiled = "NUMBA_DISABLE_JIT" not in os.environ
+    is_compiled = os.environ.get("NUMBA_DISABLE_JIT", "0") == "0"
     if whole and is_compiled and getattr(config.option, "numprocesses", None):
         command = "from tests.world.agents.scripts import compile_kernels; compile_kernels()"
         config.stash[_COMPILING] = subprocess.Popen(

@@ -21,7 +21,10 @@ from sim.world.kernels.compiler import (
 )
 from sim.world.kernels.shared import compiled, leading_zeros, mix64, prefetch, records, subroutine
 
-pytestmark = pytest.mark.skipif(is_interpreted(), reason="nothing is compiled here")
+pytestmark = [
+    pytest.mark.integration,
+    pytest.mark.skipif(is_interpreted(), reason="nothing is compiled here"),
+]
 
 
 class Counts(NamedTuple):
@@ -55,7 +58,6 @@ def fresh() -> State:
     return State(Counts(np.arange(4), np.zeros(2, np.int64)), 3, rows)
 
 
-@pytest.mark.integration
 def test_both_ways_change_the_same_arrays() -> None:
     machine = fresh()
     assert count(machine, 3) == 15

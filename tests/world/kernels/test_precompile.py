@@ -17,9 +17,12 @@ from sim.world.kernels.cache import is_tuned
 from sim.world.kernels.compiler import dispatcher_of, entry_kernel, is_interpreted
 from sim.world.kernels.status import WATCHER, Compilation
 
-pytestmark = pytest.mark.skipif(
-    is_interpreted() or not is_tuned() or sys.platform != "linux", reason="needs the processes"
-)
+pytestmark = [
+    pytest.mark.integration,
+    pytest.mark.skipif(
+        is_interpreted() or not is_tuned() or sys.platform != "linux", reason="needs the processes"
+    ),
+]
 
 KERNELS = """
 import os, pathlib, time
@@ -112,7 +115,6 @@ def test_kernels_arrive_although_no_folder_takes_them(tmp_path: Path) -> None:
     assert str(script.cache) in complaint
 
 
-@pytest.mark.integration
 def test_plain_numba_compiles_ahead_in_the_script_and_only_once(tmp_path: Path) -> None:
     script = Script(tmp_path)
     told = [script.start(CRETO_SIM_PLAIN_NUMBA="1").communicate() for _ in range(2)]
@@ -131,7 +133,6 @@ def test_the_kernel_of_a_process_that_dies_is_compiled_here(tmp_path: Path) -> N
     assert len(list(script.cache.rglob("*.code"))) == 2
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("ending", ["SIGINT", "SIGKILL"])
 def test_no_process_outlives_the_script(tmp_path: Path, ending: str) -> None:
     script = Script(tmp_path)

@@ -10,10 +10,12 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from functools import cache
 from pathlib import Path
-from typing import Any
+from typing import Any, get_args
 
 import networkx
 import pytest
+
+from sim.engine.lifecycle.garbage import no_collections
 
 ROOT = Path(__file__).resolve().parent.parent
 SOURCES = sorted((ROOT / "sim").rglob("*.py"))
@@ -47,35 +49,44 @@ def _name(path: Path) -> str:
 
 
 @cache
-def _nodes(path: Path) -> list[ast.AST]:
-    """Return all nodes of a file's syntax tree, the module first."""
-    return list(ast.walk(ast.parse(path.read_text(encoding="utf-8"), filename=_name(path))))
+def _tree(path: Path) -> ast.Module:
+    return ast.parse(path.read_text(encoding="utf-8"), filename=_name(path))
 
 
-def _all_nodes(paths: Iterable[Path]) -> Iterator[tuple[str, Any]]:
-    """Yield the nodes of some files, each with its place."""
+def _walk_statements(node: ast.AST) -> Iterator[ast.AST]:
+    """Yield the nested statements of a node. They are a small part of what `ast.walk` visits."""
+    for block in ("body", "orelse", "finalbody", "handlers", "cases"):
+        for statement in getattr(node, block, ()):
+            yield statement
+            yield from _walk_statements(statement)
+
+
+def _nodes(paths: Iterable[Path], kinds: Any) -> Iterator[tuple[str, Any]]:
+    """Yield the nodes of some kinds in some files, each with its place."""
+    are_statements = all(issubclass(kind, ast.stmt) for kind in get_args(kinds) or [kinds])
     for path in paths:
         name = _name(path)
-        yield from ((f"{name}:{getattr(node, 'lineno', 0)}", node) for node in _nodes(path))
+        for node in (_walk_statements if are_statements else ast.walk)(_tree(path)):
+            if isinstance(node, kinds):
+                yield f"{name}:{node.lineno}", node
 
 
 @pytest.fixture(scope="module", autouse=True)
 def _forget_trees() -> Iterator[None]:
-    yield
-    _nodes.cache_clear()
+    with no_collections():
+        yield
+        _tree.cache_clear()
 
 
 @pytest.mark.integration
 def test_protocol_imports_the_standard_library_and_itself_only() -> None:
     banned = {"asyncio", "random", "time", "datetime", "secrets", "socket", "threading"}
-    for where, node in _all_nodes(PROTOCOL):
+    for where, node in _nodes(PROTOCOL, ast.Import | ast.ImportFrom):
         if isinstance(node, ast.Import):
             names = [alias.name for alias in node.names]
-        elif isinstance(node, ast.ImportFrom):
+        else:
             assert node.level == 0, f"{where}: relative import"
             names = [node.module or ""]
-        else:
-            continue
         for name in names:
             top = name.split(".")[0]
             inside = name.startswith("sim.protocol")
@@ -85,7 +96,7 @@ def test_protocol_imports_the_standard_library_and_itself_only() -> None:
 
 
 def test_protocol_has_no_float_and_no_true_division() -> None:
-    for where, node in _all_nodes(PROTOCOL):
+    for where, node in _nodes(PROTOCOL, ast.Constant | ast.BinOp | ast.AugAssign | ast.Name):
         if isinstance(node, ast.Constant):
             assert not isinstance(node.value, float | complex), f"{where}: float literal"
         if isinstance(node, ast.BinOp | ast.AugAssign):
@@ -109,22 +120,23 @@ def test_lines_stay_readable() -> None:
 def test_functions_stay_readable() -> None:
     long = [
         f"{where}: {node.name}"
-        for where, node in _all_nodes(SOURCES + TESTS + EVIDENCE)
-        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)
-        and node.end_lineno - node.lineno >= FUNCTION_LINES
+        for where, node in _nodes(
+            SOURCES + TESTS + EVIDENCE, ast.FunctionDef | ast.AsyncFunctionDef
+        )
+        if node.end_lineno - node.lineno >= FUNCTION_LINES
     ]
     assert not long
 
 
 @pytest.mark.integration
 def test_every_module_says_what_it_owns() -> None:
-    assert not [_name(path) for path in SOURCES if not ast.get_docstring(_nodes(path)[0])]
+    assert not [_name(path) for path in SOURCES if not ast.get_docstring(_tree(path))]
 
 
 def test_no_floats_carry_time() -> None:
     """Inside the engine nothing named `_ns` is divided with `/`."""
-    for where, node in _all_nodes((ROOT / "sim" / "engine").rglob("*.py")):
-        if isinstance(node, ast.Assign) and isinstance(node.value, ast.BinOp):
+    for where, node in _nodes((ROOT / "sim" / "engine").rglob("*.py"), ast.Assign):
+        if isinstance(node.value, ast.BinOp):
             targets = [t.id for t in node.targets if isinstance(t, ast.Name)]
             if any(t.endswith("_ns") for t in targets):
                 assert not isinstance(node.value.op, ast.Div), where
@@ -134,7 +146,7 @@ def test_no_floats_carry_time() -> None:
 def test_nothing_iterates_over_a_set() -> None:
     """Order of a set of bytes or str depends on PYTHONHASHSEED: sort it, or keep a dict."""
     for path in SOURCES:
-        for node in _nodes(path):
+        for node in ast.walk(_tree(path)):
             loops = []
             if isinstance(node, ast.For):
                 loops = [node.iter]
@@ -188,11 +200,10 @@ def test_no_two_classes_share_a_name() -> None:
     """The baselines are exempt: each names its messages as its paper does, such as `Vote`."""
     baselines = ROOT / "sim" / "protocol" / "baselines"
     names = Counter(
-        node.name
+        name
         for path in SOURCES
         if path.parent != baselines
-        for node in ast.iter_child_nodes(_nodes(path)[0])
-        if isinstance(node, ast.ClassDef)
+        for name in re.findall(r"(?m)^class (\w+)[(:\[]", path.read_text(encoding="utf-8"))
     )
     assert {name for name, count in names.items() if count > 1} == set(SHARED_CLASS_NAMES)
 
@@ -209,9 +220,8 @@ def test_an_assignment_states_one_fact() -> None:
     """Two values may form a pair, such as `low, high`, or a swap. Three may not."""
     packed = [
         where
-        for where, node in _all_nodes(SOURCES)
-        if isinstance(node, ast.Assign)
-        and isinstance(node.targets[0], ast.Tuple)
+        for where, node in _nodes(SOURCES, ast.Assign)
+        if isinstance(node.targets[0], ast.Tuple)
         and isinstance(node.value, ast.Tuple)
         and len(node.value.elts) > 2
     ]

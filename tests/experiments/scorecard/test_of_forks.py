@@ -3,6 +3,7 @@
 import pytest
 
 import sim
+from sim.experiments.scorecard import of_forks
 from sim.experiments.scorecard.catalogue import limits_of
 from sim.experiments.scorecard.of_forks import detect_fork, fork_attack, fork_figures
 from sim.experiments.scorecard.verdicts import judge_all
@@ -11,6 +12,12 @@ SECOND = 10**9
 SMALL = {"validators": {"count": 7}, "consensus": {"min_block_interval": "500 ms"}}
 NO_BACKOFF = {"network.connections": None}
 KEY_SERVICE = {"clouds.custody": {"aws": {"kind": "service"}, "az": {"kind": "service"}}}
+
+
+@pytest.fixture
+def _one_partition(monkeypatch):
+    """The other lengths matter only for the backoff of connections."""
+    monkeypatch.setattr(of_forks, "PARTITIONS_NS", of_forks.PARTITIONS_NS[:1])
 
 
 def readings(changes, scenario=SMALL):
@@ -40,6 +47,7 @@ def test_the_time_includes_the_backoff_of_stalled_connections():
     assert slow.figure.basis == "simulated"
 
 
+@pytest.mark.usefixtures("_one_partition")
 def test_detection_takes_a_message_across_the_network():
     found = readings(NO_BACKOFF | {"network.delays": {"kind": "constant", "delay": "150 ms"}})
     times = [found[part].figure.value for part in ("first validator", "most of one side")]
@@ -47,15 +55,18 @@ def test_detection_takes_a_message_across_the_network():
 
 
 @pytest.mark.parametrize(("rule", "words"), [("halt", "halt permanently"), ("reconcile", "none")])
+@pytest.mark.usefixtures("_one_partition")
 def test_the_reason_says_what_validators_do_next(rule, words):
     rules = {"consensus.on_safety_violation": rule, "consensus.epoch_blocks": 1000}
     assert words in main(NO_BACKOFF | rules).reason
 
 
+@pytest.mark.usefixtures("_one_partition")
 def test_validators_behind_a_key_service_are_seen_to_halt():
     assert "halt permanently" in main(NO_BACKOFF | KEY_SERVICE).reason
 
 
+@pytest.mark.usefixtures("_one_partition")
 def test_a_protocol_that_cannot_detect_a_fork_misses_the_target():
     dag = {"validators": {"count": 4}, "protocol": {"kind": "mysticeti"}}
     row = main({"network.delays": {"kind": "constant", "delay": "300 ms"}}, dag)

@@ -37,6 +37,10 @@ def unpacked(name, folder):
     return folder
 
 
+def contents(folder):
+    return {file: file.read_bytes() for file in folder.rglob("*.*") if file.is_file()}
+
+
 def assert_files_are_read(run):
     """Assert that a run's scenario is read, and every stored row, column and metric."""
     assert run.scenario.seed == run.manifest["seed"]

@@ -11,7 +11,7 @@ import sim
 from sim.record.folder.errors import NotRecorded
 from sim.record.metrics.fault_effects import RecordedEffects
 from sim.record.tables.definitions import tables_kept
-from tests.compatibility.samples import STORED, assert_files_are_read, printed, unpacked
+from tests.compatibility.samples import STORED, assert_files_are_read, contents, printed, unpacked
 
 pytestmark = pytest.mark.integration
 
@@ -64,22 +64,24 @@ def test_the_runs_beside_the_notebooks_open(notebooks, release, count):
 
 @pytest.mark.parametrize("name", RUNS)
 def test_a_complete_run_opens_whole(runs, name, tmp_path):
-    before = {file: file.read_bytes() for file in (runs / name).rglob("*.*") if file.is_file()}
+    """`test_standing_alone.py` shows these runs, as far as that needs no reader of files."""
+    before = contents(runs / name)
     run = sim.open_run(runs / name)
     assert run.manifest.get("release") == RUNS[name]
     assert_files_are_read(run)
     for (point, replicate, table), digest in run.digests().items():
         assert run.table(table, point=point, replicate=replicate).collect().height == digest.rows
     page = tmp_path / "report.html"
+    if any(run.path.glob("own/inputs/*")):
+        printed("show", "--all", run.path)
     for command in (
-        ["show", "--all"],
         ["compare", run.path],
         ["report", "--out", page],
         ["view", "--out", tmp_path / "view.html"],
     ):
         printed(*command, run.path)
     assert run.digest[:16] in page.read_text("utf-8")
-    assert all(file.read_bytes() == content for file, content in before.items())
+    assert before.items() <= contents(run.path).items()
 
 
 @pytest.mark.parametrize(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -33,15 +34,26 @@ def commit(request):
     return request.param
 
 
+@pytest.fixture(scope="module")
+def shared_copy(tmp_path_factory):
+    return cache(lambda commit: unpacked(f"searches_{commit}", tmp_path_factory.mktemp(commit)))
+
+
 @pytest.fixture
-def answers(commit, tmp_path, monkeypatch):
-    """Unpack an archive, change into its folder, and return what the release printed."""
-    monkeypatch.chdir(unpacked(f"searches_{commit}", tmp_path))
+def answers(commit, shared_copy, monkeypatch):
+    """Change into the folder of an archive, and return what the release printed."""
+    monkeypatch.chdir(shared_copy(commit))
     return json.loads(Path("answers.json").read_text("utf-8"))
 
 
+@pytest.fixture
+def own_copy(answers, commit, tmp_path, monkeypatch):
+    """Change into a copy of the archive that the test may write to."""
+    monkeypatch.chdir(unpacked(f"searches_{commit}", tmp_path))
+
+
 @pytest.mark.parametrize(("commit", "name"), FOLDERS)
-def test_a_folder_opens_with_the_values_and_frames_that_were_printed(answers, commit, name):
+def test_a_folder_opens_with_the_values_and_frames_that_were_printed(answers, name, tmp_path):
     then = answers[name]
     found = sim.open(then["path"])
     now = json.loads(found.to_json())
@@ -55,7 +67,7 @@ def test_a_folder_opens_with_the_values_and_frames_that_were_printed(answers, co
             assert {key: row_now[key] for key in row} == row | close, frame
     title = found.card().title
     assert " ".join(title.split()) in printed("show", then["path"])
-    assert "</html>" in found.report("report.html").read_text("utf-8")
+    assert "</html>" in found.report(tmp_path / "report.html").read_text("utf-8")
 
 
 def test_the_runs_inside_the_searches_open(answers, commit):
@@ -65,14 +77,14 @@ def test_the_runs_inside_the_searches_open(answers, commit):
         assert_files_are_read(sim.open_run(manifest.parent))
 
 
-def test_an_unfinished_search_is_completed_from_its_request(answers):
+def test_an_unfinished_search_is_completed_from_its_request(answers, own_copy):
     found = sim.resume(answers["unfinished"]["path"], budget="5 min", workers=0, progress=False)
     assert found.exit_code == 0
     assert found.frame().height >= 3
 
 
 @pytest.mark.parametrize("commit", ["d34be446"])
-def test_an_explore_search_with_a_removed_strategy_opens_but_does_not_go_on(answers):
+def test_an_explore_search_with_a_removed_strategy_opens_but_does_not_go_on(answers, own_copy):
     path = Path(answers["explore"]["path"])
     stored = json.loads((path / "search.json").read_text("utf-8"))
     assert "exhaustive" in stored["request"]["arguments"]["strategies"]
@@ -87,23 +99,23 @@ def test_an_explore_search_with_a_removed_strategy_opens_but_does_not_go_on(answ
     ("pattern", "verdict"),
     [("net/worst-*/attack.yaml", "met"), ("explore/*_conflict.yaml", "violated")],
 )
-def test_the_scenario_of_a_finding_runs(answers, pattern, verdict):
+def test_the_scenario_of_a_finding_runs(answers, pattern, verdict, tmp_path):
     (file,) = Path("results").glob(pattern)
-    assert sim.run(sim.load_scenario(file, trust=True), progress=False).verdict == verdict
+    assert sim.run(sim.load_scenario(file, trust=True), tmp_path, progress=False).verdict == verdict
 
 
 @pytest.mark.parametrize("commit", ["fcdf6e9e", "96e2b87a", "c250e0f8", "d34be446"])
-@pytest.mark.parametrize("name", ["attack.yaml", "fitted.yaml", "best.yaml"])
-def test_a_found_scenario_keeps_its_defaults_in_the_folder_of_its_search(answers, name):
-    (file,) = Path("results").glob(f"*/*/{name}")
-    assert sim.load_scenario(file, run_code=False).validators.fsync_ns == 0
-    # The first three releases stored no `search.json`, and a `scenario.yaml` only for a plan.
-    for later in ("search.json", "scenario.yaml")[: 1 if name == "best.yaml" else 2]:
-        file.with_name(later).unlink()
+def test_a_found_scenario_keeps_its_defaults_in_the_folder_of_its_search(own_copy):
+    for name in ("attack.yaml", "fitted.yaml", "best.yaml"):
+        (file,) = Path("results").glob(f"*/*/{name}")
         assert sim.load_scenario(file, run_code=False).validators.fsync_ns == 0
-    copy = file.with_name("mine.yaml")
-    copy.write_bytes(file.read_bytes())
-    assert sim.load_scenario(copy, run_code=False).validators.fsync_ns > 0
+        # The first three releases stored no `search.json`, and a `scenario.yaml` only for a plan.
+        for later in ("search.json", "scenario.yaml")[: 1 if name == "best.yaml" else 2]:
+            file.with_name(later).unlink()
+            assert sim.load_scenario(file, run_code=False).validators.fsync_ns == 0
+        copy = file.with_name("mine.yaml")
+        copy.write_bytes(file.read_bytes())
+        assert sim.load_scenario(copy, run_code=False).validators.fsync_ns > 0
 
 
 def test_a_counterexample_keeps_the_defaults_of_its_release(answers, commit):
@@ -113,7 +125,7 @@ def test_a_counterexample_keeps_the_defaults_of_its_release(answers, commit):
 
 
 @pytest.mark.parametrize("commit", ["8924deea"])
-def test_an_unfinished_result_of_a_removed_command_opens_but_does_not_go_on(answers):
+def test_an_unfinished_result_of_a_removed_command_opens_but_does_not_go_on(answers, own_copy):
     file = Path(answers["phase"]["path"], "search.json")
     file.write_text(json.dumps(json.loads(file.read_bytes()) | {"state": "unfinished"}), "utf-8")
     assert sim.open(file.parent).frame().height

@@ -2,8 +2,8 @@
 
 import json
 import shutil
-import subprocess
-import sys
+from concurrent.futures import ProcessPoolExecutor
+from multiprocessing import get_context
 from pathlib import Path
 
 import polars as pl
@@ -11,8 +11,8 @@ import pytest
 
 import sim
 from sim.scenario.rules import rulebook
-from tests.compatibility.samples import STORED, printed, unpacked
-from tests.compatibility.without_readers import opened
+from tests.compatibility.samples import STORED, contents, printed, unpacked
+from tests.compatibility.without_readers import block_readers, opened
 
 pytestmark = pytest.mark.integration
 
@@ -21,11 +21,11 @@ ARCHIVES = sorted(file.name.removesuffix(".tar.xz") for file in HERE.glob("*.tar
 ONLY_TABLES = "Only this result's verdict, metrics and tables are available"
 
 
-def without_readers(folders):
-    command = [sys.executable, "-m", "tests.compatibility.without_readers", *map(str, folders)]
-    ended = subprocess.run(command, cwd=HERE.parents[1], capture_output=True, text=True)
-    assert ended.returncode == 0, ended.stderr
-    return {Path(folder): found for folder, found in json.loads(ended.stdout).items()}
+@pytest.fixture(scope="module")
+def without_readers():
+    """Return a function that opens a folder in a process without the readers."""
+    with ProcessPoolExecutor(1, get_context("spawn"), block_readers) as pool:
+        yield lambda folder: pool.submit(opened, folder).result()
 
 
 def results_in(folder):
@@ -42,11 +42,14 @@ def has_table_without_extract(folder):
 
 
 @pytest.mark.parametrize("name", [*ARCHIVES, "stored", "notebook_data"])
-def test_every_sample_opens_with_every_row(name, tmp_path):
+def test_every_sample_opens_with_every_row(name, without_readers, tmp_path):
     folders = {"stored": STORED, "notebook_data": HERE / "notebook_data"}
     results = results_in(folders.get(name) or unpacked(name, tmp_path))
     assert len(results) >= 6
-    for folder, found in without_readers(results).items():
+    for folder in results:
+        before = contents(folder)
+        found = without_readers(folder)
+        assert before.items() <= contents(folder).items(), folder
         files = [*folder.glob("*.parquet"), *folder.glob("**/replicate=*/*.parquet")]
         if (folder / "manifest.json").exists() and not (folder / "search.json").exists():
             for table in {file.stem for file in files}:
@@ -94,13 +97,13 @@ def new_run(tmp_path_factory):
     return sim.run(folder / "s.yaml", folder / "results", progress=False)
 
 
-def test_a_new_run_keeps_whole_tables_and_opens_from_their_extracts(new_run):
+def test_a_new_run_keeps_whole_tables_and_opens_from_their_extracts(new_run, without_readers):
     kept = {
         file.name.partition("-")[2]: file.read_text() for file in new_run.path.glob("own/in*/*")
     }
     assert kept == FILES
     expected = opened(new_run.path)
-    assert without_readers([new_run.path]) == {new_run.path: expected}
+    assert without_readers(new_run.path) == expected
     assert ONLY_TABLES not in expected["shown"]
 
 

@@ -1,10 +1,5 @@
-"""Open results while neither the scenario rules nor the file readers can be imported.
+"""Open results in a process that can import neither the scenario rules nor the file readers."""
 
-`python -m tests.compatibility.without_readers FOLDER...` prints, for each folder, the rows that it
-has read and the text of `show`, as JSON.
-"""
-
-import json
 import sys
 from importlib.abc import MetaPathFinder
 
@@ -35,6 +30,6 @@ def opened(folder):
     return {"rows": rows, "shown": printed("show", "--all", folder)}
 
 
-if __name__ == "__main__":
+def block_readers():
+    assert "sim" not in sys.modules
     sys.meta_path.insert(0, Blocker())
-    print(json.dumps({folder: opened(folder) for folder in sys.argv[1:]}))

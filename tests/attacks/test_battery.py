@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import inspect
+import json
 import pickle
 import typing
+from collections.abc import Callable
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -13,7 +16,7 @@ import pytest
 from sim import load_scenario
 from sim.attacks.base import OwnAttack, ValidatorAttack
 from sim.attacks.kinds import Attack
-from tests.attacks.effects import CASES, one_of_each, one_of_the_others
+from tests.attacks.effects import CASES, Settings, one_of_each, one_of_the_others
 from tests.attacks.test_threats import threats
 from tests.engine.worlds import Ran, ran, scenario
 
@@ -27,16 +30,10 @@ KINDS = sorted(ATTACKS)
 
 
 @pytest.fixture(scope="module")
-def attacked(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Ran]:
-    """Run each case's attack once, on demand, for the tests that follow."""
-
-    class Runs(dict[str, Ran]):
-        def __missing__(self, kind: str) -> Ran:
-            case = CASES[kind]
-            self[kind] = ran(tmp_path_factory.mktemp(kind), **case.sections(case.attacks))
-            return self[kind]
-
-    return Runs()
+def run_once(tmp_path_factory: pytest.TempPathFactory) -> Callable[[Settings], Ran]:
+    """Return a function that runs each world once. Many cases have the same control."""
+    of_text = cache(lambda text: ran(tmp_path_factory.mktemp("case"), **json.loads(text)))
+    return lambda sections: of_text(json.dumps(sections))
 
 
 def stated(kind: str, folder: Path) -> Any:
@@ -75,21 +72,20 @@ def test_it_can_be_pickled(kind: str, tmp_path: Path) -> None:
 
 @pytest.mark.integration
 @pytest.mark.parametrize("kind", KINDS)
-def test_it_does_what_its_docstring_says(
-    kind: str, attacked: dict[str, Ran], tmp_path: Path
-) -> None:
+def test_it_does_what_its_docstring_says(kind: str, run_once: Callable[[Settings], Ran]) -> None:
     case = CASES[kind]
-    control = ran(tmp_path, **case.sections(case.control))
-    figures = case.measure(attacked[kind]), case.measure(control)
+    figures = [case.measure(run_once(case.sections(each))) for each in (case.attacks, case.control)]
     assert case.moves(*figures), figures
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", KINDS)
-def test_it_is_deterministic(kind: str, attacked: dict[str, Ran], tmp_path: Path) -> None:
+def test_it_is_deterministic(
+    kind: str, run_once: Callable[[Settings], Ran], tmp_path: Path
+) -> None:
     case = CASES[kind]
     again = ran(tmp_path, **case.sections(case.attacks))
-    assert again.digests() == attacked[kind].digests()
+    assert again.digests() == run_once(case.sections(case.attacks)).digests()
 
 
 @pytest.mark.integration

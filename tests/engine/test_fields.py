@@ -135,7 +135,7 @@ def watching(
             slot = next(slots, Unslotted(field.name))
 
             def note(module: str, kind: type[Any] = kind, name: str = field.name) -> None:
-                if counts(kind, module):
+                if (kind, name) not in seen and counts(kind, module):
                     seen[kind, name] = None
 
             undo.append((kind, field.name, kind.__dict__.get(field.name, MISSING)))

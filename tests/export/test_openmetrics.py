@@ -78,8 +78,8 @@ def test_everything_that_rules_and_panels_ask_for_is_there(
 ) -> None:
     """Or the text says that there was nothing of it, or the scenario has no such part."""
     asked, _, found, _ = recorded
-    text = exposition(found, BEGUN)
-    there = {sample.name for family in parsed(text) for sample in family.samples}
+    families = parsed(exposition(found, BEGUN))
+    there = {sample.name for family in families for sample in family.samples}
     entries = [e["expr"] for group in prometheus_rules(asked)["groups"] for e in group["rules"]]
     panels = [
         target["expr"]
@@ -87,7 +87,7 @@ def test_everything_that_rules_and_panels_ask_for_is_there(
         for panel in dashboard["panels"]
         for target in panel["targets"]
     ]
-    said = {family.name for family in parsed(text) if "no samples" in family.documentation}
+    said = {family.name for family in families if "no samples" in family.documentation}
     absent = {metric.name for metric in METRICS if metric not in metrics_of(asked)}
     for name in (name for each in (*entries, *panels) for name in names_in(each)):
         plain = name.removesuffix("_total")

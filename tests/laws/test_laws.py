@@ -107,16 +107,17 @@ def test_every_law_has_a_plant() -> None:
 @pytest.mark.replay
 @pytest.mark.integration
 @pytest.mark.interpreted
-@pytest.mark.parametrize("name", PLANTS)
-def test_a_law_catches_its_plant_and_holds_without_it(name: str, tmp_path: Path) -> None:
-    plant, number = PLANTS[name]
-    sound = examine(SEED, number, tmp_path / "sound", [name])
-    assert (sound.applied, sound.breaches) == ([name], {})
-    with pytest.MonkeyPatch.context() as patch:
-        plant(patch)
-        breaches = examine(SEED, number, tmp_path / "planted", [name]).breaches
-    assert list(breaches) == [name]
-    assert "Traceback" not in breaches[name]
+@pytest.mark.parametrize("number", sorted({plant.number for plant in PLANTS.values()}))
+def test_a_law_catches_its_plant_and_holds_without_it(number: int, tmp_path: Path) -> None:
+    names = [name for name in laws() if PLANTS[name].number == number]
+    sound = examine(SEED, number, tmp_path / "sound", names)
+    assert (sound.applied, sound.breaches) == (names, {})
+    for name in names:
+        with pytest.MonkeyPatch.context() as patch:
+            PLANTS[name].plant(patch)
+            breaches = examine(SEED, number, tmp_path / name, [name]).breaches
+        assert list(breaches) == [name]
+        assert "Traceback" not in breaches[name], name
 
 
 @pytest.mark.integration

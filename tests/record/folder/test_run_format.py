@@ -10,6 +10,7 @@ import sim
 from sim.record.folder.scenario_values import stored_text
 from sim.scenario.loading.inputs import input_files
 from sim.scenario.loading.library import files_of, shipped, subfolders
+from sim.scenario.loading.load import stored_values
 
 NET = {
     "duration": "500 ms",
@@ -45,7 +46,7 @@ def test_the_stored_text_of_a_shipped_scenario_means_the_same(folder, tmp_path):
         scenario = sim.load_scenario(file, run_code=False)
         if not input_files(scenario):
             (copy := tmp_path / file.name).write_text(stored_text(scenario), "utf-8")
-            assert sim.load_scenario(copy).digest == scenario.digest, file
+            assert stored_values(copy).digest == scenario.digest, file
 
 
 def test_a_later_format_is_refused(tmp_path):

@@ -50,6 +50,7 @@ def test_a_fresh_process_agrees_under_another_hash_seed(busy: Ran, tmp_path: Pat
     assert digest_elsewhere(path, tmp_path / "out", other) == busy.digest
 
 
+@pytest.mark.integration
 def test_the_busy_scenario_exercises_its_features(busy: Ran) -> None:
     """Equal digests say little about a run in which nothing happened."""
     assert busy.metric("blocks_committed") >= 20
@@ -108,6 +109,7 @@ def test_a_replicate_depends_on_its_number_and_seed_only(tmp_path: Path) -> None
     assert of_swept == of_plain * 2
 
 
+@pytest.mark.integration
 def test_the_manifest_holds_the_digest(busy: Ran) -> None:
     assert open_run(busy.outcome.path).digest == busy.digest
 

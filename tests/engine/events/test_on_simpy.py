@@ -85,6 +85,7 @@ def test_votes_that_are_counted_in_bulk_have_a_step_each_too(tmp_path, monkeypat
     assert steps.count >= handled
 
 
+@pytest.mark.integration
 def test_a_step_of_simpy_completes_each_time_step_of_the_agents(tmp_path, monkeypatch):
     steps = Steps(monkeypatch)
     everybody = CRASH | {"nodes": {"ids": [0, 1, 2, 3]}, "at": "0 s"}

@@ -18,6 +18,8 @@ from sim.world.chance import Chance
 from tests.world.agents.cases import MS, Case, basic, network
 from tests.world.agents.scripts import compare
 
+pytestmark = pytest.mark.integration
+
 SECOND = 1_000 * MS
 NODES = 5
 EVERYONE = tuple(range(NODES))
@@ -35,7 +37,6 @@ def agent_model_inputs(parameters):
     return AgentModel(parameters, network(2), Chance(1, 0))
 
 
-@pytest.mark.integration
 def test_congested_queues_equal_the_reference_under_crashes_and_cuts():
     cut = {"sources": (0, 1), "targets": (2, 3, 4)}
     faults = [

@@ -17,6 +17,8 @@ from sim.world.chance import Chance
 from tests.world.agents.cases import MS, SECOND, Case, basic, network
 from tests.world.agents.scripts import compare
 
+pytestmark = pytest.mark.integration
+
 REGIONS = (0, 0, 1, 1, 1, 1, 2, 2, 2)
 ZONES = (0, 1, 2, 3, 3, 3, 6, 7, 7)
 FAR = (2, 3, 4, 5)
@@ -113,7 +115,6 @@ FAILURES = {
 }
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("failure", FAILURES)
 def test_a_relay_that_fails_costs_one_timeout_and_is_then_avoided(failure):
     attack = {"attacks": (p.Withholding(nodes=(2,)),)}
@@ -133,7 +134,6 @@ def test_a_relay_that_fails_costs_one_timeout_and_is_then_avoided(failure):
         assert late_ns < (240 * MS + GRID_NS + 2 * MS if i in early else 2 * MS)
 
 
-@pytest.mark.integration
 def test_a_relay_within_the_timeout_is_kept():
     relays = s.TransactionRelays(timeout_ns=200 * MS)
     before, usual = settled(world(relays))
@@ -142,7 +142,6 @@ def test_a_relay_within_the_timeout_is_kept():
     assert {late[3] - times[3] for late, times in zip(after, before, strict=True)} == {0, 199 * MS}
 
 
-@pytest.mark.integration
 def test_a_relay_that_leaves_out_one_is_not_avoided_but_the_one_is_served():
     before, _ = settled(world(s.TransactionRelays()))
     after, sent = settled(world(s.TransactionRelays()), slow((2,), (3,)))
@@ -150,7 +149,6 @@ def test_a_relay_that_leaves_out_one_is_not_avoided_but_the_one_is_served():
     assert max(max(times) for times in after) < 3 * SECOND
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("attempts", [1, 2])
 def test_the_gateway_sends_directly_after_the_last_attempt(attempts):
     held, sent = settled(world(s.TransactionRelays(attempts=attempts)), slow(FAR, FAR))
@@ -160,7 +158,6 @@ def test_the_gateway_sends_directly_after_the_last_attempt(attempts):
     assert max(max(times) for times in held) < 3 * SECOND
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize(
     "fault",
     [
@@ -231,7 +228,6 @@ def test_a_copy_waits_a_round_trip_for_each_window_after_the_first(windows, late
     assert [held[0][node] - free[0][node] for node in FAR] == [late_ns] * len(FAR)
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize(
     "limits",
     [{"flow_bits_per_s": 10**6, "most_bits_per_s": 10**9}, {"window_bytes": ((3_000,) * 3,) * 3}],
@@ -259,7 +255,6 @@ def script_of(faults, nodes):
 
 
 @pytest.mark.replay
-@pytest.mark.integration
 @pytest.mark.parametrize(
     ("seed", "changed"),
     [
@@ -307,7 +302,6 @@ def test_relays_equal_the_reference_under_crashes_cuts_and_withholding(seed, cha
     assert [what for what in expected if not seen[what]] == []
 
 
-@pytest.mark.integration
 def test_message_links_that_differ_by_validator_equal_the_reference():
     link = p.Link(bits_per_s=(10**6, 10**8, 3 * 10**5, 10**7, 10**6))
     onward = p.Link(bits_per_s=(10**5, 10**6, 10**7, 10**5, 10**6))

@@ -28,6 +28,8 @@ from sim.world.routing.parameters import (
 from tests.world.agents.cases import MS, SECOND, basic, network
 from tests.world.agents.scripts import rows
 
+pytestmark = pytest.mark.integration
+
 REGIONS = 3
 NODES = 6
 
@@ -86,7 +88,6 @@ def test_most_lookups_in_a_flat_dht_cross_regions() -> None:
     assert sums["crossings"] > sums["lookups"]
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("style", [RECURSIVE, ITERATIVE])
 def test_contacts_that_are_gone_cost_their_timeout(style: int) -> None:
     sessions = s.WeibullSessions(
@@ -146,7 +147,6 @@ class EagerThread:
         return done
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("eager", [False, True])
 @pytest.mark.parametrize(("style", "paths"), [(RECURSIVE, 1), (RECURSIVE, 2), (ITERATIVE, 2)])
 def test_lookups_that_two_threads_share_end_as_on_one(

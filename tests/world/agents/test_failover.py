@@ -19,6 +19,8 @@ from tests.world.agents.attacks import pick
 from tests.world.agents.cases import MS, SECOND, Case, basic, cases, failing_over, network
 from tests.world.agents.scripts import compare, rows, run_script
 
+pytestmark = pytest.mark.integration
+
 PROMPT = s.Failover(detection_ns=300 * MS, jitter_ns=0, timeout_ns=200 * MS)
 LOSS = ((200 * MS, changes.NodeDown(0)), (200 * MS, changes.NodeDown(1)))
 
@@ -59,7 +61,6 @@ def arrivals(drained: tables.DrainedTables) -> Counter[int]:
     return +found
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("case", failing_over())
 def test_the_loss_of_two_regions_agrees_with_the_reference(case: Case) -> None:
     seen: Counter[str] = Counter()
@@ -205,7 +206,6 @@ def test_a_gateway_keeps_the_record_whose_only_host_is_down() -> None:
     assert cut_off(lose_region(PROMPT, shards=(0,))) == [(200, 12), (1_300, 0)]
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("allowed", [None, (1,)])
 @pytest.mark.parametrize("replicas", [2, 3])
 def test_a_failover_gets_past_a_host_that_is_cut_off(replicas: int, allowed: Any) -> None:
@@ -251,7 +251,6 @@ def test_failover_changes_nothing_without_a_fault() -> None:
     assert not found[0]["availability"]
 
 
-@pytest.mark.integration
 def test_forgotten_agents_are_unknown_even_without_leases() -> None:
     gone = changes.Disconnect(share_ppm=500_000, back_ns=600 * MS, register_bytes=7_552)
     seen: Counter[str] = Counter()
@@ -259,7 +258,6 @@ def test_forgotten_agents_are_unknown_even_without_leases() -> None:
     assert seen["unknown_target"]
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize(
     ("sites", "added_ms"),
     [(("a", "b", "c"), 2 * 20), (("a", "a/1", "c"), 0)],

@@ -19,6 +19,8 @@ from sim.world.routing.parameters import ITERATIVE, KADEMLIA, RECURSIVE, Routing
 from tests.world.agents.cases import MS, SECOND, Case, basic, network
 from tests.world.agents.scripts import rows, run_script
 
+pytestmark = pytest.mark.integration
+
 LANE_BPS = 400_000
 
 
@@ -39,7 +41,6 @@ def only(kind: int, rate: int, size: int) -> tuple[p.Traffic, ...]:
     return (p.Traffic(kind=kind, arrivals=arrivals, size_bytes=size),)
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("slowdown", [1, 4])
 def test_a_queued_lane_sends_its_rate_and_no_more(slowdown: int) -> None:
     """The 12 agents of gateway 0 offer it 96 kB per second, and its lane carries 50 kB."""

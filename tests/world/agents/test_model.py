@@ -30,6 +30,8 @@ from tests.world.agents.cases import MS, PPM, SECOND, Case, basic, fixed_cases, 
 from tests.world.agents.reference.arithmetic import capped_bucket
 from tests.world.agents.scripts import rows, run_script
 
+pytestmark = pytest.mark.integration
+
 
 def model(seed: int = 3, **changed: Any) -> AgentModel:
     return AgentModel(basic(**changed), network(2), Chance(seed, 0))
@@ -118,7 +120,6 @@ def test_references_that_never_were_are_refused() -> None:
         source.held_by_all((ref._replace(first=10**6, last=10**6),))
 
 
-@pytest.mark.integration
 def test_old_batches_leave_memory_and_count_as_held() -> None:
     source = many_small_batches(retain_ns=100 * MS)
     first = None
@@ -256,7 +257,6 @@ def test_unregistered_agents_are_refused_until_their_registration_is_in_force() 
     assert source.counters().dropped_by_reason[kinds.NOT_REGISTERED - 1] == before
 
 
-@pytest.mark.integration
 def test_tables_do_not_depend_on_step_sizes_or_drains() -> None:
     digests = set()
     for step, drains in ((100 * MS, False), (33 * MS, True), (7 * MS + 3, True)):
@@ -286,7 +286,6 @@ def test_another_seed_is_another_run() -> None:
     assert found[0] == found[1] != found[2]
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize(
     "how",
     [
@@ -347,7 +346,6 @@ def test_impossible_parameters_are_refused(changed: dict[str, Any], words: str) 
         basic(**changed)
 
 
-@pytest.mark.integration
 def test_a_thread_that_is_seconds_ahead_hands_out_each_second_as_it_ended() -> None:
     def seconds(ahead_ns: int) -> list[Any]:
         source, told = AgentModel(bench_parameters(10_000), bench_network(), Chance(1, 0)), []

@@ -13,6 +13,8 @@ from sim.world.agents.tables import MOVED_IN, RE_HOMED, READ, STALE, TAKEN_OVER
 from sim.world.chance import Chance
 from tests.world.agents.cases import MS, SECOND, basic, network
 
+pytestmark = pytest.mark.integration
+
 REGIONS = 4
 NODES = 12
 
@@ -148,7 +150,6 @@ def test_agents_move_once_their_gateway_is_known_to_be_down_and_stay() -> None:
     assert source.counters().conserved()
 
 
-@pytest.mark.integration
 def test_the_share_of_stale_answers_grows_with_the_lag() -> None:
     shares = []
     for lag_ns in (0, 200 * MS, 2 * SECOND):

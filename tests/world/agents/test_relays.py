@@ -16,6 +16,8 @@ from sim.world.agents.tables import DrainedTables
 from sim.world.chance import Chance
 from tests.world.agents.cases import MS, PPM, SECOND, basic, network
 
+pytestmark = pytest.mark.integration
+
 RELAY = p.RelayParameters(
     station=s.Station(servers=2, service_ns=20_000),
     uplink=p.Link(bits_per_s=10**8),

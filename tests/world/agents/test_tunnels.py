@@ -13,10 +13,11 @@ from sim.world.chance import Chance
 from tests.world.agents.cases import MS, SECOND, Case, basic, network, one_replica
 from tests.world.agents.scripts import compare
 
+pytestmark = pytest.mark.integration
+
 REPLICATED = one_replica(servers=2, service_ns=MS // 4, replicas=2)
 
 
-@pytest.mark.integration
 def test_waits_add_to_faults_of_links_as_in_the_reference():
     link = {"sources": (0, 1), "targets": (2, 3)}
     script = (

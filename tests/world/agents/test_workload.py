@@ -17,6 +17,8 @@ from sim.world.agents.workload import Arrivals, WorkloadDraws
 from sim.world.chance import Chance, interpolate_array
 from tests.world.agents.cases import MS, SECOND, basic, network
 
+pytestmark = pytest.mark.integration
+
 CHANCE = Chance(11, 0)
 BAND = 4.5
 
@@ -114,7 +116,6 @@ def test_locality_and_communities_take_their_shares() -> None:
     assert near((circle(sender) == circle(target)).mean(), inside * 0.9, error + 0.003)
 
 
-@pytest.mark.integration
 def test_bursts_have_the_mean_rate_of_their_states() -> None:
     bursts = s.Bursts(
         kind="bursts", rate_nhz=10**9, burst_rate_nhz=9 * 10**9, calm_ns=300 * MS, burst_ns=100 * MS

@@ -22,6 +22,8 @@ from sim.world.routing.parameters import (
 )
 from tests.world.routing.worlds import HOUR, MS, blank, churned, network, route_many, set_up, world
 
+pytestmark = pytest.mark.integration
+
 
 @pytest.mark.parametrize(
     ("settings", "says"),
@@ -100,7 +102,6 @@ def lookups(dht: Any, count: int = 300, t_ns: int = 0) -> Any:
     return out
 
 
-@pytest.mark.integration
 def test_tables_are_declared() -> None:
     dht = world(3_000)
     assert declare(dht).buckets == 0

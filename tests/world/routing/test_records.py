@@ -23,6 +23,8 @@ from tests.world.routing import departures
 from tests.world.routing.paths import Paths
 from tests.world.routing.worlds import SECOND, blank, route_many, world
 
+pytestmark = pytest.mark.integration
+
 KEY = 0x9E3779B97F4A7C15
 both_styles = pytest.mark.parametrize("style", [RECURSIVE, ITERATIVE])
 
@@ -40,14 +42,12 @@ def from_every_node(dht, purpose=0):
     return sources, out
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize(("replicas", "departed"), departures.REAL)
 def test_a_mass_departure_loses_as_many_records_as_in_a_real_kademlia(replicas, departed):
     found = mean(departures.success(replicas, departed, seed) for seed in range(20))
     assert found == pytest.approx(departures.REAL[replicas, departed], abs=0.05)
 
 
-@pytest.mark.integration
 @both_styles
 @pytest.mark.parametrize(("replicas", "departed"), [(1, 0.3), (2, 0.6), (8, 0.8)])
 def test_a_record_survives_if_any_replica_does(replicas, departed, style):

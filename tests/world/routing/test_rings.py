@@ -15,6 +15,8 @@ from sim.world.routing.parameters import FOUND, HIERARCHICAL, ITERATIVE, KADEMLI
 from tests.world.routing.paths import Paths
 from tests.world.routing.worlds import blank, churned, route_many, world
 
+pytestmark = pytest.mark.integration
+
 HOUR = 3_600 * 10**9
 
 
@@ -27,7 +29,6 @@ def look_up(dht: DhtArrays, sources: Any, targets: Any, t_ns: int = 0) -> Any:
     return out
 
 
-@pytest.mark.integration
 @settings(max_examples=80, derandomize=True, deadline=None, database=None)
 @given(
     n=st.integers(2, 600),
@@ -121,7 +122,6 @@ def test_rings_save_crossings_and_time_on_the_same_traffic() -> None:
         assert saved.mean() > 5 * saved.std() / np.sqrt(len(saved)), column
 
 
-@pytest.mark.integration
 def test_links_nearer_than_all_inner_nodes_are_not_enough() -> None:
     """Why the rule is taken bucket by bucket: XOR is symmetric, so gaps of a ring have no guard."""
     dht = world(1_000, 4, 3, kind=HIERARCHICAL)

@@ -188,6 +188,7 @@ def test_transactions_that_wait_for_a_stalled_chain_are_not_tested():
     assert unmet(probe(clients(100) | partition(9, 20))) == {SUSTAINED: "not tested"}
 
 
+@pytest.mark.integration
 def test_a_backlog_of_transactions_is_not_blamed_on_the_limit_for_registrations():
     def poisson(rate):
         return {"arrivals": {"kind": "poisson", "rate": f"{rate} /s"}}
@@ -204,6 +205,7 @@ def test_a_backlog_of_transactions_is_not_blamed_on_the_limit_for_registrations(
 
 
 @pytest.mark.parametrize(("machine", "lines"), [("large", [WITHIN_LIMITS]), ("xlarge", [])])
+@pytest.mark.integration
 def test_a_machine_needs_enough_memory(machine, lines):
     validators = {"count": 4, "placement": ONE_REGION, "machine": f"aws:c6i.{machine}"}
     agents = {"count": 1000, "directory": {"record_size": "1 MB"}}

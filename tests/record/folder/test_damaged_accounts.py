@@ -36,18 +36,19 @@ def truncate(file):
 
 @pytest.mark.parametrize("damage", [remove, truncate])
 def test_show_is_right_or_names_the_file(intact, damage, tmp_path):
+    """All files are damaged, and each is restored once `show` has named it."""
     copy = shutil.copytree(intact, tmp_path / "run")
     expected = CliRunner().invoke(app, ["show", str(copy), "--all"]).output
-    refused = set()
-    for file in sorted([*copy.glob("[rs]*.*"), *copy.glob("*/*.*")]):
-        content = file.read_bytes()
+    damaged = {file: file.read_bytes() for file in [*copy.glob("[rs]*.*"), *copy.glob("*/*.*")]}
+    for file in damaged:
         damage(file)
-        ended = CliRunner().invoke(app, ["show", str(copy), "--all"])
-        file.write_bytes(content)
-        if (ended.exit_code, ended.output) != (0, expected):
-            assert ended.exit_code == 2, (file.name, ended.output)
-            assert file.name in "".join(ended.output.split())
-            refused.add(file.stem)
+    refused = set()
+    while (ended := CliRunner().invoke(app, ["show", str(copy), "--all"])).exit_code:
+        named = [file for file in damaged if f"/{file.name}" in "".join(ended.output.split())]
+        assert (ended.exit_code, len(named)) == (2, 1), ended.output
+        named[0].write_bytes(damaged.pop(named[0]))
+        refused.add(named[0].stem)
+    assert ended.output == expected
     assert {"blocks", "faults", "scenario", "result"} <= refused
 
 

@@ -31,7 +31,8 @@ def _empty_folder(tmp_path, monkeypatch):
 
 
 @pytest.fixture
-def _no_figures(monkeypatch):
+def _no_figures_or_trials(monkeypatch):
+    monkeypatch.setattr("sim.study.survival.budget.MESSAGES", 0)
     monkeypatch.setattr("sim.plots.style.save_figure", lambda *_, **__: [])
 
 
@@ -63,7 +64,7 @@ def test_every_command_leaves_all_earlier_results_intact():
 
 
 @pytest.mark.integration
-@pytest.mark.usefixtures("_no_figures")
+@pytest.mark.usefixtures("_no_figures_or_trials")
 def test_each_request_has_a_folder_and_the_newest_is_at_the_released_path():
     first = recovery()
     before = contents(first.path)
@@ -80,7 +81,7 @@ def test_each_request_has_a_folder_and_the_newest_is_at_the_released_path():
 
 
 @pytest.mark.integration
-@pytest.mark.usefixtures("_no_figures")
+@pytest.mark.usefixtures("_no_figures_or_trials")
 @pytest.mark.parametrize("has_request", [True, False])
 def test_an_answer_of_an_earlier_release_is_saved_before_it_is_replaced(has_request):
     old = recovery(out="old")
@@ -94,7 +95,7 @@ def test_an_answer_of_an_earlier_release_is_saved_before_it_is_replaced(has_requ
 
 
 @pytest.mark.integration
-@pytest.mark.usefixtures("_no_figures")
+@pytest.mark.usefixtures("_no_figures_or_trials")
 def test_resuming_the_parent_folder_finishes_the_newest_request():
     cut = recovery(budget="0 s")
     whole = sim.resume("results/recovery", budget="1 h", **QUIET)

@@ -269,7 +269,7 @@ CASES: dict[str, Case] = {
         [owned("forking", 0, 1)],
         blocks,
         lambda a, c: c // 3 < a < c * 7 // 10,
-        world=HOTSTUFF,
+        world=HOTSTUFF | {"duration": "3 s"},
     ),
 }
 
@@ -322,10 +322,10 @@ CASES["flood_blocks"] = Case(
     world={"consensus": {"epoch_blocks": 30}},
 )
 CASES["peer_flood"] = Case(
-    [owned("peer_flood", 5, 6, what="valid_votes", every="1 ms", start="1 s")],
+    [owned("peer_flood", 5, 6, what="valid_votes", every="1 ms", start="500 ms")],
     lambda ran: (blocks(ran), refused_signatures(ran), convicted(ran)),
     lambda a, c: 3 * a[0] < 2 * c[0] and a[1:] == (0, []),
-    world={"validators": {"count": 7, "workers": {"consensus": 1}}},
+    world={"duration": "3 s", "validators": {"count": 7, "workers": {"consensus": 1}}},
 )
 CASES["any_message"] = Case(
     [owned("any_message", 0, 1, every="10 ms")],

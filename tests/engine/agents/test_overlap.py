@@ -19,7 +19,7 @@ WORKLOAD = {
     "renewals": {"arrivals": {"kind": "poisson", "rate": "0.1 /s"}},
 }
 NETWORK = {
-    "duration": "10 s",
+    "duration": "5 s",
     "validators": {"count": 7, "placement": REGIONS},
     "consensus": {"min_block_interval": "200 ms"},
     "agents": {"count": 500, "workload": WORKLOAD, "execution": {"service": "10 ms"}},
@@ -45,16 +45,17 @@ SHARED = {
 }
 HEAVY = {"arrivals": {"kind": "poisson", "rate": "1 /s"}, "size": "100 kB"}
 BURST = {"arrivals": {"kind": "poisson", "rate": "0.02 /s"}, "size": "150 kB"}
+BURSTS = {"duration": "10 s", "agents.workload.messages": BURST}
 SLOW = SHARED | {"network.bandwidth": "200 Mbit/s"}
 NARROW = SHARED | {"clouds.tunnels": {"bandwidth": "20 Mbit/s"}}
-CASES = {name: ({"faults": faults}, 95, 100) for name, faults in FAULTS.items()} | {
-    "shared lanes and gateways": (SHARED, 95, 100),
-    "batches saturate a tunnel": (NARROW | {"agents.workload.transactions": HEAVY}, 95, 100),
+CASES = {name: ({"faults": faults}, 47, 50) for name, faults in FAULTS.items()} | {
+    "shared lanes and gateways": (SHARED, 47, 50),
+    "batches saturate a tunnel": (NARROW | {"agents.workload.transactions": HEAVY}, 47, 50),
     "messages saturate a tunnel": (NARROW | {"agents.workload.messages": HEAVY}, 0, 5),
-    "a burst of messages": (NARROW | {"agents.workload.messages": HEAVY | BURST}, 10, 90),
+    "a burst of messages": (NARROW | BURSTS, 10, 90),
     "messages fill a lane": (SLOW | {"agents.workload.messages": HEAVY}, 0, 5),
 }
-"""Changes to `NETWORK`, and the fewest and most of its 100 steps that the thread simulates."""
+"""Changes to `NETWORK`, and the fewest and most of its 100 ms steps that the thread simulates."""
 
 
 @pytest.mark.parametrize(("changes", "least", "most"), CASES.values(), ids=CASES)

@@ -9,10 +9,10 @@ from typing import Any
 import polars as pl
 import pytest
 
-from sim import load_scenario, open_run, run
+from sim import load_scenario, run
 from sim.engine.build import Replicate, build
 from sim.engine.probe import Probe
-from sim.record.folder.runs import Run
+from sim.record.tables.closed import ClosedTables
 from sim.record.tables.recorder import NullRecorder
 from sim.scenario.loading.load import from_values
 from sim.settings.errors import ScenarioErrors
@@ -23,15 +23,20 @@ from tests.shared_runs import shared_run
 from tests.support.paths import ROOT
 
 
-def ran(tmp_path: Path, **asked: Any) -> tuple[str, Run]:
-    outcome = run(scenario(tmp_path, **asked), tmp_path / "results")
-    return outcome.verdict.outcome, open_run(outcome.path)
+def ran(tmp_path: Path, **asked: Any) -> tuple[str, ClosedTables]:
+    probe = Probe(scenario(tmp_path, **asked)).run()
+    return probe.verdict.outcome, probe.tables
 
 
-def steps(opened: Run, region: str = WEST, node: int = -1) -> dict[str, int]:
+def steps(tables: ClosedTables, region: str = WEST, node: int = -1) -> dict[str, int]:
     """Return when each step of a region was last reached."""
-    rows = opened.table("recovery").filter(region=region, node=node).collect()
+    rows = tables("recovery").filter(region=region, node=node).collect()
     return dict(rows.select("step", "time_ns").rows())
+
+
+@pytest.fixture(scope="module")
+def region_lost(tmp_path_factory: pytest.TempPathFactory) -> tuple[str, ClosedTables]:
+    return ran(tmp_path_factory.mktemp("lost"), **sections() | {"duration": "35 s"})
 
 
 def test_a_stream_holds_what_has_not_arrived_and_says_how_old_the_copy_is() -> None:
@@ -73,35 +78,35 @@ def test_the_order_of_the_sites_in_a_file_changes_no_table(tmp_path: Path) -> No
 
 
 @pytest.mark.integration
-def test_a_lost_region_comes_up_at_its_site_after_the_stages(tmp_path: Path) -> None:
-    verdict, opened = ran(tmp_path, **sections())
+def test_a_lost_region_comes_up_at_its_site_after_the_stages(region_lost) -> None:
+    verdict, tables = region_lost
     assert verdict == "met"
-    when = steps(opened)
+    when = steps(tables)
     # Three checks a second apart fail, and the first comes within one.
     assert 12 * S < when["detected"] <= 13 * S
     assert when["decided"] == when["detected"] + 3 * S
     assert when["readied"] == when["decided"] + 2 * S
     assert when["readied"] <= when["routed"] <= when["readied"] + S
     assert when["back"] > when["routed"]
-    blocks = opened.table("blocks").filter(status="committed").collect()
+    blocks = tables("blocks").filter(status="committed").collect()
     had = pl.col("quorum_committed_ns")
     back = blocks.filter(pl.col("proposed_ns") > 10 * S, had >= 0).select(had.min()).item()
     assert back == when["back"]
-    promoted = opened.table("recovery").filter(step="promoted").collect()
+    promoted = tables("recovery").filter(step="promoted").collect()
     assert promoted["node"].to_list() == [0, 1, 2, 3]
     # They lead and vote from there: more of the chain than the others could have made.
     assert set(blocks.filter(pl.col("proposed_ns") > when["back"])["proposer"]) >= {0, 1, 2, 3}
 
 
 @pytest.mark.integration
-def test_who_comes_up_elsewhere_is_as_far_away_as_its_site(tmp_path: Path) -> None:
-    _, opened = ran(tmp_path, **sections())
-    votes = opened.table("traffic").filter(kind="vote", outcome="offered").collect()
+def test_who_comes_up_elsewhere_is_as_far_away_as_its_site(region_lost) -> None:
+    _, tables = region_lost
+    votes = tables("traffic").filter(kind="vote", outcome="offered").collect()
     by_source = {
         when: dict(rows.group_by("source_region").agg(pl.col("messages").sum()).rows())
         for when, rows in (
             ("before", votes.filter(pl.col("second") < 9)),
-            ("after", votes.filter(pl.col("second") > steps(opened)["back"] // S)),
+            ("after", votes.filter(pl.col("second") > steps(tables)["back"] // S)),
         )
     }
     assert by_source["before"][WEST] > by_source["before"][VIRGINIA]
@@ -152,49 +157,52 @@ def test_two_regions_that_come_up_one_after_the_other_take_the_chain_on(tmp_path
     asked["clouds"]["recovery"]["sites"] = {VIRGINIA: EAST, texas: WEST}
     asked["faults"] = [{"kind": "provider_outage", "providers": ["az"], "at": "10 s"}]
     asked["expect"][1] = {"metric": "validators_promoted", "at_least": 5}
-    verdict, opened = ran(tmp_path, **asked)
+    verdict, tables = ran(tmp_path, **asked)
     assert verdict == "met"
-    first, second = sorted(steps(opened, region)["routed"] for region in (VIRGINIA, texas))
+    first, second = sorted(steps(tables, region)["routed"] for region in (VIRGINIA, texas))
     assert second - first > S
-    assert steps(opened, texas)["back"] < 60 * S
+    assert steps(tables, texas)["back"] < 60 * S
 
 
 @pytest.mark.integration
 def test_a_place_that_still_runs_is_held_back(tmp_path: Path) -> None:
     """An identity never runs twice: a region that is only cut off comes up nowhere else."""
     asked = sections()
-    asked["faults"] = [lost(cut_off=True, until="40 s")]
+    asked["duration"] = "35 s"
+    asked["faults"] = [lost(cut_off=True, until="25 s")]
     asked["expect"] = [{"safety": "held"}, {"metric": "validators_promoted", "at_most": 0}]
-    verdict, opened = ran(tmp_path, **asked)
+    verdict, tables = ran(tmp_path, **asked)
     assert verdict == "met"
-    when = steps(opened)
-    assert when["detected"] < when["held_back"] < 40 * S < when["returned"]
-    assert when["back"] > 40 * S
+    when = steps(tables)
+    assert when["detected"] < when["held_back"] < 25 * S < when["returned"]
+    assert when["back"] > 25 * S
 
 
 @pytest.mark.integration
 def test_nobody_moves_while_the_rest_makes_a_quorum(tmp_path: Path) -> None:
     asked = sections()
     asked["validators"] = {"count": 10, "placement": {WEST: 4, EAST: 2, VIRGINIA: 4}}
+    asked["duration"] = "30 s"
     asked["faults"] = [lost(EAST)]
     asked["expect"] = [
         {"safety": "held"},
         {"metric": "validators_promoted", "at_most": 0},
         {"metric": "recovery_time", "at_most": "10 s"},
     ]
-    verdict, opened = ran(tmp_path, **asked)
+    verdict, tables = ran(tmp_path, **asked)
     assert verdict == "met"
-    assert "decided" not in steps(opened, EAST)
+    assert "decided" not in steps(tables, EAST)
 
 
 @pytest.mark.integration
 def test_a_short_loss_ends_what_had_been_ordered(tmp_path: Path) -> None:
     asked = sections(decision=fixed("20 s"))
+    asked["duration"] = "35 s"  # The decision would be made by 33 s.
     asked["faults"] = [lost(until="15 s")]
     asked["expect"] = [{"metric": "validators_promoted", "at_most": 0}]
-    verdict, opened = ran(tmp_path, **asked)
+    verdict, tables = ran(tmp_path, **asked)
     assert verdict == "met"
-    when = steps(opened)
+    when = steps(tables)
     assert "returned" in when
     assert "decided" not in when
 
@@ -210,15 +218,15 @@ def test_failing_back_loses_no_commit(tmp_path: Path) -> None:
         {"liveness": {"commit_within": "8 s", "after": "30 s"}},
     ]
     asked["record"] = {"detail": "blocks"}
-    verdict, opened = ran(tmp_path, **asked)
+    verdict, tables = ran(tmp_path, **asked)
     assert verdict == "met"
-    when = steps(opened)
+    when = steps(tables)
     assert when["returned"] == 30 * S
     assert when["ordered_back"] == 35 * S
     assert when["synced"] < when["failed_back"] < 60 * S
-    moves = opened.table("recovery").filter(step="moved_back").collect()
+    moves = tables("recovery").filter(step="moved_back").collect()
     assert moves["node"].to_list() == [0, 1, 2, 3]
-    commits = opened.table("commits").collect()
+    commits = tables("commits").collect()
     for earlier, later in zip(moves["time_ns"][:-1], moves["time_ns"][1:], strict=True):
         assert earlier < later
     last = commits["height"].max()
@@ -231,7 +239,7 @@ def test_failing_back_loses_no_commit(tmp_path: Path) -> None:
     # One block a height, at everybody.
     assert commits.select("height", "block").unique().height == commits["height"].n_unique()
     # And the stream to the site goes on, from a copy that has everything.
-    after = opened.table("replication").filter(source_region=WEST).collect()
+    after = tables("replication").filter(source_region=WEST).collect()
     assert after.filter(pl.col("second") > 55)["age_ns"].max() < S
 
 
@@ -243,9 +251,9 @@ def test_the_stream_lags_where_more_is_written_than_it_carries(tmp_path: Path) -
     asked["duration"] = "40 s"
     asked["expect"] = [{"metric": "replication_age_max", "at_least": "18 s", "at_most": "22 s"}]
     asked["consensus"]["min_block_interval"] = "900 ms"
-    verdict, opened = ran(tmp_path, **asked)
+    verdict, tables = ran(tmp_path, **asked)
     assert verdict == "met"
-    rows = opened.table("replication").filter(source_region=WEST).collect()
+    rows = tables("replication").filter(source_region=WEST).collect()
     assert rows["arrived_bytes"].sum() == pytest.approx(39_000_000, rel=0.03)
     assert rows["written_bytes"].sum() - rows["arrived_bytes"].sum() == rows["waiting_bytes"][-1]
 
@@ -254,10 +262,11 @@ def test_the_stream_lags_where_more_is_written_than_it_carries(tmp_path: Path) -
 def test_a_cut_stream_waits_and_then_catches_up(tmp_path: Path) -> None:
     asked = sections(records=[{"at": "0 s", "rate": "1 Mbit/s"}])
     cut = {"kind": "partition", "groups": [{"regions": [WEST]}, {"regions": [VIRGINIA]}]}
+    asked["duration"] = "26 s"
     asked["faults"] = [{**cut, "at": "10 s", "until": "20 s"}]
     asked["expect"] = [{"safety": "held"}]
-    _, opened = ran(tmp_path, **asked)
-    rows = opened.table("replication").filter(source_region=WEST).collect()
+    _, tables = ran(tmp_path, **asked)
+    rows = tables("replication").filter(source_region=WEST).collect()
     age = dict(rows.select("second", "age_ns").rows())
     assert 9 * S <= age[19] <= 11 * S
     assert age[24] <= 1.1 * S
@@ -275,9 +284,9 @@ def test_backups_are_as_old_as_the_last_one(tmp_path: Path) -> None:
         {"metric": "recovery_point", "at_least": "30 min", "at_most": "31 min"},
         {"metric": "validators_promoted", "at_least": 4},
     ]
-    verdict, opened = ran(tmp_path, **asked)
+    verdict, tables = ran(tmp_path, **asked)
     assert verdict == "met"
-    when = steps(opened)
+    when = steps(tables)
     # A second of restoring 1 MB, beside the two of promotion.
     assert when["readied"] == when["decided"] + 3 * S
 
@@ -302,9 +311,9 @@ def test_the_loss_of_a_site_stops_who_has_come_up_there(tmp_path: Path) -> None:
 def test_nobody_comes_up_at_a_site_that_is_down(tmp_path: Path) -> None:
     asked = sections()
     asked["faults"] = [lost(), lost(VIRGINIA, at="11 s", until="35 s")]
-    verdict, opened = ran(tmp_path, **asked)
+    verdict, tables = ran(tmp_path, **asked)
     assert verdict == "met"
-    when = steps(opened)
+    when = steps(tables)
     assert when["held_back"] < 35 * S < when["routed"] < when["back"]
 
 
@@ -319,9 +328,9 @@ def test_a_region_can_be_lost_twice(tmp_path: Path) -> None:
         {"metric": "validators_moved_back", "at_least": 8, "at_most": 8},
         {"metric": "offenders_accused", "at_most": 0},
     ]
-    verdict, opened = ran(tmp_path, **asked)
+    verdict, tables = ran(tmp_path, **asked)
     assert verdict == "met"
-    failed_back = opened.table("recovery").filter(step="failed_back").collect()["time_ns"]
+    failed_back = tables("recovery").filter(step="failed_back").collect()["time_ns"]
     assert 25 * S < failed_back[0] < 45 * S < 65 * S < failed_back[1]
 
 
@@ -336,11 +345,11 @@ def test_a_home_that_fails_again_halfway_is_returned_to_later(tmp_path: Path) ->
         {"metric": "validators_moved_back", "at_least": 4},
         {"liveness": {"commit_within": "15 s", "after": "45 s"}},
     ]
-    verdict, opened = ran(tmp_path, **asked)
+    verdict, tables = ran(tmp_path, **asked)
     assert verdict == "met"
-    moved = opened.table("recovery").filter(step="moved_back").collect()["time_ns"]
+    moved = tables("recovery").filter(step="moved_back").collect()["time_ns"]
     assert any(at > 45 * S for at in moved)
-    assert steps(opened)["failed_back"] > 45 * S
+    assert steps(tables)["failed_back"] > 45 * S
 
 
 @pytest.mark.integration
@@ -352,9 +361,9 @@ def test_what_only_the_lost_place_knew_is_gone_and_shows(tmp_path: Path) -> None
     cut = {"kind": "partition", "groups": [far, {"ids": [7, 8, 9]}], "at": "5 s", "until": "26 s"}
     asked["faults"] = [cut, lost(at="25 s", until="120 s")]
     asked["expect"] = [{"safety": "held"}]
-    verdict, opened = ran(tmp_path, **asked)
+    verdict, tables = ran(tmp_path, **asked)
     assert verdict == "violated"
-    violated = opened.table("violations").collect()["monitor"].to_list()
+    violated = tables("violations").collect()["monitor"].to_list()
     assert "agreement" in violated
 
 

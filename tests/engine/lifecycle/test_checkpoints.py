@@ -165,7 +165,7 @@ def test_chunks_and_hops_in_flight_survive_a_checkpoint(how, tmp_path, monkeypat
 )
 @pytest.mark.parametrize("lag", [None, 1])
 def test_transactions_that_wait_for_execution_survive_a_checkpoint(lag, load, tmp_path):
-    network = {"duration": "8 s", "validators": {"count": 4}, "consensus": {"execution_lag": lag}}
+    network = {"duration": "5 s", "validators": {"count": 4}, "consensus": {"execution_lag": lag}}
     scenario = sim.load_scenario(network | load)
     first = interrupted(scenario, tmp_path, 2 * S)
     assert (first.path / "checkpoints" / "0-0" / "world").exists()

@@ -12,13 +12,14 @@ from typing import NamedTuple
 import numpy as np
 import polars as pl
 
-from sim.engine.judging.checks import FULL, load_check, service_checks
+from sim.engine.judging.checks import load_check, service_checks
 from sim.engine.judging.machine_use import MachineAccount
 from sim.engine.judging.requests import HELD, REGISTERED
 from sim.engine.judging.service_levels import missed_levels
+from sim.engine.judging.utilisation import NEVER_IDLE_PPM
 from sim.engine.judging.window import RunWindow
 from sim.monitor.verdict import NOT_TESTED, VerdictLine
-from sim.protocol.units import SECOND_NS
+from sim.protocol.units import PPM, SECOND_NS
 from sim.record.metrics.availability import LEFT_BEHIND
 from sim.record.metrics.histogram import bucket_edges
 from sim.record.metrics.outcomes import Outcomes, few, known_rows
@@ -117,7 +118,7 @@ def after_loss(account: MachineAccount, loss_ns: int, checks: Sequence[Check]) -
     window = RunWindow(account, {}, first)
     unmet = sorted(_unmet(window, checks), key=lambda each: each.line.outcome != "missed")
     # Nothing that fades with time helps a resource that is full, and falls further behind.
-    lacks_capacity = window.busiest[0] >= FULL and 1 in window.trends.values()
+    lacks_capacity = window.busiest[0] * PPM >= NEVER_IDLE_PPM and 1 in window.trends.values()
     if not has_settled and not lacks_capacity:
         found = f"the service had not settled after {DURATION.format(account.ended_ns)}"
         unmet = [UnmetCheck(VerdictLine(LOAD, NOT_TESTED, found))]
@@ -150,6 +151,7 @@ def _unmet(window: RunWindow, stated: Sequence[Check]) -> Iterator[UnmetCheck]:
         ):
             counts = window.services.get(each.name)
             is_late = counts is not None and not counts.are_lost
+            is_late &= window.trends.get(each.name.partition(".")[2]) != 1
             yield UnmetCheck(each.line, counts.setting if counts else "", is_late=is_late)
     for check, line in missed_levels(window.account, window.first, stated):
         yield UnmetCheck(line, stated=check)

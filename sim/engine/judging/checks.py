@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from sim.engine.judging.coming_halt import ComingHalt
 from sim.engine.judging.requests import REGISTERED, ServiceCounts
-from sim.engine.judging.utilisation import SATURATED_PPM, longest_usual_gap_ns
+from sim.engine.judging.utilisation import NEVER_IDLE_PPM, SATURATED_PPM, longest_usual_gap_ns
 from sim.engine.judging.window import RunWindow
 from sim.monitor.binomial import upper_bound_ppm
 from sim.monitor.verdict import NOT_TESTED, WAIVED, VerdictLine, halt_text
@@ -24,8 +24,6 @@ from sim.settings.quantities import DURATION, SHARE
 
 LAST_LOOK = 4
 """A run that is this many times as long as the recorded one decides what it can."""
-FULL = 0.999
-"""A resource that is this busy in the window has no time to spare."""
 _MANY_AGENTS = 10_000
 _MANY_BYTES_PER_S = 10_000_000
 """With fewer agents and less traffic between regions, a run is far below every provider's limit."""
@@ -108,7 +106,7 @@ def load_check(window: RunWindow, *, is_last: bool) -> NamedCheck:
         "; ".join([*moving, *[busiest] * bool(resource and (use > 0.5 or not moving))])
         or "no resource carries requests"
     )
-    is_full = use >= FULL and not window.is_paced
+    is_full = use * PPM >= NEVER_IDLE_PPM and not window.is_paced
     if is_full and -1 not in signs and (is_last or window.piles_up):
         return NamedCheck(LOAD, "missed", found)
     if bucket := window.overdrawn:

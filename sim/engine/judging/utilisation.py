@@ -42,6 +42,7 @@ CUT = "cut"
 SEND_BUFFER, CONGESTION_WINDOW = "send buffer", "congestion window"
 """The classes under which TCP's limits on one connection are listed."""
 NEVER_IDLE_PPM = 990_000
+"""Busy time is booked by the job, so a resource that is never idle may show a little less."""
 _OF_REGISTRATIONS = (token_buckets.GATEWAY_REGISTRATIONS, token_buckets.ALL_REGISTRATIONS)
 _OF_CHAIN = ("block", "execution", "cpu")
 _OFF_CHAIN = (

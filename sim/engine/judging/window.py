@@ -20,6 +20,7 @@ from sim.record.metrics.outcomes import Outcomes, RequestCounts, few, has_attack
 from sim.record.metrics.unfinished import CommitWaits, commit_waits
 from sim.scenario import demand
 from sim.scenario.sections.service import DEFAULT_LEVEL_PPM
+from sim.scenario.spikes import spikes_of
 from sim.world.agents.kinds import GROUPS
 from sim.world.cloud.custody import custody_of
 
@@ -99,9 +100,10 @@ class RunWindow:
 
     @property
     def piles_up(self) -> bool:
-        """Whether a backlog grows by more than chance allows, under a load that never changes."""
+        """Whether a backlog grows by more than chance allows, under a load that does not fall again."""
         scenario = self.scenario
-        if scenario.faults or scenario.adversaries or scenario.network.rules:
+        lasting = [each for each in spikes_of(scenario) if each.lasts_until(self.account.ended_ns)]
+        if len(scenario.faults) > len(lasting) or scenario.adversaries or scenario.network.rules:
             return False
         growing = (self.outcomes.of(*GROUPS[g]) for g, sign in self.trends.items() if sign > 0)
         return not demand.varying(scenario) and any(

@@ -247,8 +247,6 @@ def expectations(scenario: Scenario, ratio: float, duration_ns: int) -> Expectat
             aside.append("quorum level changes")
             continue
         kept.append(check)
-    if not kept:
-        raise Unworkable(f"a trial of {DURATION.format(duration_ns)} cannot test any expectation")
     return Expectations(tuple(kept), tuple(aside))
 
 

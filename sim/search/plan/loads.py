@@ -11,11 +11,11 @@ from dataclasses import dataclass, replace
 
 import polars as pl
 
-from sim.engine.judging.machine_use import MachineAccount
-from sim.engine.judging.token_buckets import ADMISSION, BUDGET
+from sim.engine.judging.machine_use import MachineAccount, ResourceUse
+from sim.engine.judging.token_buckets import ADMISSION, BUCKETS, BUDGET
 from sim.engine.judging.utilisation import ceiling_ppm, resource_name
 from sim.engine.stations.servers import LEADER, WHOLE
-from sim.protocol.units import PPM
+from sim.protocol.units import PPM, SECOND_NS
 from sim.record.metrics.outcomes import Tables
 from sim.scenario.model import Scenario
 from sim.scenario.sizing import BASE_MEMORY_BYTES, memory_bytes, volumes
@@ -127,10 +127,21 @@ def memory_needed(scenario: Scenario, share: float) -> int:
     return other + round((even - other) * max(1.0, share * scenario.validators.count))
 
 
+def _lasting_uses(account: MachineAccount, first: int) -> list[ResourceUse]:
+    """Return the uses from a second on, without a burst that a token bucket has paid for.
+
+    Such a bucket is mostly idle again in the period's last third, which then stands for all of it.
+    """
+    late = account.uses(first + 2 * (account.ended_ns // SECOND_NS - first) // 3)
+    paid = set(BUCKETS) - {use.station for use in late if 2 * use.used_ppm >= PPM}
+    whole = [use for use in account.uses(first) if use.station not in paid]
+    return whole + [use for use in late if use.station in paid]
+
+
 def limits_of(account: MachineAccount, first: int) -> Iterator[Limit]:
     """Yield how much of its allowance each resource uses, and each machine of its memory."""
     scenario = account.scenario
-    uses = account.uses(first)
+    uses = _lasting_uses(account, first)
     requests = sum(use.jobs_per_s for use in uses if use.station == "ingress")
     for use in uses:
         region = account.regions[use.node]

@@ -49,6 +49,7 @@ agents:
       refresh: 1 h
       republish: 1 h  # Daily, as by default, three replicas would leave over 1 % of lookups failing.
 
+service_level: {held: 20 %}
 expect:
   - safety: held
   # A record is unreachable until the hourly republish if all three of its replicas have departed.

@@ -11,6 +11,7 @@ sweep:
     adversaries.0.nodes.share: [10 %, 30 %, 50 %]
     agents.directory.routing.disjoint_paths: [1, 2, 4, 8]
 
+waive: [service.lookups]
 expect:
   - safety: held
   - {metric: lookup_success, at_least: 10 %}

@@ -12,6 +12,7 @@ sweep:
     agents.directory.routing.alpha: [1, 3]
     agents.directory.routing.refresh: [5 min, 1 h, 8 h]
 
+service_level: {held: 20 %}
 expect:
   - safety: held
   - {metric: lookup_success, at_least: 98 %}

@@ -94,6 +94,8 @@ agents:
 adversaries:
   - {kind: double_vote, nodes: {random: 3}, start: 10 s}
 
+# About 9 % of the messages expire, since their receivers stay offline for longer than `store.ttl`.
+service_level: {held: 90 %}
 expect:
   - safety: held
   - liveness: {commit_within: 10 s}

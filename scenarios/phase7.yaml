@@ -83,6 +83,8 @@ clouds:
   # the chain for a year, as long as the audit trail. Retention changes the cost, but not a run.
   history: {retention: 365 d, object_storage: 2}
 
+# About 9 % of the messages expire, since their receivers stay offline for longer than `store.ttl`.
+service_level: {held: 90 %}
 expect:
   - safety: held
   - liveness: {commit_within: 10 s}

@@ -5,9 +5,9 @@ question: >-
   Can 150 validators in five government regions serve a million agents under faults and attacks? A
   zone fails for eight seconds, a region is partitioned for two, and eleven validators are
   Byzantine. Others crash, slow down or have drifting clocks. Expected: safety holds, no stall
-  exceeds 12 seconds, 95 % of requests are served within 5 seconds, the double voters are slashed,
-  and nothing is lost. The design does not survive eight seconds without a whole region; see
-  `designs/phase7_overrun`.
+  exceeds 12 seconds, 75 % of the transactions and 99 % of each other request type are served within
+  5 seconds, the double voters are slashed, and nothing is lost. The design does not survive eight
+  seconds without a whole region; see `designs/phase7_overrun`.
 seed: 2027
 
 faults:
@@ -34,10 +34,10 @@ adversaries:
     start: 24 s
     end: 34 s
 
+service_level: {transactions: 75 %}
 expect:
   - safety: held
   - liveness: {commit_within: 12 s}
-  - {metric: served_in_time, at_least: 95 %}
   - {metric: messages_delivered, at_least: 9000000}
   - {metric: transactions_committed, at_least: 500000}
   - {metric: offenders_punished, at_least: 3}

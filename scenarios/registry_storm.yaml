@@ -35,6 +35,7 @@ agents:
   directory:
     registration_limits: {gateway_rate: 45 /s, gateway_burst: 30, rate: 1100 /s, burst: 1000}
 
+waive: [load, service]
 expect:
   - safety: held
   - {metric: registrations_lost, at_most: 0}

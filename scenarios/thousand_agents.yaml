@@ -79,6 +79,7 @@ faults:
 adversaries:
   - {kind: double_vote, nodes: {ids: [9]}, start: 40 s}
 
+service_level: {transactions: 95 %, messages: 95 %, lookups: 95 %, registrations: 95 %, held: 95 %, registered: 90 %}
 expect:
   - safety: held
   - liveness: {commit_within: 10 s}

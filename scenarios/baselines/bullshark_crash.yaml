@@ -17,6 +17,7 @@ clients: {rate: 400 /s}
 faults:
   - {kind: crash, nodes: {ids: [3]}, at: 2 s, until: 7 s}
 
+service_level: {transactions: 85 %}
 expect:
   - safety: held
   - liveness: {commit_within: 2 s}

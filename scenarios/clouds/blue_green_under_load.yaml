@@ -33,6 +33,7 @@ faults:
     strategy: {kind: blue_green}
     abort_on: {alerts: [commits_stalled], no_commit_for: 2 s, reaction: 200 ms}
 
+service_level: {transactions: 85 %}
 expect:
   - safety: held
   - {metric: longest_commit_gap, at_least: 500 ms, at_most: 1500 ms}

@@ -40,6 +40,7 @@ faults:
 adversaries:
   - {kind: twins, nodes: {rollout: v2}, sides: [{ids: [4, 5, 6]}, {ids: [7, 8, 9]}], cut: false}
 
+waive: [chain]
 expect:
   - safety: held
   - {metric: validators_reached, at_most: 1}

@@ -28,6 +28,7 @@ clouds:
 faults:
   - {kind: region_outage, regions: [aws:us-gov-west-1], at: 5 s}
 
+waive: [chain]
 expect:
   - safety: held
   - {metric: halted_since, at_most: 6 s}

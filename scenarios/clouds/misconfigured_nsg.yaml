@@ -24,6 +24,7 @@ clouds:
     - {kind: validators, from: [az], to: [az]}
     - {kind: agents}
 
+waive: [chain]
 # A certificate needs five of seven votes. A leader in Azure can receive that many, but its blocks
 # reach only four validators.
 expect:

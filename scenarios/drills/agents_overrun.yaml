@@ -41,6 +41,7 @@ faults:
     regions: [aws:us-gov-west-1]
   - {kind: crash, nodes: {ids: [0, 2, 4]}, at: 22 s, until: 32 s}
 
+service_level: {transactions: 55 %, messages: 80 %, lookups: 85 %, registrations: 95 %}
 expect:
   - safety: held
   - {metric: lost_messages, at_most: 0}

@@ -31,6 +31,7 @@ faults:
     delay: 120 ms
   - {kind: throttle, nodes: {provider: az}, at: 12 s, until: 18 s, bandwidth_left: 5 %}
 
+service_level: {transactions: 80 %}
 expect:
   - safety: held
   - {metric: offenders_accused, at_most: 0}

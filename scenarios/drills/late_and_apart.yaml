@@ -42,6 +42,7 @@ faults:
     until: 42 s
     probability: 5 %
 
+service_level: {transactions: 65 %, messages: 95 %}
 expect:
   - safety: held
   - {metric: offenders_accused, at_most: 0}

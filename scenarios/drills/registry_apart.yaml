@@ -28,6 +28,7 @@ faults:
   - {kind: partition, groups: [{regions: [az:usgovtexas]}], at: 4 s, until: 8 s}
   - {kind: crash, nodes: {ids: [0, 2]}, at: 14 s, until: 18 s}
 
+service_level: {messages: 90 %, lookups: 90 %, registrations: 90 %}
 expect:
   - safety: held
   - {metric: registrations_lost, at_most: 0}

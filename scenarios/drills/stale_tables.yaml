@@ -27,6 +27,7 @@ agents:
 faults:
   - {kind: crash, nodes: {ids: [0, 5]}, at: 5 s, until: 9 s}
 
+service_level: {messages: 85 %, lookups: 85 %}
 expect:
   - safety: held
   - {metric: lookup_success, at_most: 98 %}

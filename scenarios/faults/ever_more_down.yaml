@@ -20,6 +20,7 @@ agents:
 faults:
   - {kind: crash, nodes: {random: 1}, at: 1 s}
 
+waive: [chain, load, service]
 expect:
   - safety: held
   - {metric: blocks_committed, at_most: 80}  # A fault-free run commits 93.

@@ -25,6 +25,7 @@ agents:
 faults:
   - {kind: zone_outage, zones: [aws:us-gov-west-1/2], at: 3 s, until: 6 s}
 
+service_level: {transactions: 90 %, messages: 95 %}
 expect:
   - safety: held
   - liveness: {commit_within: 3 s}

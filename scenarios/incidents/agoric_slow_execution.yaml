@@ -31,6 +31,7 @@ consensus:
 # Assumption: every validator is as fast as the node that the report measured.
 clients: {rate: 1 /s, spacing: even, costs: {execute: 3.367 s}}
 
+waive: [load, service]
 expect:
   - safety: held
   - {metric: longest_commit_gap, at_least: 13 s}

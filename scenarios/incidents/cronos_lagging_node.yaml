@@ -35,6 +35,7 @@ clients: {rate: 2.36 /s, spacing: even, costs: {execute: 30 ms}}
 faults:
   - {kind: freeze, nodes: {ids: [4]}, at: 5 s, until: 15 s}
 
+service_level: {transactions: 95 %}
 # The simulated node catches up, so there is no harm to expect.
 expect:
   - safety: held

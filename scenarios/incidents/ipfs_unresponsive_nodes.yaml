@@ -45,6 +45,7 @@ agents:
 adversaries:
   - {kind: lookup_drop, nodes: {share: 60 %}}
 
+service_level: {lookups: 70 %}
 expect:
   - safety: held
   - {metric: lookup_success, at_least: 99 %}

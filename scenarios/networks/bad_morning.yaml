@@ -10,6 +10,7 @@ clients:
   arrivals: {kind: table, file: bad_morning_load.csv, speed: 120}
 faults:
   - {kind: incidents, file: bad_morning_incidents.csv, start: "2025-03-03 09:00", speed: 120}
+service_level: {transactions: 15 %}
 expect:
   - safety: held
   - liveness: {commit_within: 5 s, after: 18 s}

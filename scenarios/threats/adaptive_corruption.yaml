@@ -18,6 +18,7 @@ consensus:
 adversaries:
   - {kind: adaptive_corruption, nodes: {random: 13}, budget: 1, start: 2 s}
 
+waive: [chain]
 expect:
   - safety: held
   - {metric: blocks_committed, at_most: 40}

@@ -23,6 +23,7 @@ agents:
 adversaries:
   - {kind: agent_spam, agents: {gateways: [0]}, rate: 20 /s, start: 2 s, end: 8 s}
 
+waive: [service.messages]
 expect:
   - safety: held
   - {metric: messages_dropped, at_least: 20000}

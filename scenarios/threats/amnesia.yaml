@@ -27,6 +27,7 @@ network:
 faults:
   - {kind: amnesia_crash, nodes: {ids: [6, 7, 8, 9]}, at: 3500 ms, until: 4 s}
 
+waive: [chain]
 expect:
   - safety: violated
   - {metric: offenders_accused, at_least: 4}

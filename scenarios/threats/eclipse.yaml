@@ -27,6 +27,7 @@ agents:
 adversaries:
   - {kind: eclipse, nodes: {random: 600}, victims: {random: 60}}
 
+waive: [service.lookups]
 expect:
   - safety: held
   - {metric: lookups_poisoned, at_least: 200}

@@ -22,6 +22,7 @@ quorum: {liveness_guard: true}
 adversaries:
   - {kind: level_then_silence, nodes: {ids: [0, 1, 2, 3]}, provokers: 1, start: 1 s}
 
+waive: [chain]
 expect:
   - safety: held
   - level: {reached: 2}

@@ -25,6 +25,7 @@ agents:
 adversaries:
   - {kind: table_poisoning, nodes: {share: 1 %}, contacts: 20 %}
 
+waive: [service.lookups]
 expect:
   - safety: held
   - {metric: lookups_poisoned, at_least: 2000}

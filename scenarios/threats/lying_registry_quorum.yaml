@@ -24,6 +24,7 @@ agents:
 adversaries:
   - {kind: lying_host, hosts: {ids: [0, 1]}, lie: deny, start: 2 s, end: 8 s}
 
+waive: [service.messages, service.registered]
 expect:
   - safety: held
   - {metric: messages_dropped, at_least: 1, at_most: 500}

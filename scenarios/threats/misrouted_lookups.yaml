@@ -27,6 +27,7 @@ agents:
 adversaries:
   - {kind: lookup_misroute, nodes: {share: 20 %}}
 
+waive: [service.lookups]
 expect:
   - safety: held
   - {metric: lookups_poisoned, at_least: 4000}

@@ -26,6 +26,7 @@ agents:
 faults:
   - {kind: mass_disconnect, at: 2 s, until: 4 s, within: 2 s, share: 90 %, register: true}
 
+waive: [service.messages, service.registrations, service.registered]
 expect:
   - safety: held
   - {metric: registrations_limited, at_least: 1000}

@@ -28,6 +28,7 @@ agents:
 faults:
   - {kind: region_outage, regions: [aws:us-gov-west-1], at: 4 s, until: 7 s}
 
+waive: [service.messages]
 expect:
   - safety: held
   - liveness: {commit_within: 3 s, after: 7 s}

@@ -26,6 +26,7 @@ agents:
 adversaries:
   - {kind: registration_flood, agents: {gateways: [0]}, rate: 2 /s, start: 2 s, end: 8 s}
 
+waive: [service.messages, service.registrations, service.registered]
 expect:
   - safety: held
   - {metric: registrations_limited, at_least: 5000}

@@ -23,6 +23,7 @@ quorum: {liveness_guard: true}
 adversaries:
   - {kind: silent, nodes: {ids: [0, 1, 2]}, start: 900 ms}
 
+waive: [chain]
 expect:
   - safety: held
   - level: {reached: 1}

@@ -25,6 +25,7 @@ faults:
 adversaries:
   - {kind: sleeper, nodes: {ids: [0, 1, 2, 3]}, then: silent, until_reputation: 58 %, start: 12 s}
 
+waive: [chain]
 expect:
   - safety: held
   - {metric: halted_since, at_most: 13 s}

@@ -23,6 +23,7 @@ quorum: {cooldown_epochs: 1000}
 adversaries:
   - {kind: twins, nodes: {ids: [0, 1, 2, 3]}, start: 1 s, end: 9 s}
 
+waive: [chain]
 expect:
   - safety: violated
   - {metric: offenders_accused, at_least: 4}

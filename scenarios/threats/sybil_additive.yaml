@@ -25,6 +25,7 @@ quorum: {missed: [90 %, 95 %], timeouts_per_block: [90, 100]}
 adversaries:
   - {kind: silent, nodes: {ids: [6, 7, 8, 9, 10, 11, 12, 13]}, start: 2 s}
 
+waive: [chain]
 expect:
   - safety: held
   - {metric: longest_commit_gap, at_least: 5500 ms}

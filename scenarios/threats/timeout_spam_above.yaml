@@ -20,6 +20,7 @@ consensus:
 adversaries:
   - {kind: timeout_spam, nodes: {ids: [4, 5, 6]}, ahead: 1, start: 2 s}
 
+waive: [chain]
 expect:
   - safety: held
   - {metric: blocks_committed, at_most: 45}

@@ -100,7 +100,7 @@ class RunWindow:
 
     @property
     def piles_up(self) -> bool:
-        """Whether a backlog grows by more than chance allows, under a load that does not fall again."""
+        """Whether a backlog grows by more than chance allows, under a load that stays as it is."""
         scenario = self.scenario
         lasting = [each for each in spikes_of(scenario) if each.lasts_until(self.account.ended_ns)]
         if len(scenario.faults) > len(lasting) or scenario.adversaries or scenario.network.rules:

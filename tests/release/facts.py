@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 from contextlib import chdir
+from dataclasses import replace
 from pathlib import Path
 from typing import Any, TypeAlias
 
@@ -29,7 +30,7 @@ def facts_of(world: World, out: Path) -> tuple[Facts, list[str]]:
     # The scenario's digest covers the paths of its files, which are relative to the working folder.
     with chdir(ROOT):
         scenario = world.load()
-        outcome = run(scenario, out)
+        outcome = run(replace(scenario, further_runs=False), out)
     found: Facts = {"scenario": scenario.digest}
     for result in outcome.results:
         place = f"point {result.point}, replicate {result.replicate}"

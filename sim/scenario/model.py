@@ -43,7 +43,7 @@ from sim.scenario.sections.protocols import (
     overrides_of,
 )
 from sim.scenario.sections.recording import STANDARD, Record
-from sim.scenario.sections.service import ServiceLevels, Waiver
+from sim.scenario.sections.service import DEFAULT_LEVEL_PPM, SERVICES, ServiceLevels, Waiver
 from sim.scenario.sections.sweep import LEFT_OUT, Sweep, set_path, value_text, values_at
 from sim.scenario.sections.until import Until
 from sim.scenario.sections.validators import Validators
@@ -230,6 +230,13 @@ class Scenario:
     def service_level_ppm(self, check: str) -> int:
         """Return the share of requests that a check, such as `service.messages`, requires."""
         return (self.service_level or ServiceLevels()).of(check)
+
+    @property
+    def concessions(self) -> dict[str, int | None]:
+        """The waived checks, with None, and those with another service level, with that in ppm."""
+        levels = {name: self.service_level_ppm(name) for name in SERVICES if not self.waives(name)}
+        stated = {name: ppm for name, ppm in levels.items() if ppm != DEFAULT_LEVEL_PPM}
+        return {**dict.fromkeys(self.waive or ()), **stated}
 
     def to_yaml(self) -> str:
         """Return every field, defaults included, as YAML that loads to an equal scenario."""

@@ -26,7 +26,8 @@ def _console(width: int, *, terminal: bool) -> tuple[Console, io.StringIO]:
 
 
 def _tell(monkeypatch: pytest.MonkeyPatch, size: str, warning: str) -> None:
-    """Make every scenario have this size and this one warning."""
+    """Make every scenario have this size and this one warning, and no run have stored terms."""
+    monkeypatch.setattr("sim.analysis.story.terms.stored_results", lambda run: [])
     monkeypatch.setattr(runs, "size_of", lambda scenario: size)
     monkeypatch.setattr("sim.scenario.notes.warnings.warnings_of", lambda scenario: [warning])
 

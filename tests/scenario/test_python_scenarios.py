@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pickle
-from dataclasses import FrozenInstanceError, replace
+from dataclasses import FrozenInstanceError
 from datetime import timedelta
 from pathlib import Path
 
@@ -85,20 +85,9 @@ def test_a_sweep_from_axes(net: Scenario) -> None:
         quiet.with_sweep({"quorum.initial_level": [0, 3]})
 
 
-def test_default_expectations_follow_the_duration(net: Scenario) -> None:
-    def bound_s(scenario: Scenario) -> float:
-        return scenario.expect[1].at_most_ns / SECOND_NS
-
-    assert [bound_s(net), bound_s(net.set(duration="5 min"))] == [10, 40]
-    assert bound_s(replace(net, duration_ns=SECOND_NS)) == 1
-    points = net.with_sweep({"duration": ["2 s", "20 s"]}).points()
-    assert [bound_s(point.scenario) for point in points] == [2, 20]
-    assert net.with_attack("twins", nodes={"weight": "50 %"}).expect[0].safety == "held"
-
-
 @pytest.mark.integration
 @pytest.mark.parametrize(("stake", "verdict"), [("15 %", "met"), ("50 %", "missed")])
-def test_default_expectations_notice_a_halt(stake: str, verdict: str, tmp_path: Path) -> None:
+def test_a_halt_is_noticed_without_expectations(stake: str, verdict: str, tmp_path: Path) -> None:
     validators = {"count": 7, "placement": ["aws:us-east-1"]}
     consensus = {"timer_base": "200 ms", "leader": "round_robin"}
     net = load_scenario({"duration": "2 s", "validators": validators, "consensus": consensus})

@@ -69,17 +69,16 @@ class ServiceEvidence:
         self._metrics = result.metrics
         self._limits = limits
         self._get_course = get_course
-        self._stored = run.stored_result(result.point, result.replicate)
+        self._stored = partial(run.stored_result, result.point, result.replicate)
 
     @cached_property
     def growing(self) -> list[str]:
         """The groups of requests whose backlog grows, unless the check `load` found it to pass."""
-        lines = () if self._stored is None else lines_of(self._stored)
-        if any(line.check == LOAD and line.outcome == "met" for line in lines):
-            return []
         half = self._limits.account.ended_ns // SECOND_NS // 2
         groups = ((group, self._outcomes.of(*kinds)) for group, kinds in GROUPS.items())
-        return [g for g, e in groups if e.overloaded_since_ns is not None or trend(e, half) > 0]
+        found = [g for g, e in groups if e.overloaded_since_ns is not None or trend(e, half) > 0]
+        lines = lines_of(stored) if found and (stored := self._stored()) else ()
+        return [] if any(e.check == LOAD and e.outcome == "met" for e in lines) else found
 
     @cached_property
     def refusals(self) -> dict[str, str]:

@@ -23,7 +23,11 @@ def _lowest(each: Iterable[_Levels]) -> dict[str, int | None]:
 
 def concessions(run: Run) -> str:
     """Return the clause after a verdict that names the waived and the relaxed checks, if any."""
-    conceded = _lowest(each.terms.conceded for each in stored_results(run))
+    return concession_text(_lowest(each.terms.conceded for each in stored_results(run)))
+
+
+def concession_text(conceded: _Levels) -> str:
+    """Return the same clause for some levels, such as `Scenario.concessions`."""
     waived = [name for name, ppm in conceded.items() if ppm is None and name in WAIVABLE]
     relaxed = [
         f"{name} to {SHARE.format(ppm)}"

@@ -40,7 +40,7 @@ from sim.scenario import demand
 from sim.scenario.model import Scenario
 from sim.scenario.sections.checks import Check, MetricCheck, Safety
 from sim.scenario.sections.recording import Record
-from sim.scenario.sections.service import DEFAULT_LEVEL_PPM, LOAD, SERVICE, SERVICES
+from sim.scenario.sections.service import LOAD, SERVICE, SERVICES
 from sim.settings.quantities import DURATION
 from sim.world.agents.settings import Bursts
 
@@ -128,16 +128,10 @@ def _with_safety(expect: Sequence[Check]) -> Sequence[Check]:
 
 
 def _conceded(scenario: Scenario, checks: Sequence[NamedCheck]) -> dict[str, int | None]:
-    """Return the checks to which a scenario gives other levels, and with None those it waives."""
+    """Return a scenario's waivers, and its levels for the checks that a run has made."""
     names = [each.name for each in checks]
-    found: dict[str, int | None] = {}
-    if Safety(safety="violated") in scenario.expect:
-        found["safety"] = None
-    found |= dict.fromkeys(scenario.waive or ())
-    for name in (each for each in SERVICES if each in names and not scenario.waives(each)):
-        if (level_ppm := scenario.service_level_ppm(name)) != DEFAULT_LEVEL_PPM:
-            found[name] = level_ppm
-    return found
+    found = {k: ppm for k, ppm in scenario.concessions.items() if ppm is None or k in names}
+    return {"safety": None} | found if Safety(safety="violated") in scenario.expect else found
 
 
 def _needed(checks: Sequence[NamedCheck]) -> dict[str, int | None]:

@@ -28,6 +28,7 @@ from sim.analysis.formatting import (
     printed_reach,
     time_text,
 )
+from sim.analysis.story.terms import concession_text
 from sim.answers.answer import FAILED, INCONCLUSIVE, MET, Answer
 from sim.engine.judging.utilisation import ClassLoad, limited_graph
 from sim.scenario import demand, sizing, spikes
@@ -251,6 +252,8 @@ class Capacity(SearchResult, Answer):
         facts += [*self._bottleneck_facts(), *self._uncapped_link_lines()]
         if assumed := demand.execution_text(self.scenario):
             facts.append(("assumes", assumed))
+        if conceded := concession_text(self.scenario.concessions):
+            facts.append(("checks", conceded))
         if sizing.edge_fleet(self.scenario):
             facts.append(("note", sizing.EDGES_ASSUMED))
         if latencies := "; ".join(self._latencies()):

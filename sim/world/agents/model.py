@@ -41,9 +41,9 @@ from sim.world.agents.service.fine_latencies import FineCounts, SingleLatencies,
 from sim.world.agents.service.setbacks import SetbackJudge, merge_rows
 from sim.world.agents.service.victims import VictimOutcomes, VictimRequests, victim_groups
 from sim.world.agents.state.model import AgentModelState, build_state, bytes_of, with_dht
+from sim.world.agents.state.warm_start import warm_up
 from sim.world.agents.tables import SETBACKS, Counters, DrainedTables
 from sim.world.agents.traffic_rows import TrafficRows
-from sim.world.agents.warm_start import warm_up
 from sim.world.agents.workload import WorkloadDraws
 from sim.world.chance import I64, Chance
 from sim.world.network.tables import NetworkTables

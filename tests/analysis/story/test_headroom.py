@@ -57,8 +57,9 @@ def test_messages_that_expired_are_named_beside_the_share_in_time():
     metrics = {"messages_expired": 18, "messages_offered": 100}
     assert (
         expired_text(metrics)
-        == "the 18 % of messages that expired while their recipients were offline"
+        == "the 18 % of messages that expire while their recipients are offline"
     )
+    assert expired_text(metrics | {"messages_expiring": 7}).startswith("the 25 % ")
     assert expired_text(metrics | {"messages_offered": 100_000}) == ""
 
 

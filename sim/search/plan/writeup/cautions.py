@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from sim.analysis.formatting import time_text
+from sim.analysis.story.terms import concession_text
 from sim.scenario.model import Scenario
 from sim.scenario.notes.estimate import usual_view_s
 from sim.scenario.sizing import disk_bytes, fleet, volume_gib
@@ -48,6 +49,8 @@ _MANY_CONNECTIONS = 100_000
 def cautions(scenario: Scenario, request: PlanRequest, plan: DemandPlan) -> Iterator[str]:
     """Yield the cautions about the best deployment of a demand, which must have one."""
     assert plan.best is not None
+    if conceded := concession_text(scenario.concessions):
+        yield f"Without a loss, the deployment was checked {conceded}."
     best = plan.best
     usual, made = (
         deployed(s, best.deployment)

@@ -38,8 +38,8 @@ from sim.world.agents.settings import QUOTA_BUCKETS, AgentQuota, ClosedLoop, Tra
 from sim.world.agents.state.codes import FOUND
 from sim.world.agents.state.links import flow_limits
 from sim.world.agents.state.rows import CACHE_ROW
+from sim.world.agents.state.warm_start import warm_up
 from sim.world.agents.tables import STORED, Counters, DrainedTables
-from sim.world.agents.warm_start import warm_up
 from sim.world.agents.workload import WorkloadDraws
 from sim.world.chance import I64, Chance, mix
 from sim.world.network.stations import serialisation_ns

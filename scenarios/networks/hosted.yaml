@@ -20,7 +20,7 @@ clients: {rate: 100 /s}
 faults:
   - {kind: crash, nodes: {label: {hoster: Anvil}}, at: 5 s}
 
-waive: [service.transactions]
+waive: [load, service.transactions]
 expect:
   - safety: held
   - liveness: {commit_within: 15 s}

@@ -36,7 +36,7 @@ PASS = {"action": "pass"}
 
 def stated(*rules: dict[str, Any], nodes: Any = (0,), attack: Any = None, **more: Any) -> Any:
     own = {"kind": "message_rules", "nodes": {"ids": list(nodes)}, "rules": list(rules)}
-    parts = {**NET, **more, "adversaries": [own | (attack or {})]}
+    parts = {**NET, "further_runs": False, **more, "adversaries": [own | (attack or {})]}
     return sim.load_scenario({key: value for key, value in parts.items() if value is not None})
 
 
@@ -312,7 +312,9 @@ NO_VOTES = {"action": "drop", "message": "votes"}
     ],
 )
 def test_rules_that_select_nothing_leave_a_run_not_tested(rules, protocol, idle) -> None:
-    verdict = run(*rules, protocol={"kind": protocol}, duration="1 s").verdict
+    verdict = run(
+        *rules, protocol={"kind": protocol}, duration="1 s", waive=["chain", "load", "service"]
+    ).verdict
     named = [line.expectation for line in verdict.lines if "never matched" in line.found]
     assert named == [f"adversaries.0.rules.{index} (drop)" for index in idle]
     assert verdict.outcome == ("not tested" if idle else "met")

@@ -70,6 +70,7 @@ def like_the_main_job() -> dict[str, Any]:
             {"metric": "lookup_success", "at_least": "10 %"},
             {"metric": "lost_messages", "at_most": 0},
         ],
+        "service_level": {"transactions": "30 %", "messages": "50 %", "lookups": "50 %"},
     }
 
 
@@ -79,7 +80,7 @@ def printed(*words: object, columns: int = 80, terminal: bool = False) -> list[s
     done = CliRunner().invoke(app, list(map(str, words)), env=settings)
     assert done.exit_code in (0, 1), done.output
     text = re.sub(r"\x1b\[[0-9;?]*[A-Za-z]", "", done.stdout)
-    progress = re.compile(r"(. )?(building|compiling|simulating|writing)\b.*")
+    progress = re.compile(r"(. )?(building|compiling|simulating|writing|continuing)\b.*")
     lines = (line.rpartition("\r")[2] for line in text.split("\n")[:-1])
     return [line for line in lines if line and not progress.fullmatch(line)]
 
@@ -113,7 +114,7 @@ def test_the_shape_of_the_main_job_fits_a_screen(
     lines = ran(like_the_main_job(), columns=columns, terminal=True) if terminal else main
     labels = {line[:14].strip() for line in lines}
     assert labels >= {"Safety", "Liveness", "Service", "Blocks", "Transactions", "Messages"}
-    assert lines[-1] == "verdict: met"
+    assert lines[-1].startswith("verdict: met")
     assert any(line.startswith("╭") for line in lines) == terminal
     rows = sum(-(-len(line) // columns) for line in lines)
     assert rows <= SCREEN_LINES - OCCASIONAL_LINES - (0 if terminal else PROGRESS_LINES), "\n".join(
@@ -142,11 +143,12 @@ def test_the_result_opens_with_a_summary_and_ends_as_programs_expect(main: list[
     latencies = " ".join(time_text(metrics[f"block_latency_{p}_ns"]) for p in ("p50", "p99"))
     assert f"Blocks {metrics['blocks_committed'] / 12:.3g}/s {latencies} Transactions" in rest
     assert flowing(main).count(main[0]) == flowing(main).count("verdict") == 1
-    assert main[-5] == "met: 6 expectations"
+    checks = "chain, limits, load, service.transactions, service.messages, service.lookups"
+    assert f"met: safety held, {checks}, 5 expectations" in flowing(main)
     assert main[-4].endswith(f"run digest {run.digest[:16]}")
     latest = Path(main[0]).with_name("latest")
     assert flowing(main[-3:-1]) == f"Next: creto-sim show {latest} creto-sim view {latest}"
-    assert main[-1] == "verdict: met"
+    assert main[-1].startswith("verdict: met, relaxing service.transactions to 30 %, ")
 
 
 @pytest.mark.slow
@@ -184,7 +186,7 @@ def test_each_expectation_that_is_not_met_is_printed_and_show_has_all() -> None:
     lines = ran({"duration": "500 ms", "validators": {"count": 4}, "expect": expect})
     outcomes = [line.rpartition(":")[0] for line in lines if line.startswith("missed: ")]
     assert outcomes == [f"missed: blocks_committed at least {least}" for least in (500, 600)]
-    assert lines[-5] == "met: 2 other expectations"
+    assert lines[-5] == "met: safety held, chain, limits, load, 2 expectations"
     shown = printed("show", lines[0])
     assert sum(bool(re.match("(met|missed): blocks committed at least", e)) for e in shown) == 4
 
@@ -262,6 +264,6 @@ def test_a_run_just_over_its_limit_is_missed_although_all_are_served(tmp_path: P
     }
     run = sim.run(scenario, tmp_path, progress=False)
     verdict, happened, limit = answer(sim.open_run(run.path))
-    assert verdict.startswith("The run missed an expectation: “the load is sustained”")
+    assert verdict.startswith("The run missed the check “load”")
     assert "100 % of honest requests were served" in happened
     assert limit.startswith("The bottleneck is the CPU for checking transactions")

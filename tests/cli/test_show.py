@@ -55,8 +55,8 @@ def test_met_expectations_make_room_and_missed_ones_never_do(tmp_path: Path) -> 
     run = sim.run(SMALL | {"expect": met + missed}, tmp_path, progress=False)
     lines = shown(run.path)
     assert len(starting(lines, "missed: ")) == 50
-    assert lines[-1] == "Add --all to see 50 met expectations."
-    assert len(starting(shown(run.path, "--all"), "met: ")) == 50
+    assert lines[-1] == "Add --all to see 54 met checks."
+    assert len(starting(shown(run.path, "--all"), "met: ")) == 54
 
 
 @pytest.mark.slow

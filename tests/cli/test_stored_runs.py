@@ -152,8 +152,8 @@ def test_a_file_that_differs_from_its_latest_run_is_remarked_on(
 @pytest.mark.integration
 def test_list_qualifies_a_met_run_that_served_few() -> None:
     jammed = {"clients": {"rate": "500 /s"}, "consensus.max_block_transactions": 1}
-    sim.run(sim.load_scenario("mine.yaml", jammed | {"request_deadline": "200 ms"}), "jam")
-    assert " met, with failures " in call("list", "jam").stdout
+    sim.run(sim.load_scenario("mine.yaml", jammed | {"waive": ["load", "service"]}), "jam")
+    assert " met, relaxed " in call("list", "jam").stdout
 
 
 @pytest.mark.integration

@@ -21,7 +21,7 @@ ARCHIVES = sorted(file.name.removesuffix(".tar.xz") for file in HERE.glob("*.tar
 ONLY_TABLES = "Only this result's verdict, metrics and tables are available"
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def without_readers():
     """Return a function that opens a folder in a process without the readers."""
     with ProcessPoolExecutor(1, get_context("spawn"), block_readers) as pool:

@@ -554,6 +554,8 @@ def test_every_field_of_a_scenario_is_read(tmp_path: Path) -> None:
     clumsy = {"name": "ada", "roles": ["operator"], "rate": "100 /s", "mistakes": "100 %"}
     auditor = {"name": "uma", "roles": ["auditor"]}
     worlds.append({"duration": "1 s", "compliance": {"people": [clumsy, auditor]}})
+    levels = {"duration": "1 s", "service_level": {"held": "90 %"}, "further_runs": False}
+    worlds.append(levels)
     # These attacks read their settings only when a member leads with something in its block,
     # or is asked for a snapshot.
     leading = CASES["equivocate"], CASES["stake_grinding"], CASES["false_snapshot"]

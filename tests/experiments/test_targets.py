@@ -219,7 +219,7 @@ def test_a_daily_cycle_is_judged_at_its_peak_and_billed_at_its_mean():
     assert found.values()["monthly_usd"] == sim.cost("results/mine/latest").total_usd
     at_midnight = sim.targets("results/mine/latest", limits=limits, workers=0, progress=False)
     row = at_midnight.frame("scorecard").row(0, named=True)
-    assert (row["verdict"], "peak" in row["reason"]) == ("open", True)
+    assert (row["verdict"], "peak" in row["reason"]) == ("missed", True)
 
 
 @pytest.mark.integration

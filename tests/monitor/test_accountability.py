@@ -18,6 +18,7 @@ FORK = {
     "validators": {"count": 4, "placement": ["aws:us-gov-west-1"]},
     "consensus": {"timer_base": "30 ms", "min_block_interval": "5 ms", "epoch_blocks": 14},
     "expect": [{"safety": "violated"}],
+    "waive": ["chain", "load", "service"],
 }
 
 
@@ -30,7 +31,7 @@ def test_an_expected_fork_whose_sides_never_meet_is_met_and_says_what_was_not_te
     probe = forked({})
     assert probe.verdict.outcome == "met"
     assert "accountability" not in {each.monitor for each in probe.violations}
-    (line,) = probe.verdict.lines
+    line = probe.verdict.lines[0]
     assert line.found.endswith(
         "accountability was not tested, since the sides of the fork never met"
     )
@@ -60,7 +61,7 @@ def test_validators_that_meet_and_accuse_nobody_break_accountability(
     monkeypatch.setattr("sim.protocol.mempool.Mempool.add_evidence", lambda *_: False)
     verdict = forked({"end": "300 ms"}).verdict
     assert verdict.outcome == "violated"
-    assert verdict.lines[-1].expectation == "accountability holds"
+    assert verdict.lines[1].expectation == "accountability holds"
 
 
 @pytest.mark.parametrize(

@@ -104,7 +104,7 @@ def test_a_region_with_two_fifths_halts_only_some_protocols(kind: str, halts: bo
 @pytest.mark.parametrize("kind", OF_TEN)
 def test_twins_fork_a_protocol_only_beyond_its_stated_tolerance(kind: str) -> None:
     """The partition halves the honest validators. One more twin gives both sides a quorum."""
-    duration = "600 ms" if kind in (*DAGS, "autobahn") else "1500 ms"
+    duration = "600 ms" if kind in DAGS else "1500 ms"
     scenario = network(kind, clients={"rate": "50 /s"}, duration=duration)
     _, byzantine = fault_tolerance(scenario, 10)
     within = probe(to_plain(scenario.set(adversaries=twins(byzantine))))

@@ -54,7 +54,9 @@ def test_utilisation_is_that_of_the_busiest_station(ran):
     assert metrics["utilisation_ppm"] == loads[0].sustained_ppm > 100
     cpu = next(load for load in loads if load.station == "cpu")
     assert metrics[f"cpu_utilisation_in_{EUROPE}_ppm"] == dict(cpu.by_region)[EUROPE]
-    assert [outcome for _, outcome, _ in stored.lines] == ["missed"] + ["met"] * (len(EXPECT) - 1)
+    assert [outcome for _, outcome, _ in stored.lines[: len(EXPECT)]] == ["missed"] + ["met"] * (
+        len(EXPECT) - 1
+    )
     assert stored.lines[1][0] == f"cpu_utilisation in {EUROPE} at most 50 %"
 
 

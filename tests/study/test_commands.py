@@ -47,7 +47,7 @@ def test_a_sweep_runs_to_one_verdict_and_a_table(
     result = call("run", path, "--out", tmp_path / "out", *SERIAL)
     assert result.exit_code == 0, result.output
     lines = result.stdout.splitlines()
-    assert lines[-1] == "verdict: met"
+    assert lines[-1] == "verdict: met, waiving chain, load, service"
     assert result.stdout.count(lines[0]) == 1
     assert open_run(lines[0]).state == "complete"
     assert "4/4 runs  2/2 points" in result.stdout

@@ -21,7 +21,7 @@ from sim.analysis.diagnosis.limits import RunLimits
 from sim.analysis.formatting import capitalise, number_text, plural
 from sim.analysis.frames import check_place
 from sim.analysis.results import results_of, stored_scenario
-from sim.monitor.verdict import lines_of
+from sim.monitor.verdict import NOT_TESTED, WAIVED, lines_of
 from sim.record.folder.runs import ReplicateResult, Run, RunError
 from sim.scenario import demand, sizing
 from sim.scenario.model import Scenario
@@ -410,8 +410,10 @@ def _unserved_load(run: Run, results: list[ReplicateResult], limits: list[RunLim
         return [f"This deployment is overloaded: {overload}."]
     stored = filter(None, (run.stored_result(each.point, each.replicate) for each in results))
     lines = (line for each in stored for line in lines_of(each) if line.check == LOAD)
+    grows = any(each.metrics.get("overloaded_since_ns") is not None for each in results)
+    failing = ("missed", NOT_TESTED, WAIVED) if grows else ("missed",)
     full = (each.limit for each in limits if each.limit and each.limit.follows_load)
-    if missed := next((line for line in lines if line.outcome == "missed"), None):
+    if missed := next((line for line in lines if line.outcome in failing), None):
         trouble = f"cannot sustain its load: {missed.found}"
     elif load := next(full, None):
         # A closed loop slows down instead of falling behind.

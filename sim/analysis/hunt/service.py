@@ -96,7 +96,10 @@ def lying_hosts(logs: Logs) -> pl.DataFrame:
     # missing votes, or in failed connections if it carries only the gateways' traffic.
     is_split = (_IS_CUT_OFF & (col("read") > 0)).any().over("second")
     is_split |= _has_link_failures(logs)
-    reads = reads.with_columns(is_split=is_split).filter(~_IS_CUT_OFF)
+    # Such a replica keeps its old version after the link is back.
+    was_split = (col("second") >= col("second").filter(col("is_split")).min()).fill_null(False)
+    reads = reads.with_columns(is_split=is_split).with_columns(is_split=was_split)
+    reads = reads.filter(~_IS_CUT_OFF)
     # Each period is judged as a whole, since a host serves too few reads in one second.
     periods = ((reads.filter(~col("is_split")), _RACING), (reads.filter("is_split"), _UNREPLICATED))
     return pl.concat(

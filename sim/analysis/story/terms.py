@@ -18,7 +18,7 @@ def _lowest(each: Iterable[_Levels]) -> dict[str, int | None]:
     """Merge the levels of some replicates. A waiver is lower than any level."""
     pairs = [pair for levels in each for pair in levels.items()]
     lowest = dict(sorted(pairs, key=lambda pair: -(pair[1] or 0)))
-    return {name: lowest[name] for name, _ in pairs}
+    return {name: lowest[name] for name in ("safety", *WAIVABLE) if name in lowest}
 
 
 def concessions(run: Run) -> str:
@@ -59,7 +59,7 @@ def acceptance(run: Run) -> str:
         by=" and ",
     )
     is_open = any(e.result.verdict != NOT_TESTED == line[1] for e in stored for line in e.lines)
-    return f"to accept this result, state {keys}{'; further runs then decide the rest' * is_open}"
+    return f"to accept this result, state {keys}{'; other checks are still open' * is_open}"
 
 
 def further_runs(run: Run) -> str:
@@ -69,6 +69,6 @@ def further_runs(run: Run) -> str:
         return ""
     cpu_s = sum(each.further_cpu_ns for each in terms) / 1e9
     return (
-        f"open checks took {time_text(simulated_ns)} more of simulation and {cpu_s:.1f} s of CPU; "
-        "`further_runs: false` turns that off"
+        f"further runs simulated {time_text(simulated_ns)} and took {cpu_s:.1f} s of CPU; "
+        "`further_runs: false` turns them off"
     )

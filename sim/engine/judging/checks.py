@@ -20,7 +20,7 @@ from sim.protocol.units import PPM, SECOND_NS
 from sim.scenario import sizing
 from sim.scenario.model import Scenario
 from sim.scenario.sections.service import CHAIN, LIMITS, LOAD
-from sim.settings.quantities import DURATION, SHARE
+from sim.settings.quantities import DURATION, SHARE, Between, range_of
 
 LAST_LOOK = 4
 """A run that is this many times as long as the recorded one decides what it can."""
@@ -137,8 +137,13 @@ def _service_check(
     name: str, counts: ServiceCounts, window: RunWindow, recorded_s: int, *, is_last: bool
 ) -> NamedCheck:
     level_ppm = window.scenario.service_level_ppm(name)
+    group = name.partition(".")[2]
+    # The run's own metric also judges the requests that still wait, from how the waits develop.
+    is_recorded = recorded_s * SECOND_NS >= window.account.ended_ns
+    measured = window.metrics.get(f"{group}_served_in_time_ppm") if is_recorded else None
+    at_least_ppm, at_most_ppm = range_of(PPM if measured is None else measured)
     shares = {
-        "": counts.served(0, recorded_s),
+        "": min(counts.served(0, recorded_s), at_least_ppm / PPM),
         f" from {window.first} s on": counts.served(window.first),
         " in the long run": 1 - counts.long_run_loss,
     }
@@ -146,7 +151,8 @@ def _service_check(
     least_ppm = min(ppms)
     when = "" if recorded_ppm < level_ppm else list(shares)[ppms.index(least_ppm)]
     shown_ppm = round(shares[when] * PPM)
-    found = f"{share_text(shown_ppm)} {counts.served_how}{when}; {SHARE.format(level_ppm)} needed"
+    bound = "at least " if not when and isinstance(measured, Between) else ""
+    found = f"{bound}{share_text(shown_ppm)} {counts.served_how}{when}; {SHARE.format(level_ppm)} needed"
     decided = max(0, round((counts.offered - counts.undecided).sum()))
     unserved = min(decided, round(counts.unserved.sum()))
     supported_ppm = PPM - upper_bound_ppm(unserved, decided) if decided else 0
@@ -154,8 +160,13 @@ def _service_check(
     late = (counts.unserved + counts.undecided)[:recorded_s].sum()
     at_worst_ppm = PPM * (1 - late / max(1, counts.offered[:recorded_s].sum()))
     accepting_ppm = _rounded_down(min(least_ppm, supported_ppm, at_worst_ppm)) or None
+    if window.trends.get(group) == 1:
+        accepting_ppm = None  # The service keeps getting worse.
     tolerated = (1 - level_ppm / PPM) * counts.offered[:recorded_s].sum()
-    is_sure = counts.unserved[:recorded_s].sum() > tolerated + 1e-6 or long_run_ppm < level_ppm
+    is_sure = (
+        counts.unserved[:recorded_s].sum() > tolerated + 1e-6
+        or min(long_run_ppm, at_most_ppm) < level_ppm
+    )
     if least_ppm < level_ppm:
         # A few failures may fall into the window by chance.
         later = max(0, round((counts.offered - counts.undecided)[window.first :].sum()))
@@ -166,18 +177,26 @@ def _service_check(
         return NamedCheck(name, "missed" if is_sure else NOT_TESTED, found, 2, accepting_ppm)
     if supported_ppm >= level_ppm or (level_ppm == PPM and decided):
         return NamedCheck(name, "met", found)
-    found += f", which {decided:,} requests are too few to show"
+    found += f", but {too_few(decided, level_ppm)}"
     wants = shortfall(int(counts.offered.sum()), level_ppm)
     return NamedCheck(name, NOT_TESTED, found, wants, _rounded_down(supported_ppm) or None, True)
 
 
+def _needed(level_ppm: int) -> int:
+    """Return how many requests show a level with 95 % confidence, if none of them fails."""
+    return ceil(log(0.05) / log(level_ppm / PPM)) if 0 < level_ppm < PPM else 1
+
+
 def shortfall(requests: int, level_ppm: int) -> float:
-    """Return the factor by which a sample must grow to show a level, if none of it fails."""
-    if not requests or not 0 < level_ppm < PPM:
-        return 2 if requests else inf
-    needed = ceil(log(0.05) / log(level_ppm / PPM))
-    # The count of a longer run varies too.
-    return max(2, 1.2 * needed / requests)
+    """Return the least factor by which a sample must grow to show a level."""
+    return max(1, _needed(level_ppm) / requests) if requests else inf
+
+
+def too_few(requests: int, level_ppm: int) -> str:
+    """Return a clause on a sample that does not show a level."""
+    needed = _needed(level_ppm)
+    text = f"{requests:,} requests are too few to show that"
+    return f"{text} (it takes {needed:,} or more)" if requests < needed else text
 
 
 def share_text(share_ppm: int) -> str:

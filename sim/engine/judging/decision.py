@@ -40,7 +40,7 @@ from sim.scenario import demand
 from sim.scenario.model import Scenario
 from sim.scenario.sections.checks import Check, MetricCheck, Safety
 from sim.scenario.sections.recording import Record
-from sim.scenario.sections.service import LOAD, SERVICE, SERVICES
+from sim.scenario.sections.service import CHAIN, LOAD, SERVICE, SERVICES
 from sim.settings.quantities import DURATION
 from sim.world.agents.settings import Bursts
 
@@ -93,8 +93,8 @@ def decide(facts: RunFacts, simulate: Simulate | None) -> Verdict:
             name = f"{SERVICE} at the peak" if scenario.waives(LOAD) else _AT_PEAK
             checks += [] if peaks else [NamedCheck(name, NOT_TESTED, found)]
             break
-        peaks.append(looks := _Looks(runs.run(held), scenario, runs))
-        there = looks.checks()
+        peaks.append(looks := _Looks(runs.run(held.scenario), scenario, runs))
+        there = [e._replace(found=f"{e.found}; the peak is {held.when}") for e in looks.checks()]
         unmet = [
             e._replace(name=f"{e.name} at the peak") for e in there if e.outcome not in PASSING
         ]
@@ -147,14 +147,12 @@ def _needed(checks: Sequence[NamedCheck]) -> dict[str, int | None]:
         or (e.outcome == NOT_TESTED and e.accepting_ppm and not e.lacks_requests)
     )
     lowest_last = sorted(failed, key=lambda each: -(each.accepting_ppm or 0))
-    # Under an overload the service keeps getting worse, so no level would hold.
-    is_overloaded = any(e.line.check == LOAD and e.outcome == "missed" for e in checks)
     levels = {each.line.check: each.accepting_ppm for each in lowest_last}
-    return (
-        dict.fromkeys([*(n for n in levels if n not in SERVICES), SERVICE])
-        if is_overloaded
-        else levels
-    )
+    has_requests = any(each.name in SERVICES for each in checks)
+    if has_requests and worst == "missed" and levels.keys() & {CHAIN, LOAD}:
+        # After a halt or under an overload the service keeps getting worse, so no level would hold.
+        return dict.fromkeys([*(name for name in levels if name not in SERVICES), LOAD, SERVICE])
+    return levels
 
 
 class _FurtherRuns:
@@ -221,8 +219,9 @@ class _Looks:
             wanted = factor * check.wants
             if not check.lacks_requests:
                 lengths.append(min(wanted, last))
-            elif wanted <= self._longest or check.wants <= 2:
-                lengths.append(min(wanted, self._longest))
+            elif wanted <= self._longest:
+                # The count of a longer run varies too.
+                lengths.append(min(max(2 * factor, 1.2 * wanted), self._longest))
         longer = ceil(max(lengths))
         return longer if longer > factor and self._runs.may_run else None
 
@@ -253,14 +252,13 @@ class _Looks:
         recorded_s = ceil(self._scenario.duration_ns / SECOND_NS)
         yield from service_checks(window, recorded_s, is_last=is_last)
 
-    def unreached_peaks(self) -> list[Scenario]:
+    def unreached_peaks(self) -> list[demand.BusiestTime]:
         """Return the scenario held at each of its busiest times, if no run has come near them."""
         pending = unreached(self._at(self._reached).window)
         is_waived = self._stated.waives(LOAD) and self._stated.waives(SERVICE)
         if is_waived or all(isinstance(each, Bursts) for each in pending):
             return []
-        calm = demand.without_faults(self._scenario)
-        return [each.scenario for each in demand.busiest_times(calm)]
+        return demand.busiest_times(demand.without_faults(self._scenario))
 
     def confirm(self, check: MetricCheck, line: VerdictLine, where: str) -> VerdictLine:
         """Return the line of a share or a percentile, after testing it on enough requests."""

@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from sim.engine.judging.asked_metrics import value_of
-from sim.engine.judging.checks import NamedCheck, shortfall
+from sim.engine.judging.checks import NamedCheck, shortfall, too_few
 from sim.engine.judging.machine_use import MachineAccount
 from sim.monitor.binomial import upper_bound_ppm
 from sim.monitor.verdict import NOT_TESTED, judge_metric
@@ -75,7 +75,7 @@ def support(
     offered = sum(value_of(account, metrics, each) or 0 for each in counts)
     requests = round(offered * (1 - first_second(check) * SECOND_NS / account.ended_ns))
     most = bisect_right(range(requests), stated_ppm, key=lambda n: upper_bound_ppm(n, requests)) - 1
-    few = f"{requests:,} requests are too few to show that"
+    few = too_few(requests, PPM - stated_ppm)
     if most < 0:
         wants = shortfall(requests, PPM - stated_ppm)
         return plain._replace(outcome=NOT_TESTED, found=few, wants=wants, lacks_requests=True)

@@ -62,7 +62,7 @@ _TARGETS = (
         unit="agents",
         reading="A run with this many agents must sustain its peak load and meet the scenario's "
         "expectations within the providers' limits. The result is the agent count times the lowest "
-        "success rate of any request type, which must reach 99 % unless the scenario expects less. "
+        "success rate of any request type, which must reach the scenario's service level. "
         "The design specifies no workload, so we use the scenario's.",
     ),
     DesignTarget(

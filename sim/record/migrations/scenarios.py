@@ -18,6 +18,7 @@ from sim.record.migrations.defaults import (
 )
 from sim.scenario.loading.run_folders import manifest_of
 from sim.scenario.sections.checks import DEADLINE_NS
+from sim.scenario.sections.service import SAFETY_ALONE
 from sim.scenario.sections.sweep import LEFT_OUT
 from sim.settings.document import NullValue, YamlNode, read_document
 from sim.settings.input_files import copy_name, has_digest
@@ -73,6 +74,8 @@ def migrate(root: YamlNode, file: Path, text: str) -> None:
     if written_in in _EARLIER_FORMATS or _is_before_repeat(file.parent):
         _repeat_traces(root)
         _write_earlier_values(root, earlier_start)
+        if file.name.startswith(("attack", "rules-")) and "waive" not in root.content:
+            _write(root, "waive", list(SAFETY_ALONE))  # An expectation of harm did that then.
 
 
 def _is_finding(file: Path) -> bool:

@@ -134,7 +134,11 @@ def _beyond_tolerance(scenario: Scenario) -> Iterator[str]:
             f"hold {SHARE.format(away)} of the voting weight at genesis; this quorum guarantees "
             f"liveness only up to {SHARE.format(down)} (1 - q)"
         )
-    is_safe = model.byzantine and not model.levels_ppm and Safety(safety="held") in scenario.expect
+    is_safe = (
+        model.byzantine
+        and not model.levels_ppm
+        and Safety(safety="violated") not in scenario.expect
+    )
     if is_safe and (share := byzantine_ppm(*exposed)) > bad:
         yield (
             f"expect: safety is expected, but validators that can equivocate hold "

@@ -8,7 +8,10 @@ from typing import Annotated, TypeAlias
 from sim.settings.fields import OneOf, settings, share, yaml_key
 
 DEFAULT_LEVEL_PPM = 990_000
-CHAIN, LIMITS, LOAD, SERVICE = "chain", "limits", "load", "service"
+CHAIN = "chain"
+LIMITS = "limits"
+LOAD = "load"
+SERVICE = "service"
 
 
 @settings

@@ -189,7 +189,7 @@ def test_a_run_without_load_says_that_it_cannot_be_scaled(tmp_path: Path) -> Non
 def test_a_bill_from_few_requests_warns_of_chance(tmp_path: Path) -> None:
     run = sim.run(network({"kind": "poisson", "rate": "0.1 /s"}, agents=50), tmp_path)
     count = run.frame(metrics=["transactions_offered"])["transactions_offered"].item()
-    (warning,) = sim.cost(run).warnings
+    warning = sim.cost(run).warnings[-1]
     assert f"only {count} transactions" in warning
     assert f"error of about {200 / math.sqrt(count):.0f} %" in warning
 

@@ -90,7 +90,8 @@ def test_one_lost_gateway_of_seven_is_seen_beside_pauses(users: str, tmp_path: P
     offered = metrics["transactions_offered"]
     assert metrics["transactions_served"] / offered < metrics["served_in_time_ppm"] / 1e6
     assert metrics["served_in_time_ppm"] / 1e6 == pytest.approx(6 / 7, abs=0.05)
-    assert [line.outcome for line in run.verdict.lines] == ["missed"] * 3
+    missed = [line.expectation for line in run.verdict.lines if line.outcome == "missed"]
+    assert missed[2:] == ["service.transactions"]
 
 
 def _with_rates(rates: list[int], folder: Path, **settings) -> sim.Result:
@@ -106,6 +107,7 @@ def _with_rates(rates: list[int], folder: Path, **settings) -> sim.Result:
         "clients": {"arrivals": arrivals, "costs": {"verify": "2 ms"}},
         "expect": [{"metric": "served_in_time", "at_least": "99 %"}],
     }
+    scenario["further_runs"] = False
     return sim.run(sim.load_scenario(scenario | settings), folder, progress=False)
 
 

@@ -13,6 +13,7 @@ pytestmark = pytest.mark.integration
 REGIONS = ["aws:us-east-1", "aws:us-east-2", "aws:us-west-2"]
 WEST = {"regions": REGIONS[2:]}
 TINY = {
+    "further_runs": False,
     "duration": "5 s",
     "validators": {"count": 7, "placement": REGIONS[:1]},
     "clients": {"rate": "20 /s"},

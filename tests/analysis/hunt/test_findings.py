@@ -10,6 +10,7 @@ import sim
 pytestmark = pytest.mark.integration
 
 TINY = {
+    "further_runs": False,
     "duration": "2 s",
     "validators": {"count": 7, "placement": ["aws:us-east-1"]},
     "consensus": {"timer_base": "300 ms", "min_block_interval": "50 ms", "leader": "reshuffled"},

@@ -9,6 +9,7 @@ import sim
 pytestmark = pytest.mark.integration
 
 NETWORK = {
+    "further_runs": False,
     "duration": "6 s",
     "validators": {"count": 10, "placement": {"aws:us-east-1": 5, "aws:us-east-2": 5}},
     "quorum": {"adaptive": False},

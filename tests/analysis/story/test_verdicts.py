@@ -48,7 +48,11 @@ def agents(**workload: Any) -> dict[str, Any]:
 
 
 def outcomes(done: Ran) -> list[str]:
-    return [line.outcome for line in done.judgement.lines]
+    """Return the outcomes of the lines, without those of the checks that every run makes."""
+    own = (
+        e for at, e in enumerate(done.judgement.lines) if not at or e.expectation != "safety held"
+    )
+    return [line.outcome for line in own if not line.check]
 
 
 # -- what never happened ---------------------------------------------------------------------------
@@ -71,7 +75,7 @@ def test_check_verdict_and_report_say_what_never_happens(tmp_path: Path) -> None
         assert f"not tested: {name}" in checked.stdout
         assert f"not tested: {name}" in done.stdout
         assert f"not tested</td><td>{name}".replace("_", " ") in page
-    assert 'class="met"' not in page
+    assert "not tested</td><td>safety held" in page
     assert stored.table("runs").collect()["verdict"].to_list() == ["not_tested"]
 
 

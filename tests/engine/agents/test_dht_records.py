@@ -25,6 +25,7 @@ def scenario(directory, *, agents=300, lookups=2, renewals=0, validators=6, **pa
     return sim.load_scenario(
         {
             "duration": "1 s",
+            "further_runs": False,
             "validators": {"count": validators, "placement": REGIONS},
             "consensus": {"min_block_interval": "500 ms"},
             "agents": {

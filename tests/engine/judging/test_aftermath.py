@@ -9,11 +9,16 @@ from sim.engine.judging.aftermath import after_loss
 from sim.engine.judging.machine_use import MachineAccount
 from sim.engine.judging.service_levels import missed_levels
 from sim.engine.probe import Probe
+from sim.monitor.verdict import worst_outcome
 from tests.engine.judging.networks import REGIONS, four_regions, poisson
 from tests.engine.worlds import simple_with
 
 SECOND = 10**9
 LOSS = {"faults": [{"kind": "region_outage", "regions": REGIONS[:1], "at": "1 s"}]}
+
+
+def outcome(after):
+    return worst_outcome(each.line.outcome for each in after.unmet)
 
 
 def unmet(after):
@@ -74,7 +79,7 @@ def test_a_level_is_judged_after_the_disturbance_which_lasts_until_caches_expire
     account = account_of(LOSS | {"duration": "60 s", "agents.count": 2_000, "expect": levels})
     checks = account.scenario.expect
     after = after_loss(account, SECOND, checks)
-    assert (after.outcome, after.has_settled) == ("met", True)
+    assert (outcome(after), after.has_settled) == ("met", True)
     assert 33 <= after.first <= 41
     in_whole_run = missed_levels(account, 0, checks)
     assert [check for check, _ in in_whole_run] == [checks[0], checks[2]]
@@ -96,7 +101,7 @@ def test_the_disturbance_lasts_until_each_lost_leader_has_failed_its_first_turn(
     after, timeouts_s = chain_after_loss({"duration": "20 s", "validators.count": 12}, "1200 ms")
     assert len(timeouts_s) >= 3
     assert timeouts_s.max() < after.first <= timeouts_s.max() + 3
-    assert (after.outcome, after.has_settled) == ("met", True)
+    assert (outcome(after), after.has_settled) == ("met", True)
 
 
 @pytest.mark.integration
@@ -113,15 +118,15 @@ def test_first_turns_that_outlast_a_run_count_towards_the_service_which_may_then
     lenient, timeouts_s = chain_after_loss(large, "8 s")
     assert lenient.first < 6 < timeouts_s.max()
     assert lenient.has_settled
-    assert lenient.outcome == "met"
+    assert outcome(lenient) == "met"
     strict, _ = chain_after_loss(large, "1 s")
-    assert (strict.outcome, strict.may_improve) == ("missed", True)
+    assert (outcome(strict), strict.may_improve) == ("missed", True)
 
 
 @pytest.mark.integration
 def test_a_run_that_ends_within_the_disturbance_cannot_tell():
     after = after_loss(account_of(LOSS), SECOND, ())
-    assert (after.outcome, after.has_settled) == ("not tested", False)
+    assert (outcome(after), after.has_settled) == ("not tested", False)
     assert after.may_improve
 
 

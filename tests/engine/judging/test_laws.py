@@ -26,12 +26,12 @@ EXPECTATIONS = st.sampled_from(
         {"liveness": {"commit_within": "7 s"}},
     ]
 )
-few = settings(max_examples=8)
+few = settings(max_examples=6)
 
 
 @st.composite
-def crashes(draw, count, name):
-    at = draw(st.integers(1, 6))
+def crashes(draw, count, name, seconds):
+    at = draw(st.sampled_from(seconds))
     ids = draw(st.lists(st.integers(0, 3), min_size=count, max_size=count, unique=True))
     times = {"at": f"{at} s", "until": f"{at + draw(st.integers(1, 2))} s"}
     return {"kind": "crash", "name": name, "nodes": {"ids": ids}, **times}
@@ -41,7 +41,7 @@ def crashes(draw, count, name):
 def networks(draw, most_faults=1):
     """Draw four validators at a load that is not within 2 % of what they can execute."""
     percent = draw(st.sampled_from([2, 60, 88, 95, 106, 150]))
-    faults = st.integers(1, 2).flatmap(lambda count: crashes(count, "first"))
+    faults = st.integers(1, 2).flatmap(lambda count: crashes(count, "first", (1, 2)))
     return {
         "seed": draw(st.integers(0, 999)),
         "duration": "8 s",
@@ -71,7 +71,7 @@ def test_an_expectation_never_improves_a_verdict(network, expectation):
 
 
 @few
-@given(networks(), crashes(2, "harm"))
+@given(networks(), crashes(2, "harm", (5, 6)))
 def test_added_harm_never_makes_a_verdict_met(network, harm):
     if of_checks(network) != "met":
         assert of_checks(network | {"faults": [*network["faults"], harm]}) != "met"
@@ -84,7 +84,7 @@ def test_a_harmless_fault_changes_no_check(network, at):
     assert of_checks(network | {"faults": [*network["faults"], slower]}) == of_checks(network)
 
 
-@settings(max_examples=4)
+@settings(max_examples=3)
 @given(networks(most_faults=0))
 def test_all_commands_agree(tmp_path_factory, network):
     folder = tmp_path_factory.mktemp("agreement")

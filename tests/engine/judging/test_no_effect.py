@@ -173,7 +173,7 @@ def test_a_silence_whose_level_never_comes_is_named() -> None:
     stated = attack("level_then_silence", provokers=1) | {"nodes": {"ids": [1, 2]}}
     expect = [{"metric": "violations", "at_most": 0}]
     verdict = verdict_of(adversaries=[stated], consensus={"epoch_blocks": 1_000}, expect=expect)
-    assert "the silence of adversaries.0 (level_then_silence) never" in verdict.lines[0].found
+    assert "the silence of adversaries.0 (level_then_silence) never" in verdict.lines[1].found
 
 
 @pytest.mark.integration

@@ -54,7 +54,7 @@ def test_the_printed_line_accepts_the_result(changes, tmp_path):
         line = acceptance(run)
         changes = changes | yaml.safe_load("\n".join(re.findall(r"`(.*?)`", line)))
         run = sim.run(small(changes), tmp_path, progress=False)
-        if run.verdict == "met" or "further runs then decide the rest" not in line:
+        if run.verdict == "met" or "other checks are still open" not in line:
             break
     assert (run.verdict, acceptance(run)) == ("met", "")
 
@@ -95,7 +95,7 @@ def test_a_stricter_level_is_no_concession_and_the_checks_are_named(tmp_path):
 
 def test_further_runs_are_reported_with_their_cost(tmp_path):
     _, said = ran(clients(475) | {"duration": "2 s"}, tmp_path)
-    cost = r"8 s more of simulation and [\d.]+ s of CPU; `further_runs: false` turns that off"
+    cost = r"simulated 8 s and took [\d.]+ s of CPU; `further_runs: false` turns them off"
     assert re.search(cost, said)
     assert re.search(cost, printed("show", tmp_path / "scenario" / "latest")[1])
 

@@ -12,6 +12,7 @@ from sim.engine.transport.connections.outages import ConnectionOutages
 FAR = {"regions": ["aws:eu-west-1"]}
 SCENARIO = {
     "duration": "3 s",
+    "further_runs": False,
     "validators": {"count": 8, "placement": {"aws:us-east-1": 6, "aws:eu-west-1": 2}},
     "consensus": {"timer_base": "300 ms", "min_block_interval": "100 ms"},
     "agents": {"count": 200},

@@ -79,7 +79,8 @@ def test_a_replicate_is_named_with_its_punishments_and_an_untitled_study_by_its_
 
 def test_a_gap_that_is_still_open_at_the_end_does_not_meet_its_bound(tmp_path):
     outage = {"at": "1 s", "until": "6 s", "nodes": {"ids": [0, 1]}}
-    run = sim.run(sim.load_scenario(NETWORK).with_fault("crash", **outage), tmp_path)
+    bound = {"expect": [{"metric": "longest_commit_gap", "at_most": "6 s"}], "further_runs": False}
+    run = sim.run(sim.load_scenario(NETWORK, bound).with_fault("crash", **outage), tmp_path)
     assert run.results[0].metrics["stalled_since_ns"] is not None
     (line,) = (each for each in run.verdict.lines if "longest_commit_gap" in each.expectation)
     assert (line.outcome, line.found.endswith("when the run ended")) == ("not tested", True)

@@ -1,5 +1,6 @@
 """A command gives the same account of a damaged run as of the intact one, or names the file."""
 
+import re
 import shutil
 from pathlib import Path
 
@@ -44,7 +45,8 @@ def test_show_is_right_or_names_the_file(intact, damage, tmp_path):
         damage(file)
     refused = set()
     while (ended := CliRunner().invoke(app, ["show", str(copy), "--all"])).exit_code:
-        named = [file for file in damaged if f"/{file.name}" in "".join(ended.output.split())]
+        said = "".join(ended.output.split())
+        named = [file for file in damaged if re.search(f"[/:]{file.name}", said)]
         assert (ended.exit_code, len(named)) == (2, 1), ended.output
         named[0].write_bytes(damaged.pop(named[0]))
         refused.add(named[0].stem)

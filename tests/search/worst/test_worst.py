@@ -12,6 +12,7 @@ from typer.testing import CliRunner
 import sim
 from sim.cli.main import app
 from sim.engine.probe import Probe
+from sim.scenario.sections.service import SAFETY_ALONE
 from sim.scenario.stakes import genesis_stakes
 from sim.search.worst import catalogue
 from sim.search.worst.networks import BaselineNetwork, full_network, small_network, with_load_of
@@ -72,7 +73,7 @@ def hear_only_members(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def shows(goal: str, scenario: Any) -> bool:
     """Return whether an ordinary run of a scenario reaches the goal."""
-    probe = Probe(sim.load_scenario(scenario)).run()
+    probe = Probe(sim.load_scenario(scenario, {"waive": list(SAFETY_ALONE)})).run()
     if goal == "fork":
         return "agreement" in [violation.monitor for violation in probe.violations]
     return probe.verdict.outcome == "met"

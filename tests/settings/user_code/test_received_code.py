@@ -34,6 +34,7 @@ SMALL = {
     "validators": {"count": 4},
     "consensus": {"timer_base": "500 ms", "min_block_interval": "100 ms"},
     "clients": {"rate": "20 /s"},
+    "waive": ["service"],
 }
 MARKS = "import os\nopen(os.environ['MARK'], 'w').close()\n"
 PROTOCOL = f"{MARKS}from sim.protocol.baselines.simplex import Simplex\nclass Mine(Simplex): pass\n"

@@ -99,7 +99,7 @@ def test_the_verdict_names_rules_that_never_applied():
     applied = {"phase": "Commit", "from": [0], "does": "drop"}
     verdict = Probe(scripted(never, unknown, applied)).run().verdict
     assert verdict.remarked == (0,)
-    (line,) = verdict.lines
+    line, *_ = verdict.lines
     assert line.outcome == "met"
     assert (
         line.found
@@ -111,7 +111,7 @@ def test_the_verdict_names_rules_that_never_applied():
 @pytest.mark.integration
 def test_the_verdict_names_only_the_first_of_many_such_rules():
     rules = [{"view": 900 + number, "does": "drop"} for number in range(40)]
-    (line,) = Probe(scripted({"phase": "Commit", "does": "deliver"}, *rules)).run().verdict.lines
+    line, *_ = Probe(scripted({"phase": "Commit", "does": "deliver"}, *rules)).run().verdict.lines
     assert line.found.endswith("lockstep.script.6 and 34 more never applied")
 
 

@@ -59,9 +59,11 @@ def is_large(scenario: Scenario) -> bool:
 
 
 def close_tables(
-    replicate: Replicate, recorder: Recorder
+    replicate: Replicate, recorder: Recorder, violations: Sequence[Violation]
 ) -> tuple[dict[str, TableDigest], SharedMetricData | None]:
     """Close the tables, and add the derived ones. Return the digests and the data that was read."""
+    for violation in violations:
+        recorder.append_row("violations", **violation.row())
     digests = recorder.close()
     if not any(map(recorder.tables.has_rows, DERIVED_FROM)):
         return digests, None

@@ -122,9 +122,7 @@ class Probe:
             raise RuntimeError("this probe has no tables: its output went to `rows`")
         violations = self.end()
         end_step(self.world.rows.recorder)
-        for violation in violations:
-            self._recorder.append_row("violations", **violation.row())
-        digests, self._shared = close_tables(self.world, self._recorder)
+        digests, self._shared = close_tables(self.world, self._recorder, violations)
         return digests
 
     @property

@@ -43,7 +43,7 @@ HOSTED = ROOT / "scenarios/networks/hosted_validators.csv"
 NOT_THE_ENGINE_S: dict[str, tuple[str, ...]] = {
     "Scenario": (
         *("schema_version", "defaulted", "question", "sweep", "until", "request_deadline_ns"),
-        "partial_synchrony",
+        *("partial_synchrony", "service_level", "waive"),
     ),
     "GridDesign": ("grid", "names"),
     "Sobol": ("sobol", "base", "draw"),
@@ -537,6 +537,8 @@ def excused(kind: type[Any], name: str) -> bool:
         return True  # Tables are read when the scenario is loaded; see the tests of their readers.
     if (kind.__name__, name) in (("OwnRule", "settings"), ("Quorum", "levels")):
         return True  # The scenario resolves them; see tests/scenario/test_custom_rules.py.
+    if kind.__name__ == "ServiceLevels":
+        return True  # The scenario looks them up; see tests/engine/judging/test_terms.py.
     if kind.__name__ in ("ProgramSettings", "ProgramTwin", "StakeChange"):
         return True  # See tests/engine/programs and tests/search/explore/test_validator_changes.py.
     return name == "kind" or name in NOT_THE_ENGINE_S.get(kind.__name__, ())
@@ -554,8 +556,6 @@ def test_every_field_of_a_scenario_is_read(tmp_path: Path) -> None:
     clumsy = {"name": "ada", "roles": ["operator"], "rate": "100 /s", "mistakes": "100 %"}
     auditor = {"name": "uma", "roles": ["auditor"]}
     worlds.append({"duration": "1 s", "compliance": {"people": [clumsy, auditor]}})
-    levels = {"duration": "1 s", "service_level": {"held": "90 %"}, "further_runs": False}
-    worlds.append(levels)
     # These attacks read their settings only when a member leads with something in its block,
     # or is asked for a snapshot.
     leading = CASES["equivocate"], CASES["stake_grinding"], CASES["false_snapshot"]

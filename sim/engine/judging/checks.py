@@ -21,9 +21,12 @@ from sim.scenario import sizing
 from sim.scenario.model import Scenario
 from sim.scenario.sections.service import CHAIN, LIMITS, LOAD
 from sim.settings.quantities import DURATION, SHARE, Between, range_of
+from sim.world.agents.kinds import GROUPS
 
 LAST_LOOK = 4
 """A run that is this many times as long as the recorded one decides what it can."""
+_NEAR = 2 / 3
+"""Waits that take this share of the deadline wander past it together, which no count foresees."""
 _MANY_AGENTS = 10_000
 _MANY_BYTES_PER_S = 10_000_000
 """With fewer agents and less traffic between regions, a run is far below every provider's limit."""
@@ -152,7 +155,8 @@ def _service_check(
     when = "" if recorded_ppm < level_ppm else list(shares)[ppms.index(least_ppm)]
     shown_ppm = round(shares[when] * PPM)
     bound = "at least " if not when and isinstance(measured, Between) else ""
-    found = f"{bound}{share_text(shown_ppm)} {counts.served_how}{when}; {SHARE.format(level_ppm)} needed"
+    found = f"{bound}{share_text(shown_ppm)} {counts.served_how}{when}"
+    found += f"; {SHARE.format(level_ppm)} needed"
     decided = max(0, round((counts.offered - counts.undecided).sum()))
     unserved = min(decided, round(counts.unserved.sum()))
     supported_ppm = PPM - upper_bound_ppm(unserved, decided) if decided else 0
@@ -175,6 +179,12 @@ def _service_check(
         is_sure |= is_last and at_last_ppm < level_ppm
         found += f" (see `{counts.setting}`)" if counts.setting else ""
         return NamedCheck(name, "missed" if is_sure else NOT_TESTED, found, 2, accepting_ppm)
+    if (
+        group in GROUPS
+        and not is_last
+        and window.usual_wait_ns(group) > _NEAR * window.scenario.deadline_ns
+    ):
+        return NamedCheck(name, NOT_TESTED, f"{found}, but waits are near the deadline", LAST_LOOK)
     if supported_ppm >= level_ppm or (level_ppm == PPM and decided):
         return NamedCheck(name, "met", found)
     found += f", but {too_few(decided, level_ppm)}"

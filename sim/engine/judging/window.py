@@ -98,6 +98,12 @@ class RunWindow:
         }
         return {group: sign for group, sign in signs.items() if sign}
 
+    def usual_wait_ns(self, group: str) -> float:
+        """Return the median age of a group's backlog in the window."""
+        requests = self.outcomes.of(*GROUPS[group])
+        ages_s = np.where(requests.backlog, requests.backlog_ages_s, 0)[self.first :]
+        return float(np.median(ages_s)) * SECOND_NS if len(ages_s) else 0.0
+
     @property
     def piles_up(self) -> bool:
         """Whether a backlog grows by more than chance allows, under a load that stays as it is."""

@@ -2,6 +2,7 @@
 
 import pytest
 
+import sim
 from sim.engine.probe import Probe
 from sim.search.capacity.search import CapacityRequest
 from tests.engine.judging.networks import (
@@ -186,3 +187,22 @@ def test_agents_that_stay_unknown_after_they_reconnect_are_not_served(directory)
     verdict = verdict_of(four_regions(changes))
     assert verdict.outcome == "missed"
     assert percent_in(line_of(verdict, REGISTERED)) < 95
+
+
+@pytest.mark.integration
+@pytest.mark.replay
+def test_waits_near_the_deadline_need_a_longer_run():
+    """For 15 s, every wait stays just below 5 s. Later, about a tenth of them exceed that."""
+    places = ["aws:us-east-1", "aws:eu-west-1", "aws:ap-northeast-1"]
+    costs = {"verify": "70 us", "execute": "4 ms", "execution_workers": 2}
+    network = {
+        "duration": "15 s",
+        "validators": {"count": 6, "placement": places},
+        "protocol": {"kind": "hotstuff"},
+        "signatures": {"kind": "bls"},
+        "consensus": {"min_block_interval": "200 ms", "timer_base": "2 s"},
+        "clients": {"rate": "465 /s", "costs": costs},
+    }
+    probe = Probe(sim.load_scenario(network)).run()
+    assert probe.metrics["transactions_served_in_time_ppm"] > 990_000
+    assert probe.verdict.outcome == "missed"

@@ -18,6 +18,7 @@ consensus: {leader_reputation: {}}
 faults:
   - {kind: region_outage, regions: [aws:us-gov-west-1], at: 10 s}
 
+service_level: {transactions: 70 %, messages: 95 %, lookups: 95 %, registrations: 95 %}
 expect:
   - safety: held
   - liveness: {commit_within: 15 s}

@@ -34,6 +34,7 @@ adversaries:
     start: 24 s
     end: 34 s
 
+service_level: {transactions: 70 %, messages: 95 %, lookups: 95 %, registrations: 95 %}
 expect:
   - safety: held
   # If no block commits between the outage and the partition, their stalls merge.

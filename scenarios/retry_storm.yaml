@@ -31,6 +31,7 @@ agents:
 faults:
   - {kind: overload_burst, at: 10 s, until: 15 s, factor: 3}
 
+waive: [service.messages]
 expect:
   - safety: held
   - {metric: lost_messages, at_most: 0}

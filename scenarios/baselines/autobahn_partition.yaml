@@ -15,6 +15,7 @@ clients: {rate: 15000 /s, batches: {size: 250 kB, age: 200 ms}}
 faults:
   - {kind: partition, groups: [{regions: [gcp:us-east1, columbus]}], at: 1 s, until: 21 s}
 
+waive: [service.transactions]
 expect:
   - safety: held
   - {metric: transactions_committed, at_least: 365000}

@@ -30,6 +30,7 @@ adversaries:
     start: 24 s
     end: 34 s
 
+service_level: {transactions: 75 %, messages: 95 %, lookups: 95 %, registrations: 95 %}
 expect:
   - safety: held
   - liveness: {commit_within: 12 s}

@@ -7,6 +7,7 @@ question: >-
 duration: 60 s
 adversaries:
   - {kind: silent, nodes: {stake: 30 %, identities: 288}}
+waive: [load, service.transactions]
 expect:
   - safety: held
   - {metric: transactions_served_in_time, at_least: 50 %, at_most: 99 %}

@@ -25,6 +25,7 @@ adversaries:
     when: {epochs: {from: 21}}
     balanced: true
 
+waive: [chain, load]
 expect:
   - safety: held
   - {metric: victims_jailed, at_most: 0}

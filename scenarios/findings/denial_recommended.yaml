@@ -7,6 +7,7 @@ question: >-
 duration: 16 s
 adversaries:
   - {kind: silent, nodes: {stake: 33.1 %, identities: 3}}
+waive: [chain, load, service]
 expect:
   - safety: held
   - {metric: transactions_served_in_time, at_most: 50 %}

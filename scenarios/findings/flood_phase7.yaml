@@ -15,6 +15,7 @@ adversaries:
     what: forged_votes
     every: 4 ms
 
+waive: [chain, load, service]
 expect:
   - safety: held
   - {metric: blocks_committed, at_most: 19}

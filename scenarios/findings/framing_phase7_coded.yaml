@@ -19,6 +19,7 @@ adversaries:
     every: 4 ms
     victims: {ids: [41]}
 
+waive: [chain, load]
 expect:
   - safety: held
   - {metric: victim_stake_slashed, at_least: 1}

@@ -17,6 +17,7 @@ adversaries:
     every: 9 ms
     start: 1 s
 
+waive: [chain, load]
 expect:
   - safety: held
   - {metric: stalled_since, at_most: 10 s}

@@ -20,6 +20,7 @@ adversaries:
             41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 57, 58,
             59]
 
+waive: [chain, load, service]
 expect:
   - safety: held
   - {metric: longest_commit_gap, at_least: 10 s}

@@ -10,6 +10,7 @@ duration: 150 s
 agents: null
 adversaries:
   - {kind: silent, nodes: {stake: 32.9 %, identities: 330}}
+waive: [chain, load]
 expect:
   - safety: held
   - {metric: blocks_committed, at_least: 100}

@@ -10,6 +10,7 @@ duration: 70 s
 agents: null
 adversaries:
   - {kind: adaptive_corruption, nodes: {heaviest: 100 %}, budget: 1}
+waive: [chain, load]
 expect:
   - safety: held
   - {metric: blocks_committed, at_most: 0}

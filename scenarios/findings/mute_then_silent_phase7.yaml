@@ -13,6 +13,7 @@ adversaries:
   - {kind: mute_leader, nodes: {stake: 3.56 %, identities: 62}, when: {level: {at_most: 1}}}
   - {kind: silent, nodes: {stake: 3.56 %, identities: 62}, when: {level: {at_least: 2}}}
 
+waive: [chain, load]
 expect:
   - safety: held
   - {metric: halted_since, at_least: 0 s}

@@ -17,6 +17,7 @@ adversaries:
         123, 124, 126, 128, 129, 141, 143, 144, 145, 146, 147, 148, 149]
     rules: [{message: batch, action: drop}, {message: proposals, action: drop}]
 
+waive: [load, service.transactions]
 expect:
   - safety: held
   - {metric: transactions_served_in_time, at_least: 50 %, at_most: 90 %}

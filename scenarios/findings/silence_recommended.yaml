@@ -11,6 +11,7 @@ agents: null
 adversaries:
   - {kind: silent, nodes: {stake: 33.1 %, identities: 3}}
 
+waive: [chain, load]
 expect:
   - safety: held
   - {metric: halted_since, at_least: 0 s}

@@ -9,6 +9,7 @@ duration: 15 s
 adversaries:
   - {kind: agent_spam, agents: {random: 156}, what: transactions, rate: 10 /s, size: 1 MiB}
 
+waive: [chain, load, service]
 expect:
   - safety: held
   - {metric: transactions_served_in_time, at_most: 50 %}

@@ -9,6 +9,7 @@ duration: 15 s
 adversaries:
   - {kind: agent_spam, agents: {share: 4 %}, what: transactions, rate: 2 /s, size: 8 KiB}
 
+waive: [load, service.transactions]
 expect:
   - safety: held
   - {metric: transactions_served_in_time, at_least: 95 %}

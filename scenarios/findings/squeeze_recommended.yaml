@@ -9,6 +9,7 @@ duration: 60 s
 adversaries:
   - kind: squeeze.py:Squeeze
     nodes: {stake: 30 %, identities: 288}
+waive: [chain, load, service]
 expect:
   - safety: held
   - {metric: transactions_served_in_time, at_most: 50 %}

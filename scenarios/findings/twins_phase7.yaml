@@ -13,5 +13,6 @@ adversaries:
     nodes: {stake: 8.75 %, identities: 162}
     balanced: true
 
+waive: [chain, load]
 expect:
   - safety: violated

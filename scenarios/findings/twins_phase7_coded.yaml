@@ -13,5 +13,6 @@ adversaries:
     nodes: {stake: 5.89 %, identities: 79}
     balanced: true
 
+waive: [chain, load]
 expect:
   - safety: violated

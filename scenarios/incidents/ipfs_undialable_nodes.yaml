@@ -45,6 +45,7 @@ agents:
       proximity: false
       replicate: 365 d
 
+service_level: {lookups: 80 %}
 expect:
   - safety: held
   - {metric: lookup_success, at_least: 99 %}

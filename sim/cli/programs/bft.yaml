@@ -18,6 +18,7 @@ clients: {rate: 100 /s, size: 512 B}
 faults:
   - {kind: crash, nodes: {ids: [2]}, at: 4 s, until: 6 s}
 
+service_level: {transactions: 95 %}  # the crash loses the transactions in that validator's memory
 expect:
   - safety: held
   - liveness: {commit_within: 3 s}

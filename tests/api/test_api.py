@@ -82,7 +82,7 @@ def test_the_card_says_why_a_run_halted_and_shows_text_as_text() -> None:
     net = sim.load_scenario(TINY).set(title="<script>$5</script>", duration="4 s")
     run = sim.run(net.with_fault("crash", nodes={"count": 2}, at="1 s"))
     text, page = repr(run), run._repr_html_()
-    assert text.startswith("<script>$5</script>: missed\n  The run missed an expectation")
+    assert text.startswith("<script>$5</script>: missed\n  The run missed a check")
     assert "The chain halted after its last commit" in " ".join(text.split())
     assert "\n  halted " in text
     assert "only 50 % of the voting weight can still vote together, and the quorum is 67 %" in text

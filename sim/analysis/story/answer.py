@@ -38,11 +38,11 @@ _FAR_BELOW_PPM = 50_000
 """A group of requests is named if its share served in time is this far below that of all."""
 _PROBABLY = "probably because "
 _VERDICTS = {
-    "met": "met all expectations",
-    "missed": "missed an expectation",
+    "met": "met all checks",
+    "missed": "missed a check",
     "violated": "violated an invariant",
-    "not tested": "did not test all expectations",
-    "inconclusive": "left an expectation undecided",
+    "not tested": "left a check untested",
+    "inconclusive": "left a check undecided",
 }
 
 

@@ -43,7 +43,7 @@ def test_a_calm_run_says_what_it_committed_and_what_was_busiest(tmp_path):
     why, happened, limit = answer(run)
     blocks = run.results[0].metrics["blocks_committed"]
     assert happened == f"The chain committed {blocks} blocks in 1 s."
-    assert why == "The run met all expectations."
+    assert why == "The run met all checks."
     assert limit.startswith("No resource is saturated; the busiest is the ")
     assert happened in cli("show", run.path)
 
@@ -52,8 +52,8 @@ def test_a_calm_run_says_what_it_committed_and_what_was_busiest(tmp_path):
 def test_a_study_answers_with_the_point_that_failed_and_shows_it(study, tmp_path):
     tally, failed, cause = answer(study)
     assert tally.startswith("Of 2 runs at 2 points, 1 ")
-    assert tally.endswith("and 1 missed an expectation.")
-    assert failed.startswith("At point 1 (start 1 s, count 2), the run missed an expectation: ")
+    assert tally.endswith("and 1 missed a check.")
+    assert failed.startswith("At point 1 (start 1 s, count 2), the run missed a check: ")
     assert "at most 6 s” (the chain has halted). The chain halted after its last" in failed
     assert cause.startswith("The halt occurred because 2 validators with 50 % of the voting weight")
     cli("report", study.path, "--figures", tmp_path)

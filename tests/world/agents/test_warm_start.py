@@ -9,11 +9,12 @@ from typing import Any
 import numpy as np
 import pytest
 
-from sim.world.agents import draws, kinds, warm_start
+from sim.world.agents import draws, kinds
 from sim.world.agents import parameters as p
 from sim.world.agents import settings as s
 from sim.world.agents.model import AgentModel
 from sim.world.agents.population import draw_population
+from sim.world.agents.state import warm_start
 from sim.world.agents.state.codes import FOUND
 from sim.world.agents.state.rows import CACHE_ROW
 from sim.world.agents.tables import OFFERED

@@ -167,7 +167,7 @@ def test_the_message_of_another_is_replayed_to_chosen_peers() -> None:
 def test_replayed_messages_verify_and_convict_nobody(protocol: str) -> None:
     replay = {"action": "replay", "amount": "100 ms"}
     more = {"protocol": {"kind": protocol}}
-    probe = run(replay, replay | {"from": ALL}, **more)
+    probe = run(replay, replay | {"from": ALL}, further_runs=True, **more)
     assert sent(probe, "proposal") > 1.5 * sent(run(PASS, **more), "proposal")
     assert "invalid_signature" not in probe.tables("rejections").collect()["reason"]
     assert (probe.verdict.outcome, probe.metrics["offenders_accused"]) == ("met", 0)

@@ -57,7 +57,7 @@ def test_the_knee_is_the_workers_divided_by_the_costs(tmp_path: Path, kind: str)
     run = ran(tmp_path, **world(30_000, costs, kind, batches=BATCHES), waive=[])
     assert served_per_s(run) == pytest.approx(20_000, rel=0.05)
     assert busy_share(run, "cpu", 2) == pytest.approx([1] * 4, abs=0.01)
-    assert unmet(run.judgement) == {"load": "missed"}
+    assert unmet(run.judgement) == {"load": "missed", "service.transactions": "not tested"}
 
 
 @pytest.mark.parametrize(

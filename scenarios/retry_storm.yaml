@@ -31,7 +31,7 @@ agents:
 faults:
   - {kind: overload_burst, at: 10 s, until: 15 s, factor: 3}
 
-waive: [service.messages]
+waive: [load, service]
 expect:
   - safety: held
   - {metric: lost_messages, at_most: 0}

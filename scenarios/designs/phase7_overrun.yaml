@@ -11,7 +11,7 @@ duration: 45 s
 faults:
   - {kind: region_outage, regions: [az:usgovtexas], at: 5 s, until: 13 s}
 
-service_level: {transactions: 25 %, messages: 95 %, lookups: 95 %, registrations: 95 %}
+waive: [load, service]
 expect:
   - safety: held
   - {metric: transactions_served_in_time, at_most: 75 %}

@@ -42,7 +42,7 @@ _LATENCY_OF = {kind: name for name, kinds in TIMED.items() for kind in kinds}
 
 
 def drift_warning(run: Run, results: Results, metrics: Sequence[str]) -> str:
-    """Say why the period that some metrics cover has not settled; "" if it has."""
+    """Return a warning if latencies still drift in the period that the metrics cover, or ""."""
     first = min((split_period(name)[1] for name in metrics), default=0)
     points = sorted({point for point, _ in results.by_place}) if not is_single(run) else []
     sample = sorted(Random(0).sample(points, min(_POINTS, len(points))))

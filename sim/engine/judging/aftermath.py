@@ -36,7 +36,7 @@ LONG_S = 60
 """A period of this length tells the pauses of a chain from a growing backlog."""
 _FEW_LOST = 2
 _FEW_WAITING = 10
-"""With little traffic, so many lost or waiting requests are noise."""
+"""Up to this many lost or waiting requests count as noise."""
 _SHORTEST_S = 6
 """The service afterwards is judged over at least so many seconds, and the run's last quarter."""
 _FIRST_TURNS = 10

@@ -1,4 +1,4 @@
-"""Tell whether a run ended before its time-varying load reached its peak."""
+"""Find the time-varying loads whose peak a run has not reached."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from sim.world.load_tables import read_load
 _REACHED = 0.9
 """A run that had this share of the peak rate, and is under 90 % busy, has room for the rest."""
 _SAMPLE = 1_000
-"""Rates are measured over periods in which the peak would bring so many requests."""
+"""Rates are measured over periods in which the peak rate yields this many requests."""
 
 
 def unreached(window: RunWindow) -> list[demand.Varying]:

@@ -11,7 +11,7 @@ import polars as pl
 
 from sim.engine.judging.limits import ResourceLimits
 from sim.engine.judging.machine_use import MachineAccount
-from sim.engine.judging.requests import ServiceCounts, service_counts
+from sim.engine.judging.requests import Counts, ServiceCounts, service_counts
 from sim.engine.judging.token_buckets import BUCKETS
 from sim.engine.judging.utilisation import MEMPOOL, longest_usual_gap_ns, resource_name
 from sim.faults.of_machines import KmsThrottle
@@ -34,6 +34,11 @@ _OVERDRAWN = 1.02
 """An empty token bucket spends what it earns, which rounding can raise by this factor."""
 
 
+def _backlog_ages_s(requests: RequestCounts) -> Counts:
+    """Return the age of the backlog in each second; 0 where there is none."""
+    return np.where(requests.backlog, requests.backlog_ages_s, 0)
+
+
 def trend(requests: RequestCounts, first: int, swing_s: float = 0) -> int:
     """Return 1 if a backlog grows from the second `first` on, -1 if it drains, and else 0.
 
@@ -41,7 +46,7 @@ def trend(requests: RequestCounts, first: int, swing_s: float = 0) -> int:
     of as long a time before. Unlike a backlog's size, its age does not follow a changing load.
     `swing_s` is how far the age moves between two ordinary commits.
     """
-    ages_s = np.where(requests.backlog, requests.backlog_ages_s, 0)
+    ages_s = _backlog_ages_s(requests)
     half = (len(ages_s) - first) // 2
     if half < 1 or not (offered := requests.count("offered")):
         return 0
@@ -100,8 +105,7 @@ class RunWindow:
 
     def usual_wait_ns(self, group: str) -> float:
         """Return the median age of a group's backlog in the window."""
-        requests = self.outcomes.of(*GROUPS[group])
-        ages_s = np.where(requests.backlog, requests.backlog_ages_s, 0)[self.first :]
+        ages_s = _backlog_ages_s(self.outcomes.of(*GROUPS[group]))[self.first :]
         return float(np.median(ages_s)) * SECOND_NS if len(ages_s) else 0.0
 
     @property

@@ -1,4 +1,4 @@
-"""Tell which values of a scenario name a data file, a run or a class."""
+"""Find the values of a scenario that name a data file, a run or a class."""
 
 from __future__ import annotations
 

@@ -23,7 +23,7 @@ from sim.world.chance import I64, Chance, mix_array
 
 F64: TypeAlias = NDArray[np.float64]
 _MOST_RATES = 1 << 22
-"""Beyond so many pairs of gateway and key, the gateways of a region start with equal caches."""
+"""Above this many (gateway, key) pairs, the gateways of a region start with equal caches."""
 _HASHED_AT_ONCE = 1 << 14
 _LEAST_RATE = 1e-30
 """Stands in for a rate of zero in divisions."""
